@@ -51,8 +51,8 @@ port1.onmessage = () => {
 };
 
 /**
- * Runs each callback in a separate task, in call order. It uses a message channel, because the browser drains
- * microtasks after each message. Timers would also work, but are clamped to 4 ms.
+ * Runs each callback in a separate task, in call order. This uses a message channel, because the browser drains
+ * microtasks after each message. Timers would also work, but browsers clamp their delay to at least 4 ms.
  */
 export function setImmediate(callback: () => void): void {
   waiting.push(callback);
@@ -74,7 +74,7 @@ const table = Uint32Array.from({ length: 256 }, (_, byte) => {
   return remainder;
 });
 
-/** Returns the CRC-32 of `bytes`, continuing `previous`. */
+/** Returns the CRC-32 of `bytes`, continuing from the checksum `previous`. */
 export function crc32(bytes: Uint8Array, previous = 0): number {
   let crc = ~previous;
   for (const byte of bytes) crc = (table[(crc ^ byte) & 255] ?? 0) ^ (crc >>> 8);

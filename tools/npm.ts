@@ -108,7 +108,7 @@ if (import.meta.main) {
   }
   if (!isFolder) {
     console.log(
-      `${target} is built. In the folder of a program for Node or Bun: npm install ${Deno.realPathSync(target)}`,
+      `${target} is built. To use it in a Node or Bun project, run: npm install ${Deno.realPathSync(target)}`,
     );
   }
 }

@@ -1,6 +1,6 @@
 /**
- * `deno task release [FOLDER]`: builds the release artifacts. Any static file server can host the folder; each module
- * loads with one request.
+ * `deno task release [FOLDER]`: builds the release artifacts. Any static file server can host the folder, and each
+ * module loads with a single request.
  *
  * | file        | for                                                                              |
  * | ----------- | -------------------------------------------------------------------------------- |
@@ -51,8 +51,8 @@ async function buildModules(target: string): Promise<void> {
 }
 
 /**
- * Writes the type declarations of these modules. Most go into one file, so that an editor makes only two or three
- * requests.
+ * Writes the type declarations of the modules. Most declarations go into one file, so that an editor needs only two or
+ * three requests to load them.
  */
 async function buildTypes(target: string): Promise<void> {
   const work = await Deno.makeTempDir({ prefix: "balsa-release-" });
@@ -103,5 +103,5 @@ if (import.meta.main) {
     Deno.exit(2);
   }
   await buildRelease(folder);
-  console.log(`The release is in ${folder}. Publish it as docs/install.md says`);
+  console.log(`The release is in ${folder}. To publish it, see docs/install.md`);
 }

@@ -59,7 +59,7 @@ export async function wholePage(name: string, style: string, data = ""): Promise
 
 /** Returns a self-contained page that replays a simulation's tape. */
 export function traceReplayPage(replay: TraceReplay): Promise<string> {
-  // Inside a script element, "</" would close it and "<!--" would change how it is parsed.
+  // Escape "<", because "</" would close the script element and "<!--" would change how the element is parsed.
   const json = JSON.stringify(replay).replaceAll("<", "\\u003c");
   return wholePage("trace_replay", "stage.css", `<script type="application/json" id="film">${json}</script>`);
 }

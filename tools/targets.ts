@@ -3,7 +3,7 @@
  *
  * @module
  */
-// Pinned, because a test compares the page that this version builds with the one in `raft/monitoring/`.
+// The version is pinned, because a test compares the page that esbuild builds with the page in `raft/monitoring/`.
 import { build, type BuildOptions, stop } from "npm:esbuild@0.25.12";
 import manifest from "../package.json" with { type: "json" };
 
@@ -12,7 +12,10 @@ export const root: URL = new URL("../", import.meta.url);
 
 const { engines } = manifest;
 
-/** The oldest supported versions of Node and Bun. `raft/embed/open.ts` defines Deno's. */
+/**
+ * The oldest supported versions of Node and Bun. The oldest supported version of Deno is defined in
+ * `raft/embed/open.ts`.
+ */
 export const oldest = { node: engines.node.slice(">=".length), bun: engines.bun.slice(">=".length) };
 
 const common: BuildOptions = {
@@ -24,7 +27,7 @@ const common: BuildOptions = {
   logLevel: "warning",
 };
 
-/** For Node and Bun. */
+/** Build options for Node and Bun. */
 export const forNode: BuildOptions = { ...common, platform: "node", target: `node${oldest.node}` };
 
 /** The Node modules that Balsa imports; `browser.ts` replaces them in a web page. */
@@ -45,7 +48,7 @@ const nodeModules = [
   "zlib",
 ];
 
-/** For web pages. */
+/** Build options for web pages. */
 export const forBrowser: BuildOptions = {
   ...common,
   platform: "browser",
@@ -56,7 +59,10 @@ export const forBrowser: BuildOptions = {
   logOverride: { "import-is-undefined": "silent" },
 };
 
-/** For pages that only draw recorded data. They need no polyfills, so they also work in older browsers. */
+/**
+ * Build options for pages that only draw recorded data. Such pages need no polyfills, so they also work in older
+ * browsers.
+ */
 export const forDrawing: BuildOptions = { ...forBrowser, inject: [] };
 
 /** Bundles one module or style sheet for a page, and returns the code. */

@@ -1,10 +1,10 @@
 /**
- * User interactions with the stage, the drawing of the cluster.
+ * User interactions with the stage. The stage is the drawing of the cluster.
  *
  * @module
  */
 
-/** Handlers for clicks and keys. A trace replay has none. */
+/** Handlers for mouse and keyboard input. A trace replay is read-only and has no handlers. */
 export interface StageActions {
   /** Toggles a node's power. */
   power(name: string): void;
@@ -20,8 +20,8 @@ export interface StageActions {
 
 /** A point of the drawing, in pixels. */
 export interface Point {
-  /** From the left. */
+  /** Distance from the left edge. */
   readonly x: number;
-  /** From the top. */
+  /** Distance from the top edge. */
   readonly y: number;
 }

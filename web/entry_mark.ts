@@ -1,7 +1,8 @@
 /// <reference lib="dom" />
 /**
- * Draws the entry that is being replicated, in the center of the stage. Its ring has one segment per node, facing that
- * node. A segment fills when the node has the entry, which shows the entry reaching a majority.
+ * Draws the entry that is being replicated, in the center of the stage. The entry is surrounded by a ring with one
+ * segment per node, and each segment faces its node. A segment fills when its node has the entry, so the user can watch
+ * the entry reach a majority.
  *
  * @module
  */

@@ -21,7 +21,10 @@ import type { ClusterStatus } from "../raft/service/status.ts";
 
 /** Delay between a response and the next request, in milliseconds. */
 const pollIntervalMs = 1_000;
-/** A node that takes longer counts as unreachable. This allows for the node's own wait for other members. */
+/**
+ * Request timeout, after which the node counts as unreachable. It includes time for the node to wait for the other
+ * members.
+ */
 const timeoutMs = 5_000;
 /** Maximum number of changes listed. */
 const listedNotes = 100;

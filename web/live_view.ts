@@ -8,9 +8,12 @@ import type { ClusterStatus, MemberReport, ServiceStatus } from "../raft/service
 
 /** A summary of the cluster's health. */
 export interface Verdict {
-  /** The sentence. */
+  /** The text of the summary. */
   readonly text: string;
-  /** Good: all members are running. Warning: a majority is running. Bad: the cluster is unavailable. */
+  /**
+   * `good` if all members are running, `warning` if only a majority is running, and `bad` if the cluster is
+   * unavailable.
+   */
   readonly kind: "good" | "warning" | "bad";
 }
 
@@ -21,7 +24,9 @@ function running(report: MemberReport): ServiceStatus | null {
   return report.kind === "up" && report.status.state === "running" ? report.status : null;
 }
 
-/** Returns the leader with the highest term; a leader of an earlier term has not yet learned that it was deposed. */
+/**
+ * Returns the leader with the highest term. Any leader with a lower term has been deposed, but does not know it yet.
+ */
 export function leaderOf({ members }: ClusterStatus): ServiceStatus | null {
   const leaders = members.map(running).filter((status) => status?.role === "leader");
   return leaders.reduce((one, other) => (one?.term ?? -1) > (other?.term ?? -1) ? one : other, null) ?? null;
@@ -64,7 +69,7 @@ function listed(words: readonly string[]): string {
   return words.length < 2 ? words.join("") : `${words.slice(0, -1).join(", ")} and ${words.at(-1)}`;
 }
 
-/** Returns the number of running members, as the page title. */
+/** Returns the page title, which states how many members are running. */
 export function summaryOf({ members }: ClusterStatus): string {
   const count = members.filter((member) => running(member) !== null).length;
   return `${count} of ${members.length} running`;

@@ -20,7 +20,7 @@ export class Logs {
   readonly #tape: Tape;
   readonly #indexes = html("div", { class: "cells" });
   readonly #rows = new Map<string, Row>();
-  /** Identifies what is drawn, to skip redundant redraws. */
+  /** A key for the currently drawn content, used to skip redundant redraws. */
   #shown = "";
 
   readonly #marked: number | null;

@@ -1,7 +1,8 @@
 /// <reference lib="dom" />
 /**
- * Draws messages in flight as marks that move along the links. Each kind has its own shape, and replies are outlined. A
- * message can be dragged: it continues from where it is released, and is lost if it is released far from its link.
+ * Draws messages in flight as marks that move along the links. Each kind of message has its own shape, and replies are
+ * drawn as outlines. The user can drag a message. It continues from the point where it is released, or is lost if that
+ * point is far from its link.
  *
  * @module
  */
@@ -11,12 +12,12 @@ import { countUntil, type Flight, flightsAt, type Tape } from "./tape.ts";
 
 /** Distance between a link and the lane of each direction, in pixels. */
 const laneOffset = 5;
-/** A message released farther than this from its link is lost, in pixels. */
+/** Distance from a link, in pixels, beyond which a released message is lost. */
 const lostBeyond = 45;
 /** How long a lost message stays visible, in simulated milliseconds. */
 const lossShownMs = 40;
 
-/** A message's kind, for its shape and color. */
+/** Returns the kind of a message, which determines its shape and color. */
 export function kindOf({ type, entries }: Pick<Flight, "type" | "entries">): string {
   if (type.includes("Vote")) return "vote";
   if (type.startsWith("InstallSnapshot")) return "snapshot";
@@ -143,7 +144,10 @@ export class MessageMarks {
     group.addEventListener("pointercancel", release);
   }
 
-  /** Loses a message released far from its link; otherwise it continues from the nearest point on the link. */
+  /**
+   * Handles the release of a dragged message. The message is lost if it is far from its link. Otherwise it continues
+   * from the nearest point on the link.
+   */
   #drop({ id, from, to, sentMs, endMs }: Flight, at: Point, actions: StageActions): void {
     const [start, end] = [this.#place(from), this.#place(to)];
     const [dx, dy] = [end.x - start.x, end.y - start.y];

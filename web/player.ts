@@ -1,7 +1,7 @@
 /// <reference lib="dom" />
 /**
- * The playback controls: play, pause, step, and a timeline for seeking. The past is replayed from the tape; at the end
- * of the tape, a live simulation is advanced.
+ * The playback controls: play, pause, step, and a timeline for seeking. The past is replayed from the tape (the
+ * recording). When playback reaches the end of the tape, the player advances the live simulation, if there is one.
  *
  * @module
  */
@@ -19,19 +19,21 @@ export interface Source {
   readonly beginMs: number;
   /** The last moment that can be shown: the end of the tape. */
   readonly endMs: number;
-  /** The interactions available to the user; null for a trace replay. */
+  /** The interactions available to the user, or null for a trace replay. */
   readonly actions: StageActions | null;
-  /** Runs the simulation until `untilMs`; null for a trace replay. */
+  /** Runs the simulation until `untilMs`. It is null for a trace replay. */
   readonly advance: ((untilMs: number) => Promise<void>) | null;
   /** The index of an entry to highlight in the logs, or null. */
   readonly marked: number | null;
 }
 
-/** Minimum time that a message in flight is visible at speed 1, in real milliseconds. */
+/** Minimum real time, in milliseconds, for which a message in flight is visible at playback speed 1. */
 const flightShownMs = 450;
 /** Simulated milliseconds per real millisecond while no message is in flight. */
 const idlePace = 0.15;
-/** Cap on the real time between two frames, in milliseconds, so that playback pauses in a background tab. */
+/**
+ * Maximum real time, in milliseconds, that is counted between two frames. It makes playback pause in a background tab.
+ */
 const longestFrameMs = 50;
 /** Maximum number of notes listed; older notes remain reachable through the timeline. */
 const listedNotes = 60;
@@ -135,7 +137,10 @@ export class Player {
     this.seek(untilMs);
   }
 
-  /** Returns a pace slow enough to follow the fastest message in flight. It speeds up gradually. */
+  /**
+   * Returns a playback pace that is slow enough to follow the fastest message in flight. The pace drops immediately,
+   * but rises gradually.
+   */
   #currentPace(): number {
     const durations = flightsAt(this.#source.tape, this.#viewMs).map(({ sentMs, endMs }) => endMs - sentMs);
     const wanted = durations.length === 0 ? idlePace : Math.min(idlePace, Math.min(...durations) / flightShownMs);

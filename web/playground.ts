@@ -10,7 +10,7 @@ import { type Scene, scenes } from "./scenes.ts";
 import { forgetBefore } from "./tape.ts";
 import { World } from "./world.ts";
 
-/** Length of the history that is kept, in simulated milliseconds. */
+/** Amount of simulated time, in milliseconds, for which the recording is kept. */
 const historyMs = 60_000;
 
 /** Statistics of the continuously writing client. */
@@ -78,7 +78,7 @@ class Show {
     return show;
   }
 
-  /** Applies a change to the current cluster, regardless of the moment being shown. */
+  /** Applies a change to the live cluster, even if an earlier moment is being shown. */
   act(change: () => void): void {
     this.#player.toEnd();
     change();

@@ -25,11 +25,15 @@ const blank: Omit<NodeFrame, "atMs"> = {
   timeout: null,
 };
 
-/** Election deadlines closer than this are the same deadline computed at different ticks; in milliseconds. */
+/**
+ * Tolerance for election deadlines, in milliseconds. Two deadlines within it count as the same deadline, computed at
+ * different ticks.
+ */
 const timeoutSlackMs = 30;
 
 /**
- * Records the nodes of `simulation` that the tape lists, until disposed of. Only one recording can be active at a time.
+ * Records the nodes of `simulation` that are listed in `tape.nodes`, until the result is disposed of. Only one
+ * recording can be active at a time.
  */
 export function record(simulation: Simulation, tape: Tape): Disposable {
   const recorder = new Recorder(simulation, tape);
@@ -75,8 +79,8 @@ class Recorder {
   readonly #simulation: Simulation;
   readonly #tape: Tape;
   /**
-   * The core of each node's current incarnation. A killed core runs until its next `await`, and those steps are
-   * ignored.
+   * The Raft core of each node's current incarnation. The core of a killed process keeps running until its next
+   * `await`, and the recorder ignores those steps.
    */
   readonly #cores = new Map<string, Raft>();
   readonly #dead = new WeakSet<Raft>();
@@ -179,7 +183,10 @@ class Recorder {
   }
 }
 
-/** Returns the terms of a log as runs, reusing the previous frame's runs if they are still valid. */
+/**
+ * Returns the terms of the log's entries in run-length encoding. Reuses the previous frame's runs if they are still
+ * valid.
+ */
 function runsOf({ log }: RaftState, former: NodeFrame): NodeFrame["runs"] {
   const { last } = log;
   const isContinued = former.last > 0 && log.termAt(former.last) === termAt(former, former.last);

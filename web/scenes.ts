@@ -1,6 +1,6 @@
 /**
- * Scripted scenes. The production code does the work; a scene only cuts power and links, drops messages and writes
- * keys.
+ * Scripted scenes for the playground. The nodes run the production code. A scene only cuts power and links, drops
+ * messages and writes keys.
  *
  * @module
  */
@@ -12,7 +12,7 @@ export interface Scene {
   readonly title: string;
   /** A description of what the scene shows. */
   readonly text: string;
-  /** The function that implements the behaviour shown. */
+  /** The function in Balsa's source code that implements the behaviour that the scene shows. */
   readonly source: { readonly file: string; readonly name: string };
   /** The cluster that the scene runs on. */
   readonly world: WorldOptions;
@@ -131,7 +131,7 @@ const figure8: Scene = {
     "later term can still be elected and overwrite it. A leader therefore commits only entries of its own term by " +
     "counting replicas; earlier entries are committed along with them.",
   source: { file: "raft/core/leader.ts", name: "advanceCommitIndex" },
-  // One entry in each message, so that they can be told apart.
+  // Send one entry per message, so that the scene can drop individual entries.
   world: { nodes: 5, seed: 3, server: { limits: { maxAppendEntries: 1 } } },
   async prepare(world) {
     for (const [name, timeoutJitter] of [["n1", 0], ["n2", 3], ["n3", 3], ["n4", 3], ["n5", 0.2]] as const) {
@@ -155,7 +155,7 @@ const figure8: Scene = {
     await world.sleep(30);
     world.powerOff("n5");
     world.narrate("(c) n5 loses power. n1 is back and leads again: its old entry reaches a third node.");
-    // Drop n1's new entry, which would commit the old one.
+    // Drop n1's new entry, because replicating it would commit the old entry.
     world.losesMessage = ({ type, ...message }) =>
       type === "AppendEntries" && "entries" in message && message.entries.some((entry) => entry.index > index);
     world.partition();

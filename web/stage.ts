@@ -13,7 +13,7 @@ import { latest, linkName, type NodeFrame, type Tape } from "./tape.ts";
 const nodeRadius = 26;
 const timerRadius = 33;
 const timerLength = 2 * Math.PI * timerRadius;
-/** Votes are drawn on a ring around their candidate, each facing its voter. */
+/** Radius of the ring around a candidate on which its votes are drawn. Each vote faces the node that cast it. */
 const voteRadius = 43;
 
 interface NodeMarks {
@@ -142,7 +142,10 @@ export class Stage {
     return group;
   }
 
-  /** Enter toggles the node's power; another node's digit toggles the link to that node. */
+  /**
+   * Handles a key press on a node. Enter toggles the node's power. A digit toggles the link to the node with that
+   * number.
+   */
   #press(name: string, event: KeyboardEvent): void {
     const other = this.#tape.nodes[Number(event.key) - 1];
     if (event.key === "Enter") this.#actions?.power(name);

@@ -1,6 +1,6 @@
 /**
- * A tape is the recording of a cluster over a span of time: written by `recorder.ts`, drawn by `stage.ts`. It is plain
- * data, so that a trace replay page can embed it as JSON.
+ * A tape is the recording of a cluster over a span of time. `recorder.ts` writes it, and `stage.ts` draws it. It is
+ * plain data, so that a trace replay page can embed it as JSON.
  *
  * @module
  */
@@ -10,33 +10,33 @@ export interface NodeFrame {
   /** Simulated time, in milliseconds. */
   readonly atMs: number;
   /**
-   * Off: the process is dead. Paused: it is suspended. Silent: it is unreachable. Stopped: it responds, but has left
-   * Raft.
+   * The state of the process. `off` means that it is dead, `paused` that it is suspended, and `silent` that it is
+   * unreachable. `stopped` means that it responds, but no longer takes part in Raft.
    */
   readonly power: "on" | "off" | "paused" | "silent" | "stopped";
-  /** Its role; a pre-candidate has not raised its term. */
+  /** The node's role. A pre-candidate has not incremented its term yet. */
   readonly role: "follower" | "preCandidate" | "candidate" | "leader";
-  /** Its term. */
+  /** The node's current term. */
   readonly term: number;
-  /** The candidate it voted for in that term. */
+  /** The candidate that the node voted for in the current term. */
   readonly votedFor: string | null;
-  /** The replies to its vote requests, by voter. */
+  /** The replies to the node's vote requests, by voter. */
   readonly votes: Readonly<Record<string, boolean>>;
-  /** Terms of its log, as runs: the first index of each, and the term. */
+  /** The terms of the log's entries, in run-length encoding. Each run holds its first index and its term. */
   readonly runs: readonly (readonly [from: number, term: number])[];
   /** The last entry's index. */
   readonly last: number;
   /** The commit index, as far as the node knows. */
   readonly commit: number;
-  /** The last index included in its snapshot. */
+  /** The last index included in the node's snapshot. */
   readonly snapshot: number;
-  /** When its election timer started and when it expires; null for a leader. */
+  /** The start and expiry times of the node's election timer, or null for a leader. */
   readonly timeout: readonly [fromMs: number, untilMs: number] | null;
 }
 
 /** A message between two nodes. */
 export interface Flight {
-  /** Unique on its tape. */
+  /** An id that is unique within the tape. */
   readonly id: number;
   /** The sender. */
   readonly from: string;
@@ -46,13 +46,13 @@ export interface Flight {
   readonly type: string;
   /** A short description. */
   readonly text: string;
-  /** Number of log entries that it carries. */
+  /** Number of log entries that the message carries. */
   readonly entries: number;
-  /** When it was sent. */
+  /** When the message was sent. */
   readonly sentMs: number;
-  /** When it arrives or is lost. */
+  /** When the message arrives or is lost. */
   endMs: number;
-  /** Whether it was lost. */
+  /** Whether the message was lost. */
   isLost: boolean;
 }
 
@@ -79,11 +79,11 @@ export interface Tape {
   readonly nodes: readonly string[];
   /** The frames of each node, in chronological order. */
   readonly frames: Readonly<Record<string, NodeFrame[]>>;
-  /** In the order in which they were sent. */
+  /** The messages, in the order in which they were sent. */
   readonly flights: Flight[];
-  /** In chronological order. */
+  /** The notes, in chronological order. */
   readonly notes: Note[];
-  /** In chronological order. */
+  /** The changes to the set of cut links, in chronological order. */
   readonly cuts: CutFrame[];
   /** Descriptions of the entries whose content is known, keyed by "index.term". */
   readonly labels: Record<string, string>;
@@ -91,9 +91,12 @@ export interface Tape {
 
 /** The data of a trace replay page. */
 export interface TraceReplay {
-  /** Names the run and its result. */
+  /** The page title, which names the run and its result. */
   readonly title: string;
-  /** The violation; empty if there was none. If it names an entry, that entry is highlighted in the logs. */
+  /**
+   * A description of the violation, or an empty string if there was no violation. If the description mentions a log
+   * entry, that entry is highlighted in the logs.
+   */
   readonly text: string;
   /** The invariant that was violated; may be empty. */
   readonly rule: string;
@@ -138,7 +141,7 @@ export function latest<Item extends { readonly atMs: number }>(items: readonly I
   return items[countUntil(items, ({ atMs }) => atMs, ms) - 1];
 }
 
-/** Bounds the search for messages in flight; older messages are not shown. */
+/** Maximum age of a message that is still shown, in milliseconds. It bounds the search for messages in flight. */
 const longestFlightMs = 5_000;
 
 /** Returns the messages in flight at `ms`. */
@@ -148,7 +151,7 @@ export function flightsAt({ flights }: Tape, ms: number): Flight[] {
   return flights.slice(from, countUntil(flights, sentMs, ms)).filter(({ endMs }) => endMs > ms);
 }
 
-/** The term of the entry at `index`; null when the log does not reach it. */
+/** Returns the term of the entry at `index`, or null if the log has no such entry. */
 export function termAt({ runs, last }: NodeFrame, index: number): number | null {
   if (index > last) return null;
   return runs.findLast(([from]) => from <= index)?.[1] ?? null;
@@ -156,15 +159,16 @@ export function termAt({ runs, last }: NodeFrame, index: number): number | null 
 
 /** The entry that the cluster is replicating. */
 export interface NewestEntry {
-  /** Its index in the logs. */
+  /** The entry's index in the logs. */
   readonly index: number;
-  /** Its term. */
+  /** The entry's term. */
   readonly term: number;
-  /** Names of the nodes that have it on disk, whether or not they are running. */
+  /** Names of the nodes that have the entry on disk, whether or not they are running. */
   readonly holders: readonly string[];
   /**
-   * Whether it can never be lost: either a node knows that it is committed, or it is on a majority and no log has a
-   * later term. If a log has a later term, it must be on all nodes (Figure 8 of the Raft paper).
+   * Whether the entry can never be lost. This is the case if a node knows that the entry is committed, or if the entry
+   * is on a majority and no log has a later term. If some log has a later term, an uncommitted entry is safe only when
+   * it is on all nodes (Figure 8 of the Raft paper).
    */
   readonly isSafe: boolean;
 }

@@ -19,7 +19,7 @@ export interface WorldOptions {
   readonly nodes: number;
   /** Seed for all randomness. */
   readonly seed: number;
-  /** More options for each server. */
+  /** Additional options for each server. */
   readonly server?: Pick<KvServerOptions, "limits" | "maxRaftState" | "timeoutMs">;
 }
 
@@ -29,7 +29,10 @@ const flightMs = { min: 10, max: 25 };
 /** Delay between two writes of {@link World.keepWriting}, in milliseconds. */
 const pauseMs = 25;
 
-/** Number of recent writes kept for labelling log entries; older writes are no longer in flight. */
+/**
+ * Number of recent writes that are kept for labelling log entries. Older writes are not needed, because they are no
+ * longer in flight.
+ */
 const maxNamed = 200;
 
 /** Size of the length prefix of a frame. */
@@ -50,8 +53,8 @@ export class World implements Disposable {
   /** Messages for which this returns true are dropped. */
   losesMessage: (message: Message, from: string, to: string) => boolean = () => false;
   /**
-   * Overrides the random part of a node's election timeout, in multiples of the minimum timeout; by default it is drawn
-   * from [0, 1). Takes effect when the node next hears of a new leader.
+   * Overrides the random part of each node's election timeout, as a multiple of the minimum timeout. By default that
+   * part is drawn from [0, 1). An override takes effect when the node next learns of a new leader.
    */
   readonly timeoutJitter = new Map<string, number>();
   readonly #options: WorldOptions;
@@ -196,7 +199,7 @@ export class World implements Disposable {
     if (this.#written.length > maxNamed) this.#written.shift();
   }
 
-  /** Writes, as a client that reaches every node. */
+  /** Writes a key through a client that can reach every node. */
   async put(key: string, value: string): Promise<string> {
     this.#rememberWrite(key, value);
     return await this.#call(`put ${key} ${shorten(value)}`, async () => {
@@ -205,7 +208,7 @@ export class World implements Disposable {
     });
   }
 
-  /** Reads, as a client that reaches every node. */
+  /** Reads a key through a client that can reach every node. */
   async get(key: string): Promise<string> {
     return await this.#call(`get ${key}`, async () => JSON.stringify(await this.#clerk.get(key)));
   }
@@ -289,7 +292,7 @@ export class World implements Disposable {
     flight.isLost = isLost;
   }
 
-  /** Labels the entries that a leader sends with the writes that they contain. */
+  /** Labels each entry that a leader sends, using the write that the entry contains. */
   #label(entries: readonly Entry[]): void {
     for (const entry of entries) {
       const name = `${entry.index}.${entry.term}`;
@@ -309,8 +312,8 @@ function asText(bytes: Uint8Array): string {
 }
 
 /**
- * Returns a string as encoded in a command. Including the CBOR length prefix of a short string avoids matching a
- * substring.
+ * Returns a string as it is encoded in a command. For a short string, the result includes the CBOR length prefix, so
+ * that it does not match part of a longer string.
  */
 function asEncoded(text: string): string {
   const bytes = new TextEncoder().encode(text);

@@ -7,7 +7,7 @@
  * then redoes some of them, either whole or torn at a 512-byte sector or at any byte, because a disk may write unsynced
  * data at any time.
  *
- * Names are durable only after a sync of the directory, even if the files were synced.
+ * File names are durable only after the directory has been synced, even if the files themselves were synced.
  *
  * @module
  */
@@ -15,12 +15,16 @@ import { Pool } from "../encoding/cbor_writer.ts";
 import type { SeededRandom } from "./seeded_random.ts";
 
 /**
- * Which unsynced changes survive a power failure: `none`; `all`; a `prefix` in the order of the writes, the last possibly torn;
- * or a `random` subset, each write complete, torn or missing.
+ * Selects which unsynced changes survive a power failure.
+ *
+ * - `none`: no change survives.
+ * - `all`: every change survives.
+ * - `prefix`: the earliest changes survive, and the last of them may be torn.
+ * - `random`: each write is independently kept, torn or lost.
  */
 export type CrashPolicy = "none" | "all" | "prefix" | "random";
 
-/** Decides whether one unsynced unit survives a power failure: a sector, a truncation, or a directory entry change. */
+/** Decides whether one unsynced sector, truncation or directory entry change survives a power failure. */
 export type Survives = (part: "sector" | "truncation" | "name") => boolean;
 
 /** Number of unsynced changes that power failures have destroyed. */
@@ -53,7 +57,7 @@ export class DiskDirectory {
   #pending: NumberedChange[] = [];
   /** Number of changes so far. */
   #changes = 0;
-  /** #durableNames contains the changes up to this one; #durableChange <= #changes. */
+  /** Number of the last change that #durableNames includes. It never exceeds #changes. */
   #durableChange = 0;
   #powerFailures = 0;
   /** Number of times all files were replaced by copies. */
@@ -64,7 +68,7 @@ export class DiskDirectory {
   exists = false;
   readonly #disk: number;
 
-  /** `disk` is the disk's number, which is part of its files' identity. */
+  /** `disk` is the number of the disk. It becomes part of the identity of each file. */
   constructor(disk: number) {
     this.#disk = disk;
   }
@@ -79,26 +83,26 @@ export class DiskDirectory {
     return this.#names.get(name);
   }
 
-  /** Bytes of all files. */
+  /** Total size of all files, in bytes. */
   get bytes(): number {
     let bytes = 0;
     for (const file of this.#names.values()) bytes += file.size;
     return bytes;
   }
 
-  /** Creates an empty file, unsynced. */
+  /** Creates an empty file. The change is not durable until the directory is synced. */
   create(name: string): DiskFile {
     const file = new DiskFile(`disk ${this.#disk}, copy ${this.#copies}`);
     this.#change({ kind: "create", name, file });
     return file;
   }
 
-  /** Renames an existing file, unsynced. */
+  /** Renames an existing file. The change is not durable until the directory is synced. */
   rename(from: string, to: string, file: DiskFile): void {
     this.#change({ kind: "rename", from, to, file });
   }
 
-  /** Removes a name, unsynced. */
+  /** Removes a file name. The change is not durable until the directory is synced. */
   remove(name: string): void {
     this.#change({ kind: "remove", name });
   }
@@ -109,7 +113,7 @@ export class DiskDirectory {
     const lastChange = this.#changes;
     const powerFailures = this.#powerFailures;
     return () => {
-      // A later sync may have completed first; it covers this one.
+      // If a later sync has completed first, it has already made these changes durable.
       if (powerFailures !== this.#powerFailures || lastChange <= this.#durableChange) return;
       this.#durableNames = covered;
       this.#durableChange = lastChange;
@@ -117,7 +121,10 @@ export class DiskDirectory {
     };
   }
 
-  /** Simulates a power failure, for names and then for each file. Adds lost and torn changes to `tally`. */
+  /**
+   * Simulates a power failure, first for the directory entries and then for the contents of each file. Adds the lost
+   * and torn changes to `tally`.
+   */
   crash(policy: CrashPolicy, random: SeededRandom, tally: CrashTally): void {
     this.#powerFailures++;
     const files = new Set([...this.#durableNames.values(), ...this.#names.values()]);
@@ -134,7 +141,7 @@ export class DiskDirectory {
     }
   }
 
-  /** Returns the files that a power failure would leave now; `survives` decides the outcome of each unsynced unit. */
+  /** Returns the files that a power failure would leave now. `survives` decides which unsynced changes are kept. */
   afterPowerFailure(survives: Survives): Map<string, Uint8Array> {
     const names = new Map(this.#durableNames);
     for (const { change } of this.#pending) if (survives("name")) applyChange(names, change);
@@ -206,7 +213,7 @@ interface PendingChange {
   readonly offset: number;
   /** The written bytes; empty for a truncation. */
   readonly bytes: Uint8Array;
-  /** The replaced bytes from `offset` on. */
+  /** The previous contents that the change replaced, starting at `offset`. */
   readonly before: Uint8Array;
   readonly sizeBefore: number;
   readonly sizeAfter: number;
@@ -219,7 +226,7 @@ const noBytes: Uint8Array = new Uint8Array(0);
 /** Memory for unsynced bytes, which are needed only briefly. */
 const changePool = new Pool();
 
-/** The contents of one file. Its name belongs to the directory. */
+/** The contents of one file. The directory stores the file's name. */
 export class DiskFile {
   /** See `StorageFile.identity`. */
   readonly identity: string;
@@ -231,7 +238,7 @@ export class DiskFile {
     this.identity = identity;
   }
 
-  /** Bytes in the file, as programs see it. */
+  /** Size of the file in bytes, as programs see it. */
   get size(): number {
     return this.#size;
   }
@@ -246,7 +253,7 @@ export class DiskFile {
     return this.#content.slice(Math.min(offset, this.#size), Math.min(offset + length, this.#size));
   }
 
-  /** Writes bytes, unsynced. A gap before them reads as zeros. */
+  /** Writes bytes without syncing them. If `offset` is past the end of the file, the gap reads as zeros. */
   write(offset: number, bytes: Uint8Array): void {
     const end = offset + bytes.length;
     this.#pending.push({
@@ -260,7 +267,7 @@ export class DiskFile {
     this.#put(offset, bytes);
   }
 
-  /** Shrinks or extends the file, unsynced. */
+  /** Shrinks or extends the file without syncing it. */
   truncate(size: number): void {
     this.#pending.push({
       offset: size,
@@ -273,7 +280,10 @@ export class DiskFile {
     this.#resize(size);
   }
 
-  /** Starts a sync. Calling the result makes all changes up to now durable, unless the power has failed since. */
+  /**
+   * Starts a sync, and returns a function that completes it. That function makes the changes from before the start
+   * durable, unless the power has failed in the meantime.
+   */
   beginSync(): () => void {
     const covered = new Set(this.#pending);
     return () => {
@@ -325,7 +335,7 @@ export class DiskFile {
     return tally;
   }
 
-  /** Returns the bytes that a power failure would leave now; `survives` decides the outcome of each unsynced unit. */
+  /** Returns the bytes that a power failure would leave now. `survives` decides which unsynced changes are kept. */
   afterPowerFailure(survives: Survives): Uint8Array {
     const file = new DiskFile();
     file.#put(0, this.#content.subarray(0, this.#size));
@@ -338,7 +348,7 @@ export class DiskFile {
     return file.read(0, Infinity);
   }
 
-  /** Replaces the contents, durably, to simulate damage. */
+  /** Durably replaces the contents, in order to simulate corruption. */
   replace(bytes: Uint8Array): void {
     this.#pending = [];
     this.#content = bytes.slice();
@@ -389,7 +399,10 @@ export class DiskFile {
     }
   }
 
-  /** Sometimes makes the new size durable before the bytes. The file then has zeros or old garbage in their place. */
+  /**
+   * Sometimes makes the new file size durable without the written bytes. The added range then contains zeros or
+   * garbage.
+   */
   #growMaybe(change: PendingChange, random: SeededRandom): void {
     const end = change.offset + change.bytes.length;
     if (end <= this.#size || random.chance(0.5)) return;
@@ -418,8 +431,9 @@ export class DiskFile {
 }
 
 /**
- * Returns the parts of a dropped change that later durable changes have not overwritten, since a program may rely on
- * data that it has rewritten. The file keeps the size that the later changes gave it.
+ * Returns the parts of a dropped change that later synced changes have not overwritten. The overwritten parts are
+ * excluded because a program may rely on data that it has written again. The file keeps the size that the later changes
+ * gave it.
  */
 function stillLost(dropped: PendingChange, synced: readonly PendingChange[]): PendingChange[] {
   const size = synced.at(-1)?.sizeAfter;

@@ -2,16 +2,16 @@
  * Per-frame network faults, with presets for the two unreliable networks in the tests of MIT 6.5840 ("the course").
  *
  * The bytes written to a simulated connection are split into frames, and a frame's first bytes identify it as a request
- * or a reply. Like the course's network, the simulated one counts and treats the two differently. The formats are
- * defined in
- * `wire/hello.ts`, `wire/message_codec.ts` and `wire/rpc.ts`.
+ * or a reply. Like the course's network, the simulated network counts requests and replies separately and applies
+ * different faults to them. The frame formats are defined in `wire/hello.ts`, `wire/message_codec.ts` and
+ * `wire/rpc.ts`.
  *
  * @module
  */
 import { type ConnectionRole, decodeHello } from "../wire/hello.ts";
 import type { SeededRandom } from "./seeded_random.ts";
 
-/** `other` is a handshake, a ping or an unknown frame. */
+/** The kind of a frame. Handshakes, pings and unknown frames are `other`. */
 export type FrameKind = "request" | "reply" | "other";
 
 /** Delays individual frames, so that later frames overtake them. */
@@ -22,11 +22,14 @@ export interface FrameDelay {
   readonly minMs: number;
   /** Range of the delay above `minMs`, in milliseconds. */
   readonly spreadMs: number;
-  /** `uniform` over the spread, or `low`: uniform below a bound that is itself uniform, so mostly small. */
+  /**
+   * Distribution of the delay. `uniform` is uniform over `spreadMs`. `low` favours short delays: it first draws a
+   * uniform upper bound, and then a uniform delay below that bound.
+   */
   readonly shape?: "uniform" | "low";
 }
 
-/** Faults of frames of one kind. Independent probabilities in [0, 1]; 0 by default. */
+/** Faults for one kind of frame. The probabilities are independent, lie in [0, 1], and default to 0. */
 export interface KindFaults {
   /** The frame is lost. */
   readonly drop?: number;
@@ -40,11 +43,11 @@ export interface KindFaults {
   readonly cut?: number;
 }
 
-/** Faults by kind of frame. Handshakes and pings have none. */
+/** Faults for each kind of frame. Handshakes and pings are never affected. */
 export interface FrameFaults {
-  /** For client requests, and for messages between peers that expect a reply. */
+  /** Faults for client requests, and for messages between peers that expect a reply. */
   readonly request?: KindFaults;
-  /** For replies. */
+  /** Faults for replies. */
   readonly reply?: KindFaults;
 }
 
@@ -56,7 +59,10 @@ export const courseUnreliable: FrameFaults = {
   reply: { drop: 0.1 },
 };
 
-/** The course's `LongReordering(true)`: two thirds of the replies arrive 200 to 2200 ms late, mostly less than 1200. */
+/**
+ * The course's `LongReordering(true)`: two thirds of the replies are delayed by 200 to 2200 ms, most of them by less
+ * than 1200 ms.
+ */
 export const courseLongReordering: FrameFaults = {
   reply: { delay: { probability: 2 / 3, minMs: 200, spreadMs: 2000, shape: "low" } },
 };
@@ -72,21 +78,21 @@ export function mergeFaults(first: FrameFaults, second: FrameFaults): FrameFault
 /** What the network does with one frame. */
 export type FrameVerdict =
   | { readonly kind: "drop" }
-  /** Part of it arrives, then the connection breaks. */
+  /** Part of the frame arrives, then the connection breaks. */
   | { readonly kind: "cut" }
   | {
     readonly kind: "deliver";
     /** Extra delay for this frame alone, in milliseconds; 0 for none. */
     readonly extraDelayMs: number;
-    /** Whether it arrives a second time. */
+    /** Whether the frame arrives a second time. */
     readonly duplicate: boolean;
     /** Whether a bit is flipped. */
     readonly corrupt: boolean;
   };
 
-/** A frame that arrives when `deliver` is called. */
+/** Holds a frame back until the interceptor calls `deliver`. */
 export interface HeldFrame {
-  /** Distinguishes it from a {@link FrameVerdict}. */
+  /** Distinguishes a held frame from a {@link FrameVerdict}. */
   readonly kind: "held";
   /** Called immediately with the function that delivers the frame. */
   readonly take: (deliver: () => void) => void;
@@ -127,16 +133,19 @@ function drawDelay(delay: FrameDelay, random: SeededRandom): number {
 /** Size of the length prefix of a frame. */
 const headerBytes = 4;
 
-/** First byte of an empty CBOR array: a ping. */
+/** First byte of an empty CBOR array, which is how a ping is encoded. */
 const emptyArray = 0x80;
 
-/** First byte of an array of one element: a numbered ping between peers, or its answer (`wire/frame.ts`). */
+/**
+ * First byte of a CBOR array with one element, which is how a numbered ping between peers and the reply to it are
+ * encoded (`wire/frame.ts`).
+ */
 const arrayOfOne = 0x81;
 
 /** Type codes of replies (`wire/message_codec.ts`): PreVoteReply, RequestVoteReply, … */
 const replyCodes: ReadonlySet<number> = new Set([2, 4, 6, 8, 11]);
 
-/** Returns the role in a connection's first frame, or null if it is not a hello. */
+/** Returns the role announced in a connection's first frame, or null if that frame is not a hello. */
 export function roleOfHello(frame: Uint8Array): ConnectionRole | null {
   const outcome = decodeHello(frame.subarray(headerBytes));
   return outcome.kind === "ok" ? outcome.hello.role : null;
@@ -149,7 +158,10 @@ export function kindOfFrame(frame: Uint8Array, role: ConnectionRole | null, isFr
   return replyCodes.has(frame[headerBytes + 1] ?? 0) ? "reply" : "request";
 }
 
-/** A larger length prefix means that the stream is not framed; the rest of it is passed through unchanged. */
+/**
+ * Maximum plausible frame length. A larger length prefix means that the stream is not framed, so the rest of the stream
+ * is passed through unchanged.
+ */
 const maxPlausibleLength = 64 * 1024 * 1024;
 
 const noBytes: Uint8Array = new Uint8Array(0);
@@ -157,7 +169,7 @@ const noBytes: Uint8Array = new Uint8Array(0);
 /** Receives either a whole frame, including its header, or unframed bytes. */
 type UnitReceiver = (unit: Uint8Array, isFrame: boolean) => void;
 
-/** Collects bytes until a frame is complete. Complete frames in one write are not copied. */
+/** Collects bytes until a frame is complete. A frame that is contained in a single write is not copied. */
 export class FrameSplitter {
   #partial: Uint8Array = noBytes;
   #isRaw: boolean;
@@ -167,12 +179,12 @@ export class FrameSplitter {
     this.#isRaw = !framing;
   }
 
-  /** Bytes of an incomplete frame. */
+  /** Number of buffered bytes that belong to an incomplete frame. */
   get pendingBytes(): number {
     return this.#partial.length;
   }
 
-  /** Processes written bytes, and passes on each complete unit. */
+  /** Processes written bytes, and calls `receive` with each complete frame or chunk of unframed bytes. */
   push(written: Uint8Array, receive: UnitReceiver): void {
     if (this.#isRaw) return receive(written, false);
     let bytes = written;

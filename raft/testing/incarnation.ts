@@ -12,7 +12,7 @@ export type LifeState = "running" | "paused" | "dead";
 
 /** One run of a process, from start to exit. */
 export class Incarnation {
-  /** The process and the number of this run, `n1#2`. */
+  /** The process name and the number of this run, such as `n1#2`. */
   readonly label: string;
   /** The process id; unique within a simulation. */
   readonly processId: number;
@@ -33,7 +33,7 @@ export class Incarnation {
     return this.#state;
   }
 
-  /** False once the process has been killed. From then on its calls must have no effect and never complete. */
+  /** False once the process has been killed. From then on, calls made by the process must have no effect and never complete. */
   get isAlive(): boolean {
     return this.#state !== "dead";
   }
@@ -67,7 +67,7 @@ export class Incarnation {
     this.#onKill.length = 0;
   }
 
-  /** Registers a callback for when the run is killed. Simulated devices use it to release their resources. */
+  /** Registers a callback to be called when the process is killed. Simulated devices use it to release their resources. */
   onKill(callback: (reason: KillReason) => void): void {
     this.#onKill.push(callback);
   }
@@ -85,7 +85,7 @@ export class Incarnation {
 }
 
 /**
- * How a run is killed. `process` is like SIGKILL: the operating system closes the connections and keeps the dirty
+ * How a process is killed. `process` is like SIGKILL: the operating system closes the connections and keeps the dirty
  * pages. `power` is a power failure: connections stay open at the remote end, and unsynced changes may be lost.
  */
 export type KillReason = "process" | "power";

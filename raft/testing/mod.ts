@@ -1,8 +1,9 @@
 /**
- * Runs a whole cluster in one process, in virtual time, from one seed. Clocks, network and disks are simulated; everything else
- * is the production code. A minute of a five-node cluster takes a tenth of a second. The same seed gives the same run, with all
- * its faults: processes killed or paused at any event, power failures during writes, links cut in one direction, frames lost,
- * delayed, duplicated or corrupted, and clocks that run too fast.
+ * Runs a whole cluster in one process, in virtual time, from one seed. The clocks, the network and the disks are
+ * simulated, and everything else is the production code. Simulating one minute of a five-node cluster takes a tenth of
+ * a second. The same seed gives the same run, including the same faults. Processes can be killed or paused at any
+ * event, power can fail during a write, links can be cut in one direction, and clocks can run too fast. Frames can be
+ * lost, delayed, duplicated or corrupted.
  *
  * To simulate your own program, take its clock, randomness, sockets and files from the {@link Platform} of its
  * {@link SimulatedProcess}. Do not read a real clock (the simulation throws), and do not depend on an unspecified

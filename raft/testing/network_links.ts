@@ -11,15 +11,17 @@ import type { SeededRandom } from "./seeded_random.ts";
 import type { Trace } from "./trace.ts";
 
 /**
- * The effect of a blocked link. `drop` silently loses everything, like a lossy middlebox or a disabled link in MIT
- * 6.5840. `hold` delivers everything in order once the link is unblocked, like TCP retransmission. `reset` breaks
- * connections and refuses new ones, like a firewall. `finish` does the same, but only to connections opened in this
- * direction, and closes them gracefully, like a proxy that exits; with both directions blocked, the remote process
- * appears to have died.
+ * The effect of a blocked link.
+ *
+ * - `drop` silently loses everything, like a lossy middlebox or a disabled link in MIT 6.5840.
+ * - `hold` delivers everything in order once the link is unblocked, like TCP retransmission.
+ * - `reset` breaks existing connections and refuses new connections, like a firewall.
+ * - `finish` is like `reset`, but affects only the connections that were opened in the blocked direction, and closes
+ *   them gracefully, like a proxy that exits. If both directions are blocked, the remote process appears to have died.
  */
 export type BlockMode = "drop" | "hold" | "reset" | "finish";
 
-/** A range of milliseconds; `minMs <= maxMs`. */
+/** A range of durations in milliseconds. `minMs` must not exceed `maxMs`. */
 export interface MsRange {
   /** The minimum. */
   readonly minMs: number;
@@ -47,11 +49,11 @@ export interface NetworkCounters {
   duplicated: number;
   /** Frames with a bit flipped. */
   corrupted: number;
-  /** Connections broken within a frame. */
+  /** Connections broken in the middle of a frame. */
   cut: number;
   /** Frames lost or held by blocked links. */
   blocked: number;
-  /** Connections broken other than by `close`. */
+  /** Connections that ended abnormally, without a call to `close`. */
   reset: number;
 }
 
@@ -74,15 +76,15 @@ function zeroCounters(): NetworkCounters {
 
 /** A machine on the network. */
 export class NetworkMachine {
-  /** The machine's name, usually that of the node on it. */
+  /** The machine's name, which is usually the name of the node that runs on it. */
   readonly name: string;
   /** A small integer that identifies the machine in the trace. */
   readonly number: number;
   /** Set while all links from and to other machines are blocked. */
   isolated: BlockMode | null = null;
-  /** Set while the machine has no power: it sends nothing, not even a reset. */
+  /** Set while the machine has no power. Such a machine sends nothing, not even a TCP reset. */
   isDown = false;
-  /** Requests sent to it, including lost ones. */
+  /** Number of requests sent to this machine, including requests that were lost. */
   requestsTo = 0;
 
   /** Created by {@link NetworkLinks}. */
@@ -160,8 +162,8 @@ class NetworkLinks {
   }
 
   /**
-   * Splits machines into groups that cannot reach each other, and replaces the previous partition. Machines in no group, such as
-   * clients, still reach all others.
+   * Splits machines into groups that cannot reach each other, and replaces the previous partition. A machine that is in
+   * no group, such as a client, can still reach every machine.
    */
   partition(groups: readonly (readonly string[])[], mode: BlockMode): void {
     for (const link of this.#links.values()) link.partitioned = null;
@@ -184,7 +186,10 @@ class NetworkLinks {
 
 /** Properties of a simulated network without faults. */
 export interface NetworkProfile {
-  /** One-way latency between machines, uniform in the range. Within a machine it is a tenth. */
+  /**
+   * One-way latency between machines, drawn uniformly from the range. Connections within one machine have a tenth of
+   * this latency.
+   */
   readonly latency: MsRange;
   /**
    * Bandwidth from one machine to another, in each direction; Infinity for no limit. Excess traffic is queued, as in a
@@ -192,11 +197,11 @@ export interface NetworkProfile {
    */
   readonly bytesPerSecond: number;
   /**
-   * Whether connections carry length-prefixed frames, which frame faults can affect. A frame is then sent when it is complete.
-   * Otherwise bytes are sent as they are written.
+   * Whether connections carry length-prefixed frames, which frame faults can affect. If true, a frame is sent once it
+   * is complete. Otherwise bytes are sent as they are written.
    */
   readonly framing: boolean;
-  /** Bytes that the two kernels buffer on a connection before `queuedBytes` grows. */
+  /** Number of bytes that the sending and receiving kernels buffer for a connection before `queuedBytes` grows. */
   readonly socketBufferBytes: number;
   /** Probability in [0, 1] that a read returns only 1 to 64 of the available bytes. */
   readonly fragmentProbability: number;
@@ -217,7 +222,7 @@ export const defaultNetworkProfile: NetworkProfile = {
   connectTimeoutMs: 127_000,
 };
 
-/** A frame about to be sent, for an interceptor. */
+/** Describes to an interceptor a frame that is about to be sent. */
 export interface FrameInfo {
   /** The sending machine. */
   readonly from: string;
@@ -236,7 +241,7 @@ export type FrameInterceptor = (frame: FrameInfo) => FrameVerdict | HeldFrame | 
 
 /** One direction of a connection. */
 export interface OpenPipe {
-  /** The link that it uses. */
+  /** The link that the pipe uses. */
   readonly link: NetworkLink;
   /** Called when the link was blocked or unblocked. */
   linkChanged(): void;
@@ -244,7 +249,7 @@ export interface OpenPipe {
 
 /** One end of a connection. */
 export interface OpenSocket {
-  /** The direction to which it writes. */
+  /** The pipe that this socket writes to. */
   readonly outgoing: OpenPipe | null;
   /** Breaks the connection. */
   break(reason: string): void;
@@ -263,7 +268,7 @@ export class NetworkCore {
   readonly trace: Trace;
   /** The network's random stream. */
   readonly random: SeededRandom;
-  /** The behaviour without faults. */
+  /** How the network behaves when there are no faults. */
   readonly profile: NetworkProfile;
   /** Machines and their links. */
   readonly links = new NetworkLinks();
@@ -273,7 +278,7 @@ export class NetworkCore {
   readonly readBuffer = new Uint8Array(readBufferBytes);
   /** All open sockets, in the order of their creation. */
   readonly openSockets = new Set<OpenSocket>();
-  /** Pipes with units held by a blocked link. Their sender may be dead. */
+  /** Pipes whose data is being held by a blocked link. The sender of such a pipe may already be dead. */
   readonly holdingPipes = new Set<OpenPipe>();
   /** The default frame faults, for links that do not override them. */
   faults: FrameFaults | null = null;
@@ -301,8 +306,8 @@ export class NetworkCore {
   }
 
   /**
-   * Reserves the link for `bytes` bytes, and returns their queueing plus transmission delay in milliseconds; 0 if
-   * bandwidth is unlimited.
+   * Reserves the link for `bytes` bytes. Returns the queueing delay plus the transmission delay in milliseconds, or 0
+   * if the bandwidth is unlimited.
    */
   departureMs(link: NetworkLink, bytes: number): number {
     const bytesPerSecond = link.bytesPerSecond ?? this.profile.bytesPerSecond;

@@ -25,11 +25,11 @@ const duplicateSpreadMs = 50;
 export interface ConnectionState {
   /** A small integer that identifies the connection in the trace. */
   readonly number: number;
-  /** The role announced in the hello; null until then. */
+  /** The role announced in the hello, or null before the hello has been sent. */
   role: ConnectionRole | null;
 }
 
-/** A frame or other bytes in transit; null for the end of the stream. */
+/** A unit of transmission: a frame, a chunk of unframed bytes, or null for the end of the stream. */
 export type Unit = Uint8Array | null;
 
 /** A socket at the end of a pipe. */
@@ -46,7 +46,7 @@ export interface PipeEnd {
 
 /** One direction of a connection. */
 export class Pipe implements OpenPipe {
-  /** The link that it uses. */
+  /** The link that the pipe uses. */
   readonly link: NetworkLink;
   readonly #core: NetworkCore;
   readonly #state: ConnectionState;
@@ -55,20 +55,23 @@ export class Pipe implements OpenPipe {
   readonly #receiver: PipeEnd;
   readonly #splitter: FrameSplitter;
   #frames = 0;
-  /** Bytes written that are neither read nor lost. */
+  /** Number of written bytes that have been neither read nor lost. */
   #unreadBytes = 0;
   /** Bytes written in the turn `#writeTurn`. */
   #turnBytes = 0;
   #writeTurn = -1;
-  /** Earliest arrival of the next units in order. */
+  /** Arrival time of the last units that were sent in order. Later in-order units cannot arrive before it. */
   #lastArrivalMs: number;
   /** The units sent in turn `#batchTurn`, which arrive together. */
   #batch: Unit[] = [];
   #batchTurn = -1;
-  /** Units held by a link blocked with `hold`, in order. While it is not empty, new arrivals queue behind them. */
+  /**
+   * Units held by a link that is blocked with `hold`, in order. As long as any unit is held, new arrivals are queued
+   * here too.
+   */
   #held: Unit[] = [];
   #isReleasing = false;
-  /** Set when a fault has cut the stream within a frame: all further bytes are lost. */
+  /** Set when a fault has cut the stream in the middle of a frame. All further bytes are lost. */
   #isCut = false;
 
   /** Used by `connectSockets`. */
@@ -256,7 +259,10 @@ export class Pipe implements OpenPipe {
     });
   }
 
-  /** Loses units if the link is blocked. With `hold` they travel on and are held on arrival. */
+  /**
+   * Drops the units if the link is blocked, and returns whether they were dropped. In `hold` mode they are not dropped,
+   * but held when they arrive.
+   */
   #isLostAtBlock(units: readonly Unit[]): boolean {
     const block = this.#block;
     if (block === null || block === "hold") return false;

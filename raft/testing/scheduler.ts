@@ -2,10 +2,12 @@
  * Virtual time: runs events in the order of their times, and skips the time between them.
  *
  * All microtasks run before the next event, so a chain of promises takes no virtual time. Each event runs in its own
- * `setImmediate`, because the runtime drains microtasks between two of them. Immediates are queued in batches: 64 at a time cost
- * 0.2 µs per event; one at a time, with a turn of the event loop each, 0.7 µs.
+ * `setImmediate` callback, because the runtime drains the microtask queue between two such callbacks. The callbacks are
+ * queued in batches for speed. An event costs 0.2 µs with batches of 64, compared with 0.7 µs if each event takes a
+ * full turn of the event loop.
  *
- * Nothing here reads a real clock, so a run depends only on the scheduled events, and so on the seed.
+ * The scheduler never reads a real clock. A run therefore depends only on the scheduled events, which in turn depend
+ * only on the seed.
  *
  * @module
  */
@@ -22,13 +24,15 @@ export type RunOutcome =
   /** No event is left. */
   | "idle";
 
-/** Thrown when the simulation cannot continue: an endless loop that takes no virtual time, or a nested run. */
+/**
+ * Thrown when the simulation cannot continue, because of a nested run or an endless loop that takes no virtual time.
+ */
 export class SchedulerError extends Error {
   /** The class name, for logs. */
   override readonly name = "SchedulerError";
 }
 
-/** More events than this at one virtual time count as an endless loop. */
+/** Maximum number of events at one instant of virtual time. Exceeding it is treated as an endless loop. */
 const maxEventsPerInstant = 1_000_000;
 
 /** Number of immediates queued together. */
@@ -49,11 +53,11 @@ export class Scheduler {
   #eventsRun = 0;
   #eventsAtThisInstant = 0;
   #activeRun: ActiveRun | null = null;
-  /** Number of queued immediates that have not run yet; 0 <= #queuedImmediates <= batchSize. */
+  /** Number of queued immediates that have not run yet. It is at most `batchSize`. */
   #queuedImmediates = 0;
   #failure: { readonly error: unknown } | null = null;
 
-  /** Adds the time of every event to the hash of `trace`. */
+  /** Creates a scheduler that adds the time of every event to the hash of `trace`. */
   constructor(trace: Trace | null = null) {
     this.#trace = trace;
   }
@@ -63,7 +67,7 @@ export class Scheduler {
     return this.#nowMs;
   }
 
-  /** Number of events run. Identifies a turn of the simulated event loop. */
+  /** Number of events that have run so far. It also identifies the current turn of the simulated event loop. */
   get eventsRun(): number {
     return this.#eventsRun;
   }
@@ -162,7 +166,7 @@ export class Scheduler {
 
 /** A callback scheduled for a virtual time. */
 class ScheduledEvent implements Timer {
-  /** When it is due, in virtual milliseconds. */
+  /** When the event is due, in virtual milliseconds. */
   readonly timeMs: number;
   /** Orders events with equal times; unique within its queue. */
   readonly sequence: number;
@@ -190,13 +194,13 @@ class ScheduledEvent implements Timer {
 const minimumCancelledToCompact = 256;
 
 /**
- * A min-heap of events by (time, sequence). Cancelled events stay in it until they reach the top or outnumber the
- * others.
+ * A min-heap of events, ordered by time and then by sequence number. Cancelled events stay in the heap until they reach
+ * the top or outnumber the live events.
  */
 export class EventQueue {
   #heap: ScheduledEvent[] = [];
   #nextSequence = 0;
-  /** Cancelled events still in the heap; 0 <= #cancelled <= #heap.length. */
+  /** Number of cancelled events that are still in the heap. */
   #cancelled = 0;
 
   /** Number of events that are not cancelled. */
@@ -210,7 +214,7 @@ export class EventQueue {
     const heap = this.#heap;
     let slot = heap.length;
     heap.push(event);
-    // Stop at an equal time: the new event has the largest sequence.
+    // Stop at a parent with the same time, because the new event has the largest sequence number.
     while (slot > 0) {
       const parentSlot = (slot - 1) >> 1;
       const parent = heap[parentSlot];

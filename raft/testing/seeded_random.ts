@@ -1,9 +1,9 @@
 /**
  * Random numbers from a seed, split into named streams. Each consumer has its own stream, so adding a consumer or
- * drawing more numbers does not affect the others, and an old seed still reproduces its bug.
+ * drawing more numbers does not affect the other consumers, and an old seed still reproduces the bug that it found.
  *
- * The generator is sfc32 ("small fast counting", Chris Doty-Humphrey, PractRand): 128 bits of state, 32-bit operations only,
- * so it gives the same numbers on every machine.
+ * The generator is sfc32 ("small fast counting", Chris Doty-Humphrey, PractRand). It has 128 bits of state and uses
+ * only 32-bit operations, so it gives the same numbers on every machine.
  *
  * @module
  */
@@ -17,7 +17,7 @@ export class SeededRandom implements Random {
   #c: number;
   #counter = 1;
 
-  /** Equal seeds give equal numbers; neighbouring seeds give unrelated ones. */
+  /** Creates a generator. Equal seeds give equal sequences, and neighbouring seeds give unrelated sequences. */
   constructor(seed: number | string) {
     this.#path = String(seed);
     this.#a = hashText(this.#path, 0x243f6a88);
@@ -26,7 +26,10 @@ export class SeededRandom implements Random {
     for (let round = 0; round < 12; round++) this.uint32();
   }
 
-  /** Returns an independent generator. It depends only on this one's seed and `name`, not on numbers already drawn. */
+  /**
+   * Returns an independent generator. Its sequence depends only on this generator's seed and on `name`, not on the
+   * numbers already drawn.
+   */
   stream(name: string): SeededRandom {
     return new SeededRandom(`${this.#path}/${name}`);
   }
@@ -51,27 +54,27 @@ export class SeededRandom implements Random {
     return bound <= 1 ? 0 : Math.floor(this.next() * bound);
   }
 
-  /** Returns a uniform number in [minimum, maximum); `minimum` if both are equal. */
+  /** Returns a uniform number in [minimum, maximum), or `minimum` if the two bounds are equal. */
   between(minimum: number, maximum: number): number {
     return minimum + this.next() * (maximum - minimum);
   }
 
   /**
-   * Returns the milliseconds until the next event of a Poisson process with a rate of `perMinute`. Rounded to
-   * microseconds, because runtimes differ in the last bit of a logarithm.
+   * Returns the time in milliseconds until the next event of a Poisson process with `perMinute` events per minute. The
+   * result is rounded to microseconds, because runtimes differ in the last bit of a logarithm.
    */
   pauseMs(perMinute: number): number {
     return Math.round(-Math.log(1 - this.next()) * 60_000_000 / perMinute) / 1000;
   }
 
-  /** Returns true with the given probability. Draws no number for 0 and 1. */
+  /** Returns true with the given probability. If the probability is 0 or 1, no random number is consumed. */
   chance(probability: number): boolean {
     if (probability <= 0) return false;
     if (probability >= 1) return true;
     return this.next() < probability;
   }
 
-  /** Returns a random item. Throws if there is none. */
+  /** Returns a random item. Throws if the array is empty. */
   pick<T>(items: readonly T[]): T {
     const item = items[this.integer(items.length)];
     if (item === undefined) throw new RangeError("Cannot pick from an empty list");

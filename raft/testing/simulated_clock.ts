@@ -11,7 +11,8 @@ import type { Scheduler } from "./scheduler.ts";
 export const simulationEpochMs = 1_767_225_600_000;
 
 /**
- * Local times closer than this, in milliseconds, count as equal, because converting between rates has rounding errors.
+ * Tolerance for comparing local times, in milliseconds. It is needed because converting between clock rates causes
+ * rounding errors.
  */
 const roundingMs = 1e-6;
 
@@ -50,7 +51,7 @@ export class SimulatedTime {
     return Math.floor(simulationEpochMs + this.#wallOffsetMs + this.monotonicMs());
   }
 
-  /** Changes the clock's rate (drift), also for pending timers. */
+  /** Changes the clock's rate to simulate drift. The change also affects pending timers. */
   setRate(rate: number): void {
     if (!(rate > 0 && rate < Infinity)) throw new RangeError(`Cannot set the clock's rate: ${rate} is not above 0`);
     this.#anchorLocalMs = this.monotonicMs();
@@ -64,7 +65,7 @@ export class SimulatedTime {
   }
 }
 
-/** A machine's clock for one process. */
+/** The clock of a machine, as seen by one process. */
 export class SimulatedClock implements Clock {
   readonly #scheduler: Scheduler;
   readonly #time: SimulatedTime;
@@ -87,7 +88,7 @@ export class SimulatedClock implements Clock {
     return this.#time.wallMs();
   }
 
-  /** Calls `callback` once, `delayMs` of the machine's time from now, unless the process has died. */
+  /** Calls `callback` once after `delayMs` of the machine's local time, unless the process has died by then. */
   after(delayMs: number, callback: () => void): Timer {
     return new ClockTimer(this.#scheduler, this.#time, this.#incarnation, Math.max(0, delayMs), callback);
   }

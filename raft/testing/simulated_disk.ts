@@ -19,7 +19,7 @@ import type { Trace } from "./trace.ts";
 /** An operation of a disk. */
 export type DiskOperation = "read" | "write" | "truncate" | "sync" | "metadata" | "syncDirectory";
 
-/** The number of each operation in the trace. */
+/** The code that represents each operation in the trace. */
 const diskOperationCodes: Readonly<Record<DiskOperation, number>> = {
   read: 1,
   write: 2,
@@ -43,11 +43,11 @@ export interface DiskLatency {
 
 /** How a simulated disk behaves. */
 export interface DiskProfile {
-  /** Reads, writes, truncations and metadata, which the page cache serves. */
+  /** Latency of the operations that the page cache serves: reads, writes, truncations and metadata operations. */
   readonly cached: DiskLatency;
-  /** Reads that the page cache does not serve; same as `cached` by default. */
+  /** Latency of reads, to simulate page cache misses. Defaults to `cached`. */
   readonly read?: DiskLatency;
-  /** Syncs of files and directories. */
+  /** Latency of file and directory syncs. */
   readonly sync: DiskLatency;
   /** Size of the disk in bytes. Writes beyond it fail with ENOSPC. */
   readonly capacityBytes: number;
@@ -64,25 +64,29 @@ export const defaultDiskProfile: DiskProfile = {
 export const instantDiskProfile: DiskProfile = { ...defaultDiskProfile, sync: { minMs: 0, maxMs: 0 } };
 
 /**
- * The effect of a fault: `error` fails the operation without effect (a failed sync drops unsynced changes); `short` writes a
- * part and fails; `lost` does nothing and reports success; `misdirected` writes to another offset and reports success; `flip`
- * flips one bit of what is read or written and reports success.
+ * The effect of a fault.
+ *
+ * - `error` makes the operation fail without effect. A failed sync also drops the unsynced changes.
+ * - `short` writes part of the data and then fails.
+ * - `lost` does nothing and reports success.
+ * - `misdirected` writes to another offset and reports success.
+ * - `flip` flips one bit of the data that is read or written, and reports success.
  */
 export type DiskFaultEffect = "error" | "short" | "lost" | "misdirected" | "flip";
 
 /** A planned fault. */
 export interface DiskFault {
-  /** The kind of operation that it affects. */
+  /** The kind of operation that the fault affects. */
   readonly operation: DiskOperation;
-  /** Its effect. */
+  /** What the fault does to the operation. */
   readonly effect: DiskFaultEffect;
-  /** Affects only files whose name matches; all by default. */
+  /** Restricts the fault to files whose name matches. By default it applies to all files. */
   readonly name?: RegExp;
-  /** Number of matching operations that succeed first; 0 by default. */
+  /** Number of matching operations that succeed before the fault occurs. Default: 0. */
   readonly skip?: number;
-  /** Number of operations that it then affects; 1 by default. */
+  /** Number of operations that the fault affects. Default: 1. */
   readonly times?: number;
-  /** Probability for each matching operation, in [0, 1]; 1 by default. */
+  /** Probability that the fault affects a matching operation, in [0, 1]. Default: 1. */
   readonly probability?: number;
   /** The error that the program gets; EIO by default. */
   readonly code?: DiskErrorCode;
@@ -143,7 +147,7 @@ function drawLatencyMs(latency: DiskLatency, random: SeededRandom): number {
   return random.chance(latency.stallProbability ?? 0) ? plainMs + random.next() * (latency.stallMs ?? 0) : plainMs;
 }
 
-/** A disk operation, for an observer. */
+/** Describes a disk operation to an observer. */
 export interface DiskEvent {
   /** The operation's sequence number on this disk, starting at 1. */
   readonly number: number;
@@ -151,7 +155,10 @@ export interface DiskEvent {
   readonly operation: DiskOperation;
   /** The file, or "" for a directory. */
   readonly name: string;
-  /** `before` the operation takes effect, or `after` it takes effect but before its caller gets the result. */
+  /**
+   * `before` if the operation has not taken effect yet. `after` if it has, but its caller has not yet received the
+   * result.
+   */
   readonly phase: "before" | "after";
 }
 
@@ -166,7 +173,7 @@ export class SimulatedDisk {
   profile: DiskProfile;
   /** The planned faults. */
   readonly faults: DiskFaultPlan;
-  /** Called for every operation. May kill the process, which then never gets the result. */
+  /** Called for every operation. The observer may kill the process, which then never gets the result. */
   observer: ((event: DiskEvent) => void) | null = null;
   /** Number of operations. */
   operations = 0;
@@ -198,7 +205,7 @@ export class SimulatedDisk {
     this.faults.add(fault);
   }
 
-  /** Simulates a power failure; see {@link CrashPolicy}. The processes must be dead. */
+  /** Simulates a power failure; see {@link CrashPolicy}. All processes that use the disk must be dead. */
   crash(policy: CrashPolicy): void {
     this.#trace.mixText(policy);
     for (const directory of this.#directories.values()) directory.crash(policy, this.#random, this.crashTally);
@@ -258,7 +265,7 @@ export class SimulatedDisk {
     return hasRoom;
   }
 
-  /** Bytes of all files. */
+  /** Total size of all files, in bytes. */
   get usedBytes(): number {
     let used = 0;
     for (const directory of this.#directories.values()) used += directory.bytes;
@@ -356,7 +363,7 @@ function isSync(operation: DiskOperation): boolean {
   return operation === "sync" || operation === "syncDirectory";
 }
 
-/** Returns a promise that never settles, for a dead process. */
+/** Returns a promise that never settles. Operations of a dead process return such a promise. */
 function never<T>(): Promise<T> {
   return new Promise(() => {});
 }

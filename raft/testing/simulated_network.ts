@@ -1,6 +1,6 @@
 /**
- * A network in memory and virtual time. It simulates sockets, so the production code for transport and RPC runs on it, with
- * handshakes, keepalives and reconnects.
+ * A network that runs in memory and in virtual time. It simulates sockets, so the production transport and RPC code
+ * runs on it, including handshakes, keepalives and reconnects.
  *
  * Machines and individual link directions can be blocked, partitioned and healed; see {@link BlockMode}. Individual
  * frames can be lost, delayed, reordered, duplicated, corrupted or truncated; see {@link FrameFaults}.
@@ -25,7 +25,7 @@ import type { SeededRandom } from "./seeded_random.ts";
 import { ConnectAttempt, type ListeningPort, type PortDirectory } from "./simulated_socket.ts";
 import type { Trace } from "./trace.ts";
 
-/** The first port chosen for port 0. */
+/** The first port that is assigned when a process listens on port 0. */
 const firstEphemeralPort = 49_152;
 
 /** The network between all simulated machines. */
@@ -50,14 +50,14 @@ export class SimulatedNetwork implements PortDirectory {
     return this.#core.links.machine(name).requestsTo;
   }
 
-  /** Returns the network for a process on the machine `name`. Its ports and connections close when the process dies. */
+  /** Returns the network for a process on the machine `name`. When the process dies, its ports and connections close. */
   endpoint(name: string, incarnation: Incarnation): Network {
     const machine = this.#core.links.machine(name);
     machine.isDown = false;
     return new Endpoint(this.#core, this, machine, incarnation);
   }
 
-  /** Sets the frame faults of all links; null for none. */
+  /** Sets the frame faults of all links. Pass null to disable them. */
   setFaults(faults: FrameFaults | null): void {
     this.#core.faults = faults;
   }
@@ -77,7 +77,7 @@ export class SimulatedNetwork implements PortDirectory {
     this.#core.links.link(from, to).bytesPerSecond = bytesPerSecond;
   }
 
-  /** Calls `interceptor` for every frame before the configured faults apply; null for none. */
+  /** Calls `interceptor` for every frame before the configured faults apply. Pass null to remove the interceptor. */
   intercept(interceptor: FrameInterceptor | null): void {
     this.#core.interceptor = interceptor;
   }
@@ -88,7 +88,9 @@ export class SimulatedNetwork implements PortDirectory {
     this.#changed(`block ${from} -> ${to} ${mode}`);
   }
 
-  /** Unblocks one direction of a link. A partition or a disconnected machine still blocks it. */
+  /**
+   * Reverses {@link block}. The link stays blocked if it crosses a partition or if one of its machines is disconnected.
+   */
   unblock(from: string, to: string): void {
     this.#core.links.link(from, to).blocked = null;
     this.#changed(`unblock ${from} -> ${to}`);

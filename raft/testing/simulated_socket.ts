@@ -44,7 +44,7 @@ interface ConnectRequest {
   readonly failed: (error: unknown) => void;
 }
 
-/** One attempt, from the first packet to the connected socket. */
+/** One connection attempt, from the first packet to the connected socket. */
 export class ConnectAttempt {
   readonly #core: NetworkCore;
   readonly #ports: PortDirectory;
@@ -171,7 +171,7 @@ class SimulatedSocket implements Socket, PipeEnd, OpenSocket {
   #isOver = false;
   #remoteEnd: string | null = null;
 
-  /** Joined in pairs by {@link connectSockets}. */
+  /** Creates an unconnected socket. {@link connectSockets} joins two sockets into a connection. */
   constructor(core: NetworkCore, incarnation: Incarnation, remoteAddress: string) {
     this.#core = core;
     this.incarnation = incarnation;
@@ -179,7 +179,10 @@ class SimulatedSocket implements Socket, PipeEnd, OpenSocket {
     core.sockets(incarnation).add(this);
   }
 
-  /** The bytes written in this turn, or the unread bytes that exceed the kernels' buffers if that is more. */
+  /**
+   * The larger of two amounts: the bytes written in this turn, and the unread bytes that do not fit into the kernel
+   * buffers.
+   */
   get queuedBytes(): number {
     const pipe = this.#outgoing;
     if (pipe === null || this.#isOver) return 0;
@@ -191,7 +194,7 @@ class SimulatedSocket implements Socket, PipeEnd, OpenSocket {
     return this.#isOver;
   }
 
-  /** The direction to which this end writes. */
+  /** The pipe that this socket writes to. */
   get outgoing(): Pipe | null {
     return this.#outgoing;
   }
@@ -255,7 +258,7 @@ class SimulatedSocket implements Socket, PipeEnd, OpenSocket {
       const view = this.#core.readBuffer.subarray(0, length);
       this.#incomingPipe?.hasBeenRead(length);
       this.#handler.data(view);
-      // The view is valid only during the call. Overwrite it, so that tests detect a handler that keeps it.
+      // The data is valid only during the call. Overwrite it, so that tests detect a handler that keeps a reference.
       view.fill(0xdb);
     }
     if (this.#remoteEnd !== null && this.#incoming.length === 0) this.#finishNow(this.#remoteEnd);

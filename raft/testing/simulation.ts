@@ -2,8 +2,8 @@
  * A simulation driven by one seed: virtual time, machines with disks, and a network between them. Each machine runs one
  * process, which can be killed, paused and restarted; the machine's disk and clock outlive it.
  *
- * While a simulation runs, a guard makes real clocks, timers and random number generators throw an error that names the
- * replacement, because a single such call would make the run nondeterministic.
+ * While a simulation runs, a guard makes real clocks, timers and random number generators throw, because a single call
+ * to them would make the run nondeterministic. The error says what to use instead.
  *
  * @module
  */
@@ -29,13 +29,13 @@ export interface SimulationOptions {
   readonly network?: Partial<NetworkProfile>;
   /** Properties of the disks. A machine's profile takes precedence. */
   readonly disk?: Partial<DiskProfile>;
-  /** Whether the trace keeps readable lines. */
+  /** Whether the trace also records the events as human-readable lines. */
   readonly record?: boolean;
   /** Whether real clocks, timers and randomness throw while the simulation runs; true by default. */
   readonly guard?: boolean;
 }
 
-/** Thrown when a simulation does not finish, or does not reach a condition, in time. */
+/** Thrown when a simulation fails to finish or to reach a condition within its time limit. */
 export class SimulationError extends Error {
   /** The class name, for logs. */
   override readonly name = "SimulationError";
@@ -47,13 +47,13 @@ export class Simulation implements SimulatedWorld, Disposable {
   readonly seed: number | string;
   /** Virtual time. */
   readonly scheduler: Scheduler;
-  /** The trace of the run; `trace.hash` is equal in two runs of a seed. */
+  /** The trace of the run. Two runs with the same seed have the same `trace.hash`. */
   readonly trace: Trace;
-  /** The root of all random numbers. Use `random.stream(name)` for your own consumer. */
+  /** The root random number generator. Call `random.stream(name)` to get an independent generator for your own code. */
   readonly random: SeededRandom;
   /** The network between the machines, with its faults. */
   readonly network: SimulatedNetwork;
-  /** An accurate clock that is unaffected by kills, for the code that drives the simulation. */
+  /** The clock for the code that drives the simulation. It does not drift, and killing a process does not affect it. */
   readonly clock: Clock;
   readonly #processes = new Map<string, SimulatedProcess>();
   readonly #disk: Partial<DiskProfile>;
@@ -107,7 +107,7 @@ export class Simulation implements SimulatedWorld, Disposable {
    */
   async run<T>(main: () => Promise<T>, options: { readonly timeoutMs?: number } = {}): Promise<T> {
     const timeoutMs = options.timeoutMs ?? 3_600_000;
-    // An object, because the compiler does not see assignments to a variable in the callbacks.
+    // The result is wrapped in an object, because the compiler does not see assignments to a variable in callbacks.
     const result: { settled: PromiseSettledResult<T> | null } = { settled: null };
     const start = (): void => {
       main().then(
@@ -129,8 +129,8 @@ export class Simulation implements SimulatedWorld, Disposable {
   }
 
   /**
-   * Runs until the condition holds, which is checked before every event. Rejects with {@link SimulationError} after `timeoutMs` of
-   * virtual time. `what` names the condition in the error.
+   * Runs until the condition holds. The condition is checked before every event. Rejects with {@link SimulationError}
+   * after `timeoutMs` of virtual time. `what` describes the condition in the error message.
    */
   async runUntil(condition: () => boolean, timeoutMs: number, what = "the condition"): Promise<void> {
     const outcome = await this.#run(condition, this.nowMs + timeoutMs);
@@ -160,12 +160,12 @@ export class Simulation implements SimulatedWorld, Disposable {
   }
 }
 
-/** Heap limit of every simulated process: V8's default on most machines. */
+/** Heap limit of every simulated process. This is V8's default on most machines. */
 const heapLimitBytes = 4 * 1024 ** 3;
 
 /** How a process is killed. */
 export type KillOptions =
-  /** Like `kill -9`: the operating system closes its connections and keeps all its writes, synced or not. */
+  /** Like `kill -9`: the operating system closes the process's connections and keeps all its writes, synced or not. */
   | { readonly kind: "process" }
   /** The machine loses power: it stops sending, and `disk` decides which unsynced changes survive (`random` by default). */
   | { readonly kind: "power"; readonly disk?: CrashPolicy };
@@ -174,7 +174,7 @@ export type KillOptions =
 export interface MachineProfile {
   /** Local milliseconds per millisecond of virtual time; 1 by default. */
   readonly clockRate?: number;
-  /** How far the wall clock is ahead, in milliseconds; 0 by default. */
+  /** Number of milliseconds by which the wall clock is ahead of the correct time; 0 by default. */
   readonly wallOffsetMs?: number;
   /** Properties of the disk. */
   readonly disk?: Partial<DiskProfile>;
@@ -186,7 +186,7 @@ export interface SimulatedWorld {
   readonly scheduler: Scheduler;
   /** The trace of the run. */
   readonly trace: Trace;
-  /** The root of all random numbers. */
+  /** The root random number generator. */
   readonly random: SeededRandom;
   /** The network between the machines. */
   readonly network: SimulatedNetwork;
@@ -215,7 +215,7 @@ export class SimulatedProcess {
     this.disk = new SimulatedDisk(scheduler, trace, random.stream(`disk/${name}`), number, profile.disk);
   }
 
-  /** The state of the process; `dead` also before its first start. */
+  /** The state of the process. A process that has never been started is `dead`. */
   get state(): LifeState {
     return this.#incarnation?.state ?? "dead";
   }
@@ -280,7 +280,7 @@ export class SimulatedProcess {
   }
 }
 
-/** A real clock, timer or source of randomness was used inside a simulation. */
+/** Thrown when a real clock, timer or source of randomness is used inside a simulation. */
 export class RealWorldError extends Error {
   /** The class name, for logs. */
   override readonly name = "RealWorldError";
@@ -324,7 +324,8 @@ let depth = 0;
 let restore: (() => void)[] = [];
 
 /**
- * Enables the guard against real clocks, timers and randomness. Calls nest; each needs a matching {@link lowerGuard}.
+ * Enables the guard against real clocks, timers and randomness. Calls may be nested, and each call needs a matching
+ * {@link lowerGuard}.
  */
 export function raiseGuard(): void {
   if (depth++ > 0) return;

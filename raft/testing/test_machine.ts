@@ -39,13 +39,13 @@ import type { SeededRandom } from "./seeded_random.ts";
 import { Simulation } from "./simulation.ts";
 
 /**
- * Calls `onApplied` after each command with its number and a digest of its result and the whole state. If two replicas
- * report different digests for the same command, they have diverged. When only the leader executes commands and the
- * replicas apply its changes, the call follows each batch of changes, with the number of the last command and a null
- * command.
+ * Calls `onApplied` after each command, with the command's number and a digest of the result and the whole state. If
+ * two replicas report different digests for the same command, they have diverged. When only the leader executes
+ * commands and the replicas apply its changes, `onApplied` is called after each batch of changes instead. It then
+ * receives the number of the last command in the batch, and null as the command.
  *
- * The state's digest is computed from the bytes of a snapshot. The node also compares it before taking a snapshot and
- * after restoring it, which detects an incomplete restore immediately.
+ * The digest of the state is computed from the bytes of a snapshot. The node also compares the digest from before a
+ * snapshot with the digest after restoring that snapshot, which detects an incomplete restore immediately.
  */
 export function observe<Command, Result, Query, Answer>(
   machine: ServedMachine<Command, Result, Query, Answer>,
@@ -87,7 +87,7 @@ export type MachineCall<Commands> = {
     : never;
 }[keyof Commands];
 
-/** Number and seeds of a test's runs. */
+/** Selects how many runs a test has, and which seeds they use. */
 export interface MachineTestRuns {
   /** Number of runs, each with different faults; 20 by default. */
   readonly seeds?: number;
@@ -106,7 +106,7 @@ export interface MachineTest<State extends object, Commands extends Record<strin
   readonly invariant?: (state: State) => boolean;
 }
 
-/** A test of a machine that takes and restores its own snapshots. */
+/** A test of a state machine that takes and restores its own snapshots. */
 export interface ServedMachineTest<Command, Result, Query, Answer, Machine> extends MachineTestRuns {
   /** Returns a new machine, as for `Service`. Equal states must have equal snapshots. */
   readonly machine: () => Machine & ServedMachine<Command, Result, Query, Answer>;
@@ -118,7 +118,7 @@ export interface ServedMachineTest<Command, Result, Query, Answer, Machine> exte
 
 /** A command that a node has executed. */
 export interface Applied {
-  /** The command's number; null for a speculative execution on the leader, which other replicas do not repeat. */
+  /** The command's number. It is null for a speculative execution on the leader, which other replicas do not repeat. */
   readonly number: number | null;
   /** Digest of the result and of the state after the command. */
   readonly digest: number;
@@ -130,7 +130,7 @@ export interface Applied {
 
 /** A node under test. */
 export interface TestedNode {
-  /** Executes the next command. Rejects with a {@link MachineTestError} if it is invalid. */
+  /** Executes the next command. Rejects with a {@link MachineTestError} if the command is invalid. */
   call(random: SeededRandom): Promise<unknown>;
   /** Resolves when the node has applied all acknowledged commands. */
   caughtUp(): Promise<unknown>;
@@ -145,7 +145,7 @@ export class MachineTestError extends Error {
   override readonly name = "MachineTestError";
 }
 
-/** Returns a function that starts nodes like `replicate()`. */
+/** Returns a function that starts a node in the same way as `replicate()`. */
 export function replicatedNodes<State extends object, Commands extends Record<string, ReplicatedCommand<State>>>(
   { machine: { state, commands }, command, invariant = () => true }: MachineTest<State, Commands>,
 ): StartNode {
@@ -187,7 +187,7 @@ export function replicatedNodes<State extends object, Commands extends Record<st
   };
 }
 
-/** Returns a function that starts nodes that serve a machine. */
+/** Returns a function that starts a node as a `Service` for the test's state machine. */
 export function servedNodes<Command, Result, Query, Answer, Machine>(
   { machine: make, command, invariant = () => true }: ServedMachineTest<Command, Result, Query, Answer, Machine>,
 ): StartNode {
@@ -216,7 +216,8 @@ export function servedNodes<Command, Result, Query, Answer, Machine>(
 }
 
 /**
- * Runs `run` with simulated global clocks and randomness, which commands may use, so that a seed reproduces its run.
+ * Calls `run` with the global clocks and random number generators replaced by simulated versions. Commands may use
+ * these globals, and the same seed must still give the same run.
  */
 function withPlatform<Result>(platform: Platform, run: () => Result): Result {
   const { clock, random } = platform;
@@ -271,22 +272,25 @@ const peers = { n1: "10.0.0.1:7001", n2: "10.0.0.2:7001", n3: "10.0.0.3:7001" };
 type Name = keyof typeof peers;
 const names = Object.keys(peers) as Name[];
 
-/** Calls per run, concurrent callers, and the log size in bytes that triggers a snapshot (several times per run). */
+/**
+ * Number of calls per run, number of concurrent callers, and the log size in bytes that triggers a snapshot. The log
+ * reaches that size several times per run.
+ */
 const calls = 240;
 const callers = 4;
 const maxRaftState = 4096;
 
-/** Virtual milliseconds after which a caller abandons a call, because the node may have been killed. */
+/** Timeout of a call, in virtual milliseconds. A call needs one because its node may be killed before it replies. */
 const callTimeoutMs = 1_000;
 
 /** Number of most recent faults listed in a failure report. */
 const shownFaults = 8;
 
 /**
- * Runs your machine under power failures, killed processes and partitions, and compares the replicas after each command
- * and each snapshot restore. Rejects with a {@link MachineTestError} that names the seed, the faults and the first
- * command after which a state is wrong. This catches a restore that loses or misplaces data before any result reveals
- * it.
+ * Runs your state machine under power failures, killed processes and partitions, and compares the replicas after each
+ * command and each snapshot restore. Rejects with a {@link MachineTestError} that names the seed, the faults and the
+ * first command after which a state is wrong. If a restore loses or misplaces data, the test detects this even before
+ * the result of any command is affected.
  */
 export function testMachine<Command, Result, Query, Answer, Machine>(
   test: ServedMachineTest<Command, Result, Query, Answer, Machine>,
@@ -317,7 +321,7 @@ class Run {
   readonly #random: SeededRandom;
   readonly #nodes = new Map<Name, TestedNode>();
   readonly #faults: string[] = [];
-  /** By command number: the digest on the first replica that executed it, and that replica. */
+  /** For each command number, the first replica that executed the command and the digest that it reported. */
   readonly #digests = new Map<number, { readonly digest: number; readonly node: Name }>();
   #problem: string | null = null;
   #callsLeft = calls;

@@ -1,6 +1,6 @@
 /**
- * A hash of all events of a simulation. Two runs are equal if their hashes are, except with a probability of 2^-64. Optionally
- * records the events as text, line by line.
+ * A hash of all events of a simulation. Two different runs have the same hash with a probability of only 2^-64. The
+ * trace can also record the events as lines of text.
  *
  * @module
  */
@@ -14,13 +14,13 @@ export class Trace {
   readonly #float = new Float64Array(1);
   readonly #words = new Uint32Array(this.#float.buffer);
 
-  /** With `record`, keeps at least the last `maxLines` lines. */
+  /** Creates an empty trace. If `record` is true, the trace keeps at least the last `maxLines` lines. */
   constructor(options: { readonly record?: boolean; readonly maxLines?: number } = {}) {
     this.#lines = options.record === true ? [] : null;
     this.#maxLines = options.maxLines ?? 100_000;
   }
 
-  /** Whether lines are kept. Check it before building one. */
+  /** Whether lines are recorded. Check this first to avoid formatting a line that would be discarded. */
   get recording(): boolean {
     return this.#lines !== null;
   }
@@ -30,16 +30,16 @@ export class Trace {
     return this.#lines ?? [];
   }
 
-  /** The present hash: 16 hexadecimal digits. */
+  /** The current hash, as 16 hexadecimal digits. */
   get hash(): string {
     return hexadecimal(this.#high) + hexadecimal(this.#low);
   }
 
-  /** Adds a line to the record, if there is one. */
+  /** Records a line, if recording is enabled. */
   line(timeMs: number, text: string): void {
     if (this.#lines === null) return;
     this.#lines.push(`${timeMs.toFixed(3).padStart(12)} ${text}`);
-    // Dropping half at a time keeps the cost per line constant.
+    // Dropping half of the lines at a time keeps the cost per line constant.
     if (this.#lines.length > 2 * this.#maxLines) this.#lines.splice(0, this.#lines.length - this.#maxLines);
   }
 
@@ -51,20 +51,23 @@ export class Trace {
     this.#high = high ^ (low << 11);
   }
 
-  /** Adds a float, bit by bit, to the hash. */
+  /** Adds the bits of a floating-point number to the hash. */
   mixTime(value: number): void {
     this.#float[0] = value;
     this.mix(this.#words[0] ?? 0);
     this.mix(this.#words[1] ?? 0);
   }
 
-  /** Adds a text to the hash. */
+  /** Adds a string to the hash. */
   mixText(text: string): void {
     this.mix(text.length);
     for (let position = 0; position < text.length; position++) this.mix(text.charCodeAt(position));
   }
 
-  /** Adds the length and the bytes to the hash; of more than 512 bytes only the first and last 256. */
+  /**
+   * Adds the bytes and their length to the hash. If there are more than 512 bytes, only the first 256 and the last 256
+   * are hashed.
+   */
   mixBytes(bytes: Uint8Array): void {
     const length = bytes.length;
     let hash = length;

@@ -8,7 +8,7 @@ import { makeCertificates } from "../../shell/cli/tls.ts";
 
 /** Options of a certificate. */
 export interface CertificateOptions {
-  /** The base name of the certificate's files, and its default common name. */
+  /** The base name of the certificate's files. It is also the default common name. */
   readonly name: string;
   /** The base name of the issuer's files; "ca" by default. */
   readonly signer?: string;

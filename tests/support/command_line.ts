@@ -1,18 +1,18 @@
 /**
- * Strict command lines for the programs behind `deno task`, on top of `@std/cli`.
+ * Strict command-line parsing for the programs that `deno task` runs, built on `@std/cli`.
  *
  * @module
  */
 import { parseArgs } from "@std/cli/parse-args";
 
-/** A command line is invalid. The message names the argument. */
+/** Thrown for an invalid command line. The message names the offending argument. */
 export class UsageError extends RangeError {}
 
 /** The flags of a program, without their dashes. */
 export interface Flags<Option extends string, Switch extends string> {
   /** Flags that take a value. */
   readonly options: readonly Option[];
-  /** Flags that take none. */
+  /** Flags that take no value. */
   readonly switches?: readonly Switch[];
 }
 
@@ -60,7 +60,10 @@ export class CommandLine<const Option extends string, const Switch extends strin
   }
 }
 
-/** Runs a program and exits with the code that it returns, or with 2 and `usage` after a {@link UsageError}. */
+/**
+ * Runs `main` and exits with the code that it returns. If `main` throws a {@link UsageError}, prints the error and
+ * `usage`, and exits with code 2.
+ */
 export async function runProgram(usage: string, main: () => Promise<number>): Promise<never> {
   try {
     Deno.exit(await main());

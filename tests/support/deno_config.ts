@@ -5,7 +5,10 @@
  */
 import { fileURLToPath } from "node:url";
 
-/** Returns the flag that selects the stand-ins of `without_jsr/` if JSR cannot be reached. Run from the repository's root. */
+/**
+ * Returns the flag that selects the stand-in packages in `without_jsr/` if JSR is unreachable, and no flags otherwise.
+ * The working directory must be the repository's root.
+ */
 export async function configFlags(): Promise<string[]> {
   const args = ["run", "-qA", fileURLToPath(new URL("../../without_jsr/config.ts", import.meta.url))];
   const { stdout } = await new Deno.Command(Deno.execPath(), { args, stderr: "inherit" }).output();

@@ -1,5 +1,5 @@
 /**
- * Free ports for tests. A test picks a port first and binds it later, often in another process and again after a
+ * Finds free ports for tests. A test picks a port first and binds it later, often in another process and again after a
  * restart, while other test processes are picking ports too. Each test process therefore reserves a block of ports for
  * its lifetime, by listening on the block's first port. Programs that the tests start use a different range
  * (`shell/process/local_cluster.ts`).
@@ -11,7 +11,10 @@ import { tryListen } from "../../shell/process/local_cluster.ts";
 /** The start of the first block. Lower ports are often used by system services. */
 const firstPort = 10_000;
 const blocks = 100;
-/** The size of a block, and how many of its ports are handed out: a program may also bind the next few ports. */
+/**
+ * Number of ports in a block, and number of those that are handed out. The rest are spare, because a program may also
+ * bind the few ports that follow the port it was given.
+ */
 const blockPorts = 120;
 const usedPorts = 110;
 
@@ -30,7 +33,7 @@ function holdBlock(): Deno.TcpListener {
   );
 }
 
-/** Returns ports that are currently free and that no other test process is given. */
+/** Returns ports that are currently free. No other test process receives the same ports. */
 export function freePorts(count: number): number[] {
   const held: Deno.TcpListener[] = [];
   try {

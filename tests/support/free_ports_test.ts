@@ -1,5 +1,5 @@
 /**
- * Several processes pick free ports concurrently.
+ * Tests that processes can pick free ports concurrently.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * Key/value servers in the test's own process and in real time, for tests of TCP and TLS, which cannot be simulated.
+ * Runs key/value servers in the test's own process, in real time. It is meant for tests of TCP and TLS, which cannot be
+ * simulated.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * A {@link ProcessCluster} as an operator runs it: through the public `balsa` commands.
+ * A {@link ProcessCluster} that is controlled through the public `balsa` commands, as an operator would control it.
  *
  * @module
  */
@@ -10,7 +10,10 @@ import { until } from "./until.ts";
 const root = new URL("../../", import.meta.url);
 const main = new URL("shell/main.ts", root).pathname;
 
-/** The flag that selects the stand-in packages if JSR is unreachable (see `without_jsr/`); otherwise empty. */
+/**
+ * The flag that selects the stand-in packages if JSR is unreachable (see `without_jsr/`). It is empty if JSR is
+ * reachable.
+ */
 const config = new TextDecoder().decode(
   (await new Deno.Command(Deno.execPath(), { args: ["run", "-qA", "without_jsr/config.ts", "shell"], cwd: root })
     .output())
@@ -30,7 +33,7 @@ export interface CommandOutcome {
 export interface StartOptions {
   /** The subcommand and its flags; `node` by default. */
   readonly command?: readonly string[];
-  /** `--peers` or `--join`, and any further flags. By default `--peers` with all machines. */
+  /** `--peers` or `--join`, followed by any other flags. The default is a `--peers` flag that lists all machines. */
   readonly flags?: readonly string[];
   /** The address to listen on; the machine's address by default. */
   readonly listen?: string;
@@ -42,7 +45,7 @@ export interface StartOptions {
 
 /** One machine per name, each with an address and a data directory. */
 export class Machines extends ProcessCluster {
-  /** Starts no node. */
+  /** Creates the machines without starting any node. */
   constructor(...names: string[]) {
     super({ ids: names, clientTimeoutMs: 30_000, mayExit: true });
   }

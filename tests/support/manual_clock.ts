@@ -19,9 +19,9 @@ interface ManualTimer extends Timer {
   readonly callback: () => void;
 }
 
-/** Time passes only in {@link advance}, {@link advanceNow} and {@link stall}. */
+/** A clock whose time passes only in {@link advance}, {@link advanceNow} and {@link stall}. */
 export class ManualClock implements Clock {
-  /** Added to the wall time, in milliseconds. */
+  /** An offset in milliseconds that is added to the wall time. */
   wallOffsetMs = 0;
   #nowMs = 1_000;
   readonly #timers = new Set<ManualTimer>();

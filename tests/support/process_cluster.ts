@@ -24,9 +24,9 @@ export interface ProcessClusterOptions {
   readonly ids?: readonly string[];
   /** The certificate files for nodes and clients. Without them, connections are unencrypted. */
   readonly tls?: TlsOptions | undefined;
-  /** Returns the arguments of a node's process. By default they are those that `balsa start` uses. */
+  /** Returns the arguments of a node's process. The default is the arguments that `balsa start` uses. */
   readonly commandLine?: (settings: NodeSettings) => string[];
-  /** Returns the executable; called at each start. The running Deno by default. */
+  /** Returns the path of the executable. It is called each time a node starts. The default is the running Deno. */
   readonly program?: () => string;
   /** The timeout of a client's calls; unlimited by default. */
   readonly clientTimeoutMs?: number;
@@ -91,7 +91,10 @@ export class ProcessCluster implements AsyncDisposable {
     this.spawn(id, { args: commandLine(this.settings(id)) });
   }
 
-  /** Starts a node with a custom command. Piped output goes to {@link log}; by default that is standard error only. */
+  /**
+   * Starts a node with a custom command. Piped output is collected for {@link log}. By default only standard error is
+   * piped.
+   */
   spawn(id: string, command: Deno.CommandOptions): void {
     const { program = Deno.execPath } = this.#options;
     const { stdout = "null", stderr = "piped" } = command;

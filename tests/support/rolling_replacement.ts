@@ -23,7 +23,10 @@ export class RollingReplacement<S extends Server, Options, Client, ClientOptions
     return [...this.#members].map((id) => this.#cluster.address(id));
   }
 
-  /** Adds a new server and removes the member `id`, whose machine then loses power unless it `staysUp`. */
+  /**
+   * Adds a new server and removes the member `id`. The removed member's machine then loses power, unless `staysUp` is
+   * true.
+   */
   async replace(id: string, staysUp = false): Promise<void> {
     const cluster = this.#cluster;
     const operator = new MembersClient(this.addresses, cluster.platform("operator"));

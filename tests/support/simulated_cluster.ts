@@ -19,7 +19,10 @@ export interface ServerKind<S extends Server, Options, Client, ClientOptions> {
   connect(addresses: readonly string[], options: Platform & Partial<ClientOptions>): Client;
 }
 
-/** Overrides for the options of a server. `version` makes it behave like the release with that cluster version. */
+/**
+ * Overrides for the options of a server. `version` makes the server behave like the release that has that cluster
+ * version.
+ */
 export type StartOptions<Options> = Partial<Options> & Partial<NodeOptions> & { readonly version?: number };
 
 /** Options for all servers of a cluster, and the number of initial members (3 by default). */
@@ -28,7 +31,10 @@ export type ClusterOptions<Options> = StartOptions<Options> & { readonly size?: 
 /** The default data directory. Each machine has its own disk. */
 export const dataDir = "/data";
 
-/** Servers on simulated machines. The initial members are n1, n2 and so on; by default a node is named after its machine. */
+/**
+ * Servers on simulated machines. The initial members are n1, n2 and so on. By default a node has the same name as its
+ * machine.
+ */
 export class SimulatedCluster<S extends Server, Options, Client, ClientOptions> {
   readonly simulation: Simulation;
   /** The addresses of the initial members, by name. */
@@ -39,7 +45,7 @@ export class SimulatedCluster<S extends Server, Options, Client, ClientOptions> 
   readonly #addresses = new Map<string, string>();
   readonly #clientPlatforms = new Map<string, Platform>();
 
-  /** Starts no server. */
+  /** Creates the cluster without starting any server. */
   constructor(
     simulation: Simulation,
     kind: ServerKind<S, Options, Client, ClientOptions>,
@@ -79,14 +85,20 @@ export class SimulatedCluster<S extends Server, Options, Client, ClientOptions> 
     return address;
   }
 
-  /** Returns the server that was last started on a machine. Throws if there is none, or if {@link kill} has removed it. */
+  /**
+   * Returns the server that was last started on a machine. Throws if no server was started there, or if {@link kill}
+   * has removed it.
+   */
   server(machine: string): S {
     const server = this.#servers.get(machine);
     if (server === undefined) throw new Error(`No server is running on ${machine}`);
     return server;
   }
 
-  /** Starts a server from the contents of the machine's disk. It gets {@link peers} unless the overrides include `join`. */
+  /**
+   * Starts a server from the contents of the machine's disk. The server is given {@link peers}, unless the overrides
+   * include `join`.
+   */
   async start(machine: string, overrides?: StartOptions<Options> | Pick<NodeOptions, "join">): Promise<S> {
     const options = { ...this.#defaults, ...overrides } as StartOptions<Options>;
     const { version, listen = this.address(machine) } = options;
@@ -103,7 +115,7 @@ export class SimulatedCluster<S extends Server, Options, Client, ClientOptions> 
     return Promise.all(this.ids.map((id) => this.start(id, overrides)));
   }
 
-  /** Kills the process on a machine, or cuts the machine's power. Does nothing to a dead process. */
+  /** Kills the process on a machine, or cuts the machine's power. Does nothing if the process is already dead. */
   kill(machine: string, how: KillOptions["kind"] | KillOptions = "process"): void {
     this.simulation.process(machine).kill(typeof how === "string" ? { kind: how } : how);
     this.#servers.delete(machine);

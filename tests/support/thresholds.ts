@@ -7,8 +7,8 @@ import { overrideThresholds } from "../../raft/ports/thresholds.ts";
 import type { SeededRandom } from "../../raft/testing/mod.ts";
 
 /**
- * Shrinks each threshold with the given probability, to between one and four times its minimum. Each threshold has its
- * own random stream, so adding a threshold does not change the values of the others.
+ * Shrinks each threshold with the given probability. A shrunk threshold is between one and four times its minimum. Each
+ * threshold has its own random stream, so adding a threshold does not change the values of the other thresholds.
  */
 export function shrinkThresholds(random: SeededRandom, probability: number): Disposable {
   return overrideThresholds((name, { normal, tiny }) => {
@@ -17,7 +17,7 @@ export function shrinkThresholds(random: SeededRandom, probability: number): Dis
   });
 }
 
-/** Sets thresholds by name. Throws if one does not exist. */
+/** Sets thresholds by name. Throws if a name is unknown. */
 export function setThresholds(values: Readonly<Record<string, number>>): Disposable {
   const unknown = new Set(Object.keys(values));
   const override = overrideThresholds((name) => unknown.delete(name) ? values[name] : undefined);

@@ -13,15 +13,15 @@ export interface UntilOptions {
   readonly timeoutMs?: number;
   /** The pause between two polls. By default it grows from 1 ms to 10 ms. */
   readonly intervalMs?: number;
-  /** The real clock by default. Pass `simulation.clock` to wait in virtual time. */
+  /** The clock to wait on; the real clock by default. Pass `simulation.clock` to wait in virtual time. */
   readonly clock?: Clock;
   /** Returns diagnostics to append to the timeout error. */
   readonly details?: () => string;
 }
 
 /**
- * Resolves once `condition` holds, and rejects on timeout. `what` completes "waiting for …" in the error; if it is omitted,
- * the error quotes the source of the condition.
+ * Resolves once `condition` holds, and rejects on timeout. The error message says "waiting for", followed by `what`. If
+ * `what` is omitted, the message quotes the source code of the condition instead.
  */
 export function until(condition: Condition): Promise<void>;
 export function until(what: string, condition: Condition, options?: UntilOptions): Promise<void>;

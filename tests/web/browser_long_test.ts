@@ -1,5 +1,5 @@
 /**
- * The built site in Chromium, where the bundle runs with the stand-ins of `tools/browser.ts` for Node's modules. The live page of
+ * Tests the built site in Chromium. There, the stand-ins in `tools/browser.ts` replace Node's modules. The live page of
  * a real node is tested in `e2e/monitoring_long_test.ts`.
  *
  * @module
@@ -89,9 +89,9 @@ Deno.test({
         assertEquals((await page.texts("#notes li")).filter((text) => /scene failed|failed to start/.test(text)), []);
       });
     }
-    await step('"Kill the leader" elects another, and writes continue', () => killTheLeader(page, site));
+    await step('"Kill the leader" causes a new election, and writes continue', () => killTheLeader(page, site));
     await step("the trace replay page shows a run, and seeks in it", () => replayTrace(page, site, directory));
-    await test.step("errors on the console are noticed", async () => {
+    await test.step("the test harness detects errors on the console", async () => {
       for (const script of ['console.error("x")', "setTimeout(() => missing())", 'fetch("/missing")']) {
         page.errors.length = 0;
         await page.evaluate(script);

@@ -1,4 +1,4 @@
-/** The text of the live status page, and that the generated page is up to date. */
+/** Tests the text of the live status page, and checks that the generated page is up to date. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import {
   changesBetween,
@@ -27,7 +27,7 @@ function down(id: string): MemberReport {
   return { id, address: `${id}:7001`, kind: "down", reason: "connection refused" };
 }
 
-/** Three voters, as n1 sees them. */
+/** Returns the status of a cluster with three voters, as n1 reports it. */
 function cluster(...members: MemberReport[]): ClusterStatus {
   return { self: "n1", clusterName: "balsa", voters: ["n1", "n2", "n3"], members };
 }
@@ -70,7 +70,7 @@ Deno.test("live page: the leader is the running leader with the highest term", (
   assertEquals(leaderOf(cluster(up("n1"), up("n2", { role: "leader", state: "failed" }))), null);
 });
 
-Deno.test("live page: if the leader reaches an unresponsive member, only the reporting node's link is shown as cut", () => {
+Deno.test("live page: if a member answers the leader but not the reporting node, only that one link is shown as cut", () => {
   assertEquals(cutLinks(healthy), []);
   assertEquals(cutLinks(cluster(up("n1"), leader, down("n3"))), ["n1 n3", "n2 n3"]);
   const reached = up("n2", { role: "leader", peers: peers(true) });
@@ -90,7 +90,7 @@ Deno.test("live page: changes between two statuses are listed", () => {
   ]);
 });
 
-Deno.test("live page: a member's statistics and problems", () => {
+Deno.test("live page: a member's statistics and problems are formatted for display", () => {
   const status: ServiceStatus = {
     ...statusFromCbor({ id: "n1", commitIndex: 1_007, lastApplied: 1_006, logBytes: 1_536, connections: 3 }),
     maxConnections: 4_096,

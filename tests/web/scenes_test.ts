@@ -1,5 +1,6 @@
 /**
- * The playground's scenes show what their descriptions claim. They run on the production code, as they do in a browser.
+ * Tests that the playground's scenes show what their descriptions claim. The scenes run on the production code, as they
+ * do in a browser.
  *
  * @module
  */
@@ -89,7 +90,7 @@ Deno.test("live: a client continues when the leader is killed, and an entry is s
     const holders = new Set<string>();
     await world.until(() => {
       const entry = newestEntry(world.tape, world.nowMs);
-      // An entry of an earlier term needs more than a majority.
+      // Skip entries of earlier terms, because a majority is not enough to make them safe.
       if (entry !== null && entry.term === world.node(world.leader ?? "")?.term) {
         holders.add(`${entry.holders.length > 2} ${entry.isSafe}`);
       }
@@ -106,7 +107,7 @@ Deno.test("live: a client continues when the leader is killed, and an entry is s
   });
 });
 
-Deno.test("scenes: the functions that they link to exist", async () => {
+Deno.test("scenes: every function that a scene links to exists", async () => {
   for (const { source } of scenes) {
     const text = await Deno.readTextFile(new URL(`../../${source.file}`, import.meta.url));
     assert(

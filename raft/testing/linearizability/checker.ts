@@ -20,13 +20,14 @@ export interface CheckOptions {
    */
   readonly specification?: Specification;
   /**
-   * Configurations to try per partition before giving up. Default: 5,000,000, which take 2 to 5 s and up to about 300 MB.
+   * Maximum number of configurations to try per partition before giving up. The default of 5,000,000 takes 2 to 5 s and
+   * uses up to about 300 MB.
    *
    * If every write has a unique value, a history seldom needs more than a few steps per call. If many clients write the
    * same few values to one key, or delete it frequently, the number of orders to distinguish grows exponentially.
    */
   readonly maxSteps?: number;
-  /** Milliseconds that the whole check may take before giving up. Default: no limit. */
+  /** Time limit for the whole check, in milliseconds. Default: no limit. */
   readonly maxMilliseconds?: number;
   /** The clock for `maxMilliseconds`. Default: `performance.now`. */
   readonly nowMilliseconds?: () => number;
@@ -41,7 +42,7 @@ export interface Linearizable {
   readonly kind: "linearizable";
   /** A linearization of the calls that took effect, across all keys. */
   readonly order: readonly Operation[];
-  /** Configurations tried. */
+  /** Number of configurations tried. */
   readonly steps: number;
 }
 
@@ -51,7 +52,7 @@ export interface NotLinearizable {
   readonly kind: "notLinearizable";
   /** The partition (the key, as JSON) that is not linearizable. Other partitions may not have been checked. */
   readonly partition: string;
-  /** The name of the specification that it was checked against. */
+  /** The name of the specification that the partition was checked against. */
   readonly specification: string;
   /** The first call whose result cannot be explained: the history is linearizable until just before it returns. */
   readonly offending: Operation;
@@ -61,11 +62,11 @@ export interface NotLinearizable {
   readonly stateAfterPartial: string;
   /** A human-readable description of the verdict. */
   readonly explanation: string;
-  /** Configurations tried. */
+  /** Number of configurations tried. */
   readonly steps: number;
 }
 
-/** The search budget ran out. This is not a pass: a test must fail on it. */
+/** The search budget ran out. The history may still be incorrect, so a test must treat this verdict as a failure. */
 export interface Undecided {
   /** The discriminant. */
   readonly kind: "undecided";
@@ -75,7 +76,7 @@ export interface Undecided {
   readonly reason: "maxSteps" | "maxMilliseconds";
   /** A human-readable description of the verdict. */
   readonly explanation: string;
-  /** Configurations tried. */
+  /** Number of configurations tried. */
   readonly steps: number;
 }
 
@@ -116,9 +117,9 @@ export function checkLinearizability(history: History, options: CheckOptions = {
 }
 
 /**
- * Chooses the specification for one key's calls: a lock if they acquire, renew or release; a versioned register if they
- * use versions; otherwise a register. `all` holds the calls on all keys: if any of them is a delete, the versions of
- * new keys need not start at 1.
+ * Chooses the specification for the calls on one key. It is a lock if the calls acquire, renew or release, a versioned
+ * register if they use versions, and a plain register otherwise. `all` holds the calls on all keys. If any of those is
+ * a delete, the versions of new keys need not start at 1.
  */
 export function chooseSpecification(operations: readonly Operation[], all = operations): Specification {
   const functions = new Set(operations.map((operation) => operation.f));
@@ -170,7 +171,10 @@ class Budget implements StepCounter {
 
 /** One partition of a history. */
 class Partition {
-  /** Its operations, except failed ones: first the completed ones by return, then the unknown ones by invocation. */
+  /**
+   * The partition's operations, except those that failed. Completed operations come first, in order of return.
+   * Operations with an unknown outcome follow, in order of invocation.
+   */
   readonly operations: readonly Operation[];
   readonly #byIndex: ReadonlyMap<number, Operation>;
 
@@ -194,8 +198,8 @@ class Partition {
   }
 
   /**
-   * Returns the history up to, but excluding, return number `returns + 1`. Calls still open at that point become
-   * unknown.
+   * Returns the part of the history that precedes return number `returns + 1`. Calls that are still open at that point
+   * get an unknown outcome.
    */
   prefix(returns: number): readonly Operation[] {
     const next = this.operations[returns];
@@ -221,7 +225,8 @@ type PartResult =
     /** The linearization, with the operations as they were recorded. */
     readonly order: readonly Operation[];
     /**
-     * The linearization, with the operations as they were searched: a prefix lacks the results that arrived after it.
+     * The linearization, with the operations as the search saw them. If only a prefix of the history was searched,
+     * results that arrived after the prefix are missing.
      */
     readonly searched: readonly Operation[];
   }
@@ -266,7 +271,7 @@ function explain(part: Partition, budget: Budget): NotLinearizable {
       correct = middle;
       best = result;
     } else if (result.kind === "none") wrong = middle;
-    // Out of budget: the verdict stands, but the location is approximate.
+    // The budget ran out. The verdict is still valid, but the location of the failure is approximate.
     else break;
   }
   const offending = part.operations[wrong - 1];
@@ -305,9 +310,9 @@ function giveUp(partition: string, budget: Budget): Undecided {
 }
 
 /**
- * Merges the linearizations of all partitions. Each call takes effect at the latest invocation among itself and its
- * predecessors in its partition's order. That instant is not before its own invocation, and not after its return, or
- * the partition's order would be invalid. Ties occur only within a partition.
+ * Merges the linearizations of all partitions. A call takes effect at its own invocation or at the latest invocation of
+ * a call that precedes it in its partition's order, whichever is later. That instant cannot be after the call's return,
+ * because the partition's order would then be invalid. Ties occur only within a partition.
  */
 function mergeOrders(orders: readonly (readonly Operation[])[]): readonly Operation[] {
   const placed: { readonly operation: Operation; readonly line: number }[] = [];

@@ -19,19 +19,19 @@ export interface Timing {
 }
 
 /**
- * Tracks which operations are taken, that is, added to the linearization. The taken set is a bitset with an incremental
- * Zobrist hash. The untaken operations form linked lists in order of invocation: taking unlinks one, and backtracking
- * relinks in reverse order ("dancing links"), as in Wing & Gong 1993.
+ * Tracks which operations are "taken", that is, added to the linearization. The taken set is a bitset with an
+ * incremental Zobrist hash. The untaken operations form linked lists in order of invocation. Taking an operation
+ * unlinks it, and backtracking relinks the operations in reverse order ("dancing links"), as in Wing & Gong 1993.
  */
 export class OpenOperations {
   /** Number of required operations; they are numbered 0 to requiredCount - 1. */
   readonly requiredCount: number;
   /**
-   * The untaken required operation that returns first, or requiredCount. Operations invoked after its return cannot
-   * come next.
+   * The untaken required operation that returns first, or `requiredCount` if all required operations are taken. An
+   * operation that was invoked after this return cannot come next.
    */
   frontier = 0;
-  /** Hash of the set; equal sets have equal hashes. */
+  /** Hash of the taken set; equal sets have equal hashes. */
   hash = 0;
   /** The bitset. The bits of optional operations start at a word boundary, {@linkcode optionalWord}. */
   readonly words: Int32Array;
@@ -40,7 +40,7 @@ export class OpenOperations {
   readonly #callPositions: readonly number[];
   readonly #returnPositions: readonly number[];
   readonly #zobrist: Int32Array;
-  /** Next and previous untaken operation in order of call; the heads are #requiredHead and #optionalHead. */
+  /** Next and previous untaken operation in order of invocation; the heads are #requiredHead and #optionalHead. */
   readonly #next: Int32Array;
   readonly #previous: Int32Array;
   readonly #requiredHead: number;
@@ -74,12 +74,12 @@ export class OpenOperations {
     return this.#returnPositions[this.frontier] ?? Infinity;
   }
 
-  /** The first untaken required operation in order of call, if it may come next; otherwise -1. */
+  /** The first untaken required operation in order of invocation, if it may come next; otherwise -1. */
   firstRequired(): number {
     return this.#within(this.#next[this.#requiredHead] ?? -1);
   }
 
-  /** The first untaken optional operation in order of call, if it may come next; otherwise -1. */
+  /** The first untaken optional operation in order of invocation, if it may come next; otherwise -1. */
   firstOptional(): number {
     return this.#within(this.#next[this.#optionalHead] ?? -1);
   }
@@ -89,7 +89,7 @@ export class OpenOperations {
     return this.#within(this.#next[operation] ?? -1);
   }
 
-  /** Puts an untaken operation into the set. */
+  /** Adds an operation to the taken set. */
   take(operation: number): void {
     this.#flip(operation);
     const next = this.#next[operation] ?? 0;
@@ -110,8 +110,8 @@ export class OpenOperations {
   }
 
   /**
-   * The last word that can hold a taken required operation. Required bits are all ones before the frontier and zeros
-   * after this word.
+   * Returns the last word that can hold the bit of a taken required operation. The bits of required operations are all
+   * 1 before the frontier, and all 0 after this word.
    */
   lastRequiredWord(): number {
     return this.frontier < this.requiredCount ? this.#reach[this.frontier] ?? 0 : this.optionalWord - 1;
@@ -181,7 +181,7 @@ function randomWords(count: number): Int32Array {
 
 /** A set of operations that includes all operations before the frontier; see {@linkcode OpenOperations}. */
 export interface TakenSet {
-  /** Equal for equal sets. */
+  /** Hash of the set. Equal sets have equal hashes. */
   readonly hash: number;
   /** The lowest operation that is not in the set. */
   readonly frontier: number;
@@ -189,7 +189,7 @@ export interface TakenSet {
   readonly words: Int32Array;
   /** First word of the optional operations' bits. */
   readonly optionalWord: number;
-  /** The last word before the optional ones that can have a bit set; the same for equal frontiers. */
+  /** Returns the last word in which the bit of a required operation can be set. It depends only on the frontier. */
   lastRequiredWord(): number;
 }
 
@@ -201,7 +201,7 @@ export class VisitedConfigurations {
   /** Packed configurations: the state, the frontier, and the words of the set that the frontier does not determine. */
   #arena = new Int32Array(1024);
   #arenaLength = 0;
-  /** Open addressing: offset in #arena plus 1, or 0 for a free slot. */
+  /** Hash table with open addressing. Each slot holds an offset in #arena plus 1, or 0 if the slot is free. */
   #slots = new Int32Array(256);
   /** The hash of each slot's configuration. */
   #hashes = new Int32Array(256);
@@ -248,7 +248,10 @@ export class VisitedConfigurations {
     return start;
   }
 
-  /** Compares the configuration at `held` with the one at the end of the arena; equal frontiers imply equal lengths. */
+  /**
+   * Compares the configuration at offset `held` with the last configuration in the arena. Their lengths need no
+   * comparison, because equal frontiers imply equal lengths.
+   */
   #equal(held: number, start: number): boolean {
     for (let offset = 0; start + offset < this.#arenaLength; offset++) {
       if (this.#arena[held + offset] !== this.#arena[start + offset]) return false;

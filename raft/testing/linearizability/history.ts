@@ -18,8 +18,9 @@ export type JsonValue =
   | { readonly [name: string]: JsonValue };
 
 /**
- * `invoke` starts a call. `ok` completes it with a result, `fail` as certainly not done, and `info` with an unknown
- * outcome: the call may take effect at any later time, or never.
+ * The type of an event. `invoke` starts a call, and the other types complete it. `ok` means that the call succeeded,
+ * and `fail` that it certainly had no effect. `info` means that the outcome is unknown: the call may take effect at any
+ * later time, or never.
  */
 export type EventType = "invoke" | "ok" | "fail" | "info";
 
@@ -28,32 +29,35 @@ export const eventTypes: readonly EventType[] = ["invoke", "ok", "fail", "info"]
 
 /** One line of a history. */
 export interface HistoryEvent {
-  /** The client thread, an integer >= 0. It has at most one call open, and none after an `info`. */
+  /**
+   * The client thread, a non-negative integer. A process has at most one open call, and makes no further calls after an
+   * `info` event.
+   */
   readonly process: number;
-  /** An invocation, or the kind of completion. */
+  /** Whether the event is an invocation or a completion, and which kind of completion. */
   readonly type: EventType;
   /** The function called: "put", "get", "append", "delete", "putIfVersion", "getWithVersion", "acquire", "release" … */
   readonly f: string;
-  /** The key it was called on. */
+  /** The key that the function was called on. */
   readonly key: string | number;
-  /** The argument in an `invoke`, the result in an `ok`; null where there is none. */
+  /** The argument of an `invoke` event or the result of an `ok` event. It is null if the event has neither. */
   readonly value: JsonValue;
-  /** Timestamp in integer nanoseconds from any fixed origin; never less than that of the previous event. */
+  /** Timestamp in integer nanoseconds from any fixed origin. Timestamps never decrease from one event to the next. */
   readonly time: number;
 }
 
-/** The outcome of a call. A call that never completes is unknown, like one that completed with `info`. */
+/** The outcome of a call. It is `unknown` if the call completed with `info` or never completed. */
 export type OperationStatus = "ok" | "fail" | "unknown";
 
 /** One call with its completion. */
 export interface Operation {
-  /** Its zero-based index among the history's calls, in order of invocation. */
+  /** The call's zero-based index among the history's calls, in order of invocation. */
   readonly index: number;
   /** The calling process. */
   readonly process: number;
   /** The function called. */
   readonly f: string;
-  /** The key it was called on. */
+  /** The key that the function was called on. */
   readonly key: string | number;
   /** The argument. */
   readonly value: JsonValue;
@@ -61,13 +65,13 @@ export interface Operation {
   readonly status: OperationStatus;
   /** The result; null unless `status` is "ok". */
   readonly result: JsonValue;
-  /** One-based line of the invocation. Events are ordered by line, because timestamps can tie. */
+  /** One-based line number of the invocation. Events are ordered by line, because timestamps can tie. */
   readonly invokeLine: number;
-  /** Line of the completion, greater than `invokeLine`; Infinity if the outcome is unknown. */
+  /** Line number of the completion, greater than `invokeLine`; Infinity if the outcome is unknown. */
   readonly returnLine: number;
   /** Time of the invocation. */
   readonly invokeTimeNanoseconds: number;
-  /** Time of the completion; Infinity when unknown. >= invokeTimeNanoseconds. */
+  /** Time of the completion, or Infinity if the outcome is unknown. It is never before the invocation. */
   readonly returnTimeNanoseconds: number;
 }
 
@@ -111,8 +115,8 @@ export class HistoryBuilder {
   readonly #operations: Operation[] = [];
   readonly #openCalls = new Map<number, OpenCall>();
   /**
-   * The line of the `info` that retired each process. A retired process must not call again, as its last call may still
-   * be running.
+   * For each retired process, the line number of its `info` event. A retired process must not make another call,
+   * because its last call may still be running.
    */
   readonly #retiredAtLine = new Map<number, number>();
   #lastTimeNanoseconds = 0;
@@ -360,9 +364,9 @@ function key(record: JsonRecord, lineNumber: number): string | number {
 export interface CallDescription {
   /** The function: "put", "get", "append" … */
   readonly f: string;
-  /** The key it is called on. */
+  /** The key that the function is called on. */
   readonly key: string | number;
-  /** The argument; null (the default) where there is none. */
+  /** The argument. Default: null, for a function without an argument. */
   readonly value?: JsonValue;
 }
 
@@ -370,19 +374,22 @@ export interface CallDescription {
 export interface RecordedCall {
   /** The process number the call was given. */
   readonly process: number;
-  /** The call succeeded with `value`, which defaults to null for calls without a result. */
+  /** Records that the call succeeded and returned `value`. Omit `value` if the function returns nothing. */
   ok(value?: JsonValue): void;
-  /** The call had no effect and never will. */
+  /** Records that the call had no effect and never will have one. */
   fail(): void;
-  /** The outcome is unknown: the call may have taken effect, may still do so, or may never. */
+  /**
+   * Records that the outcome is unknown: the call may have taken effect already, may do so later, or may never do so.
+   */
   info(): void;
 }
 
 /**
  * Records invocations and completions in the order in which they happen.
  *
- * A Clerk may have many calls in flight, but a process only one, so the recorder assigns process numbers: each call
- * gets the lowest free number, and the number of a call that completed with `info` is never reused.
+ * A Clerk may have many calls in flight, but a process in a history may have only one. The recorder therefore assigns
+ * the process numbers. Each call gets the lowest free number, and the number of a call that completed with `info` is
+ * never reused.
  *
  * @example
  * ```ts

@@ -140,13 +140,13 @@ function drawLanes(lanes: Lanes): string {
 
 /** The linearization point of a call. */
 interface Point {
-  /** Its one-based position in the linearization. */
+  /** The call's one-based position in the linearization. */
   readonly number: number;
-  /** Its instant, in columns. */
+  /** The horizontal position of the point, in columns. */
   readonly column: number;
 }
 
-/** Each line of the history that concerns this partition gets a column. */
+/** Assigns a column to each line of the history that concerns this partition. */
 function columnsOf(operations: readonly Operation[]): Map<number, number> {
   const lines = operations.flatMap((operation) => [operation.invokeLine, operation.returnLine]);
   const sorted = lines.filter((line) => line !== Infinity).sort((left, right) => left - right);
@@ -154,8 +154,9 @@ function columnsOf(operations: readonly Operation[]): Map<number, number> {
 }
 
 /**
- * Computes the linearization points. A call takes effect at the latest invocation among itself and its predecessors.
- * Points that share an instant are spread out between it and the next event.
+ * Computes the linearization points. A call takes effect at its own invocation or at the latest invocation of a
+ * preceding call, whichever is later. Points that share an instant are spread out between that instant and the next
+ * event.
  */
 function pointsOf(order: readonly Operation[], columns: ReadonlyMap<number, number>): Map<number, Point> {
   const groups: { readonly column: number; readonly members: Operation[] }[] = [];

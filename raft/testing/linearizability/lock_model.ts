@@ -6,7 +6,7 @@
  * |---|---|---|
  * | `acquire` | the holder's name | the fencing token, a whole number; null if the lock was held |
  * | `renew` | the fencing token | true if the lock was held under that token, false if not; nothing changes |
- * | `release` | the fencing token | null or true if it released the lock; false if the lock was not held under that token |
+ * | `release` | the fencing token | null or true if the call released the lock; false if the lock was not held under that token |
  *
  * @module
  */
@@ -17,7 +17,7 @@ import { keyOf, type Model, ModelError, type Specification, specificationOf } fr
 export interface LockState {
   /** The holder's name; undefined if the lock is free. */
   readonly holder: string | undefined;
-  /** All future tokens are greater than this one. It is the holder's token if `isExact`. */
+  /** All future tokens are greater than this value. If `isExact` is true, this is the holder's token. */
   readonly token: number;
   /** False while the holder's token is unknown because its `acquire` never returned; `token` is then a lower bound. */
   readonly isExact: boolean;
@@ -41,8 +41,8 @@ export interface LockOutput {
 /** Options of {@linkcode lockModel}. */
 export interface LockModelOptions {
   /**
-   * Whether a held lock may pass to another holder without a release, because its lease expires. Holders are then
-   * separated only by their increasing tokens. Default: false.
+   * Whether a held lock may pass to another holder without a release, because its lease expires. The model then
+   * requires only that each new holder has a greater token. Default: false.
    */
   readonly leasesExpire?: boolean;
 }
@@ -79,7 +79,7 @@ function describeState({ holder, token, isExact, refused }: LockState): string {
   return `held by ${JSON.stringify(holder)} under token ${token}${more}`;
 }
 
-/** {@linkcode lockModel} for the checker. */
+/** Returns {@linkcode lockModel} as a specification for the checker. */
 export function lockSpecification(options: LockModelOptions = {}): Specification {
   return specificationOf(lockModel(options));
 }
@@ -114,7 +114,7 @@ function renewOrRelease(
   if (output.isDone) return isHeld ? [after] : [];
   if (!isHeld) return [state];
   const others = state.isExact ? [] : [withRefused(state, token)];
-  // Alternatively the token was the holder's and the lease had expired, which is permanent.
+  // It is also possible that the token was the holder's, but the lease had expired. An expired lease stays expired.
   return leasesExpire ? [...others, { ...after, holder: undefined }] : others;
 }
 

@@ -29,8 +29,8 @@ export interface Model<State, Input, Output> {
   /** The state before the first call. */
   initial(): State;
   /**
-   * Returns the possible states after the call runs in `state` and returns `output`; empty if that result is
-   * impossible.
+   * Returns the states that are possible after the call runs in `state` and returns `output`. The array is empty if
+   * that result is impossible.
    */
   step(state: State, input: Input, output: Output | undefined): readonly State[];
   /** Returns a key that is equal for two states if and only if no later call can distinguish them. */
@@ -73,9 +73,10 @@ export function keyOf(operation: Operation): string {
   return JSON.stringify(operation.key);
 }
 
-// Key versions in model states. A negative version is "open": not observed yet, and at least its absolute value.
+// Helpers for key versions in model states. A negative version is "open": the actual version has not been observed yet,
+// and is at least the absolute value.
 
-/** Returns the version after one more write. The version of a missing key, 0, becomes open. */
+/** Returns the version after one more write. Writing a missing key (version 0) gives an open version. */
 export function versionAfter(version: number): number {
   return version > 0 ? version + 1 : version - 1;
 }
@@ -138,10 +139,10 @@ class InternedSpace<State, Input, Output> implements SearchSpace {
   readonly #model: Model<State, Input, Output>;
   readonly #calls: readonly Call<Input, Output>[];
   readonly #twinGroups: Int32Array;
-  /** Boxed, so that a state may be any value, including undefined. */
+  /** The interned states. Each is wrapped in an object, so that a state may be any value, including undefined. */
   readonly #states: { readonly state: State }[] = [];
   readonly #numberByKey = new Map<string | number, number>();
-  /** Key: state * operation count + operation. */
+  /** Memoized steps, keyed by `state * operation count + operation`. */
   readonly #transitions = new Map<number, readonly number[]>();
 
   constructor(model: Model<State, Input, Output>, operations: readonly Operation[]) {
@@ -199,7 +200,7 @@ class InternedSpace<State, Input, Output> implements SearchSpace {
   #step(state: number, operation: number): readonly State[] {
     const before = this.#states[state];
     const call = this.#calls[operation];
-    // Never undefined: states come from #intern, and operations from the constructor.
+    // Neither is ever undefined, because states come from #intern and operations come from the constructor.
     if (before === undefined || call === undefined) return [];
     return this.#model.step(before.state, call.input, call.output);
   }

@@ -3,7 +3,7 @@
  *
  * | function | argument | result |
  * |---|---|---|
- * | `get` | none | the value; "" if there is none |
+ * | `get` | none | the value; "" if the key is missing |
  * | `put` | the new value | null, or the argument again |
  * | `append` | the string to append | null, or `{"old": the value before}` |
  * | `delete` | none | null |
@@ -57,7 +57,9 @@ export const registerModel: Model<string, RegisterInput, RegisterOutput> = {
   describeState: (state) => JSON.stringify(state),
 };
 
-/** {@linkcode registerModel} for the checker, with a search space that prunes by looking ahead at the reads. */
+/**
+ * {@linkcode registerModel} as a specification for the checker. Its search space prunes by looking ahead at the reads.
+ */
 export const registerSpecification: Specification = {
   ...specificationOf(registerModel),
   spaceFor: (operations) =>
@@ -97,7 +99,10 @@ function text(operation: Operation, value: JsonValue, what: string): string {
   throw new ModelError("register", operation, `its ${what} must be a string: found ${JSON.stringify(value)}`);
 }
 
-/** Rejects a bare string as ambiguous: it could be the old value, or the argument echoed as Jepsen does. */
+/**
+ * Reads the old value from the result of an append. A bare string is rejected as ambiguous: it could be the old value,
+ * or the argument echoed back as Jepsen does.
+ */
 function old(operation: Operation, result: JsonValue): string {
   if (typeof result === "object" && result !== null && "old" in result && typeof result.old === "string") {
     return result.old;

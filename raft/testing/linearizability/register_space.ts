@@ -2,9 +2,9 @@
  * The search space of a register, with lookahead. The reads reveal which values must occur, so most wrong orders of
  * writes are pruned as soon as they are tried, rather than when a later read disagrees.
  *
- * A value matters only if a read can observe it. A state is therefore either a prefix of some observed value ("live"),
- * or `hidden`: no read will observe the value, even after appends, until a write replaces it. This abstraction is
- * exact.
+ * A value matters only if a read can observe it. A state is therefore either "live" or `hidden`. A live state is a
+ * prefix of some observed value. In the hidden state, no read will observe the register, even after appends, until a
+ * write replaces the value. This abstraction does not change any verdict.
  *
  * @module
  */
@@ -16,7 +16,7 @@ interface RegisterCall {
   readonly kind: "get" | "put" | "append" | "delete";
   /** The string that is put or appended; "" for other calls. */
   readonly text: string;
-  /** The value that was seen; undefined if none was. */
+  /** The value that the call observed, or undefined if it observed nothing. */
   readonly observed: string | undefined;
 }
 
@@ -35,25 +35,25 @@ export class RegisterSpace implements SearchSpace {
   readonly initial: number;
   readonly #calls: readonly RegisterCall[];
   readonly #values: ObservedValues;
-  /** By state number; the first is `hidden`. */
+  /** The states, indexed by state number. State 0 is `hidden`. */
   readonly #states: LiveState[] = [{ low: 0, high: 0, length: 0 }];
   readonly #numbers = new Map<string, number>();
-  /** Key: state * operation count + operation. */
+  /** Memoized steps, keyed by `state * operation count + operation`. */
   readonly #transitions = new Map<number, readonly number[]>();
-  /** By operation: index of the value it saw; -1 if it saw none. */
+  /** For each operation, the index of the value that it observed, or -1 if it observed nothing. */
   readonly #observes: Int32Array;
-  /** By operation: the state after it if it replaces the value; -1 if it does not. */
+  /** For each operation that replaces the value, the resulting state. It is -1 for other operations. */
   readonly #replacesBy: Int32Array;
-  /** By operation: whether it leaves every state hidden. */
+  /** For each operation, whether it leads to the hidden state from every state. */
   readonly #alwaysHides: readonly boolean[];
   readonly #twinGroups: Int32Array;
-  /** By operation: see {@linkcode Derivation.neededBy}. */
+  /** See {@linkcode Derivation.neededBy}. */
   readonly #neededBy: Int32Array;
-  /** Whether some observed value cannot be produced by any writes, which makes every move hopeless. */
+  /** Whether some observed value cannot be produced by any writes, which makes the history non-linearizable. */
   readonly #isImpossible: boolean;
-  /** By value: the number of untaken operations that must still observe it. */
+  /** For each value, the number of untaken operations that must still observe it. */
   readonly #readers: FenwickTree;
-  /** By value: the number of untaken operations that set the register to a non-empty prefix of it. */
+  /** For each value, the number of untaken operations that set the register to a non-empty prefix of that value. */
   readonly #sources: Int32Array;
   /** Number of untaken operations that set the register to "", which is a prefix of every value. */
   #emptySources = 0;
@@ -97,8 +97,8 @@ export class RegisterSpace implements SearchSpace {
   }
 
   /**
-   * An unknown write that always hides the value cannot affect any read, since another write must replace the value
-   * first.
+   * A write with an unknown outcome that always hides the value cannot affect any read, because another write must
+   * replace the value before the next read.
    */
   canMatter(operation: number): boolean {
     const call = this.#calls[operation];
@@ -139,10 +139,10 @@ export class RegisterSpace implements SearchSpace {
   }
 
   /**
-   * Two moves from a hidden state to a hidden state are always safe. An operation that always hides the value is
-   * harmless here, and could only do harm elsewhere. A replacement whose readers can all be taken immediately need not
-   * wait either: in any other linearization, it and its readers could be moved here, because the operations that
-   * followed them observed nothing until the next replacement.
+   * Two kinds of move from the hidden state back to the hidden state are always safe. The first is an operation that
+   * always hides the value: it is harmless here, and could only do harm at another position. The second is a put or
+   * delete whose readers can all be taken immediately. In any other linearization, that write and its readers could be
+   * moved here, because the operations that followed them observed nothing until the next put or delete.
    */
   isSureMove(before: number, operation: number, after: number): boolean {
     if (before !== hidden || after !== hidden) return false;
@@ -159,8 +159,8 @@ export class RegisterSpace implements SearchSpace {
     const { low, high, length } = this.#state(state);
     const observes = this.#observes[operation] ?? -1;
     if (call.observed !== undefined) {
-      // A prefix sorts before its extensions, so the state equals the observed value if that is first and has the same
-      // length.
+      // A prefix sorts before its extensions. The state therefore equals the observed value if that value is the first
+      // in the state's range and has the same length.
       if (state === hidden || observes !== low || call.observed.length !== length) return [];
     }
     if (call.kind === "get") return [state];
@@ -204,7 +204,7 @@ export class RegisterSpace implements SearchSpace {
     return this.#readers.at(value) > (this.#observes[operation] === value ? 1 : 0);
   }
 
-  /** Adds the operation to the counts of untaken operations (1), or removes it (-1). */
+  /** Adds the operation to the counts of untaken operations if `change` is 1, and removes it if `change` is -1. */
   #count(operation: number, change: number): void {
     const observes = this.#observes[operation] ?? -1;
     if (observes >= 0) this.#readers.add(observes, change);
@@ -222,11 +222,11 @@ function replaces(call: RegisterCall): boolean {
   return call.kind === "put" || call.kind === "delete";
 }
 
-/** Indexes from `low` up to but not including `high` into {@linkcode ObservedValues.values}. */
+/** A half-open range [low, high) of indexes into {@linkcode ObservedValues.values}. */
 interface ValueRange {
   /** The first index. */
   readonly low: number;
-  /** The index after the last; >= low. */
+  /** The index after the last one in the range. It is at least `low`. */
   readonly high: number;
 }
 
@@ -276,19 +276,19 @@ class ObservedValues {
 
 /** An operation that writes a register. */
 interface RegisterWrite {
-  /** Its number. */
+  /** The number of the operation. */
   readonly operation: number;
   /** True for an append; otherwise the write replaces the value, with "" for a delete. */
   readonly isAppend: boolean;
-  /** The string that it appends or puts. */
+  /** The string that the operation appends or puts. */
   readonly text: string;
 }
 
 /** The result of {@linkcode deriveValues}. */
 interface Derivation {
   /**
-   * For each operation, the index of the longest known value that cannot be produced without it, or -1. Taking the
-   * operation in a state that does not lead to that value makes the value unreachable.
+   * For each operation, the index of the longest observed value that is known to require the operation, or -1. Taking
+   * the operation in a state that does not lead to that value makes the value unreachable.
    */
   readonly neededBy: Int32Array;
   /** Whether some observed value cannot be produced at all. */
@@ -296,8 +296,9 @@ interface Derivation {
 }
 
 /**
- * Works out which writes produced each observed value. The last append that produced "abc" wrote a suffix of it, and so
- * on backwards until a put. As long as exactly one write matches, that write is certain.
+ * Works out which writes produced each observed value. For example, the last append that produced "abc" must have
+ * written a suffix of "abc". The function removes that suffix and continues backwards until it reaches a put. Whenever
+ * exactly one write matches, the value certainly requires that write.
  */
 function deriveValues(
   observed: ObservedValues,
@@ -319,7 +320,7 @@ function deriveValues(
       passed.add(length);
       const found = table.lastWrites(value, length);
       const only = found[0];
-      // No operation wrote this prefix, or only one that has already written a later part.
+      // The value is impossible if no operation wrote this prefix, or if the only candidate already wrote a later part.
       if (only === undefined || (found.length === 1 && used.has(only))) isImpossible = true;
       if (only === undefined || found.length > 1) break;
       used.add(only);
@@ -363,10 +364,13 @@ class WriteTable {
   }
 }
 
-/** Counts with range sums, as a binary indexed tree (Fenwick 1994). Updates and sums take logarithmic time. */
+/**
+ * An array of counts that supports range sums, implemented as a binary indexed tree (Fenwick 1994). Updates and sums
+ * take logarithmic time.
+ */
 class FenwickTree {
   readonly #counts: Int32Array;
-  /** Node n, from 1, holds the sum of the last lowbit(n) counts up to n. */
+  /** Node n (one-based) holds the sum of the last lowbit(n) counts up to position n. */
   readonly #nodes: Int32Array;
 
   constructor(length: number) {

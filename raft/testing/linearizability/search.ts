@@ -18,9 +18,9 @@ import { OpenOperations, type Timing, VisitedConfigurations } from "./configurat
  * The search's view of one partition. States and operations are small integers, so they are cheap to compare and
  * memoize for any model. Operation `i` is the i-th operation that the space was created with.
  *
- * The methods from `canMatter` on let a space prune the search using knowledge of its object, as the register's space
- * does. The generic space of `specificationOf` prunes only reads and twins. Pruning must always leave at least one
- * linearization, if any exists.
+ * `canMatter` and the methods after it let a space use knowledge of its object to prune the search, as the register's
+ * space does. The generic space of `specificationOf` prunes only reads and interchangeable operations. If any
+ * linearization exists, pruning must leave at least one.
  */
 export interface SearchSpace {
   /** The state before the first operation. */
@@ -32,7 +32,10 @@ export interface SearchSpace {
 
   /** Whether any result could reveal that this operation with an unknown outcome took effect. If not, it is skipped. */
   canMatter(operation: number): boolean;
-  /** Operations in the same group are twins: from every state, they lead to the same states. */
+  /**
+   * Returns the operation's group. Operations in the same group ("twins") are interchangeable: from every state, they
+   * lead to the same states.
+   */
   twinGroup(operation: number): number;
   /** Called when the search adds the operation to its linearization. */
   take(operation: number): void;
@@ -43,8 +46,8 @@ export interface SearchSpace {
   /** Whether some untaken operation becomes impossible once `operation` leads from `before` to `after`. */
   isHopeless(before: number, operation: number, after: number): boolean;
   /**
-   * Whether taking `operation` in `before`, followed by every matching read, and settling in `after`, is at least as
-   * good as any other move from `before`. If so, the search skips the alternatives.
+   * Whether this move is at least as good as any other move from `before`. The move consists of taking `operation` and
+   * then every matching read, and it ends in the state `after`. If it is, the search skips the alternatives.
    */
   isSureMove(before: number, operation: number, after: number): boolean;
 }
@@ -97,7 +100,10 @@ class Search {
   /** The linearization so far. */
   readonly #taken: number[] = [];
   readonly #frames: Frame[] = [];
-  /** The candidates of all frames on the path, as pairs; each frame's are tried from the last to the first. */
+  /**
+   * The candidates of all frames on the path, as parallel arrays of operations and resulting states. The candidates of
+   * a frame are tried from last to first.
+   */
   readonly #candidateOperations: number[] = [];
   readonly #candidateStates: number[] = [];
 
@@ -179,7 +185,10 @@ class Search {
     }
   }
 
-  /** One pass is enough: taking a read can only enable operations invoked later, which the pass has yet to reach. */
+  /**
+   * Takes all reads that match `state`. One pass is enough, because taking a read can only enable operations that were
+   * invoked later, and the pass has yet to reach those.
+   */
   #takeReads(state: number): void {
     const open = this.#open;
     for (let operation = open.firstRequired(); operation >= 0;) {
@@ -192,7 +201,8 @@ class Search {
 
   /**
    * Collects the candidates, which are tried from last to first. If the next operation to return is a read, the writes
-   * that satisfy it are tried first; then the others in order of return; and operations with an unknown outcome last.
+   * that satisfy it are tried first. The other completed operations follow in order of return. Operations with an
+   * unknown outcome are tried last.
    *
    * Among twins that may come next, only the one that returns first is tried, because it can swap places with any of
    * the others.
@@ -216,8 +226,8 @@ class Search {
   }
 
   /**
-   * Returns the operations that may come next, starting at `first`. Skips reads, since the matching ones are already
-   * taken.
+   * Returns the operations that may come next, starting at `first`. Reads are skipped, because all reads that match the
+   * state are already taken.
    */
   #untaken(first: number): number[] {
     const operations: number[] = [];

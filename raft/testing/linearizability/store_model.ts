@@ -6,13 +6,13 @@
  *
  * | function | argument | result |
  * |---|---|---|
- * | `get` | the key | `[value, version]`; `["", 0]` if there is none |
+ * | `get` | the key | `[value, version]`; `["", 0]` if the key is missing |
  * | `range` | `{"from"?, "to"?, "limit"?, "reverse"?}` | `[[key, value, version], …]` |
  * | `count` | `{"from"?, "to"?}` | the number of keys |
  * | `write` | a {@linkcode StoreWrite} | null, or the number that the write returns |
- * | `transaction` | `{"compare", "then", "else"}` | whether the comparisons held; refused entirely if any of its writes is refused |
+ * | `transaction` | `{"compare", "then", "else"}` | whether the comparisons held. If any write is refused, the whole transaction is refused. |
  *
- * A new key may have any version, and each write increments it; see `versioned_model.ts`.
+ * A new key may have any version, and each write increments the version; see `versioned_model.ts`.
  *
  * @module
  */
@@ -24,7 +24,7 @@ export type StoreWrite =
   | { readonly kind: "put" | "append"; readonly key: string; readonly value: string }
   /** Returns 1 if the key existed, otherwise 0. */
   | { readonly kind: "delete"; readonly key: string }
-  /** Returns the sum; refused if the value is not an integer. A missing key counts as 0. */
+  /** Returns the sum. A missing key counts as 0. The write is refused if the value is not an integer. */
   | { readonly kind: "increment"; readonly key: string; readonly by: number }
   /** Returns the number of deleted keys. */
   | { readonly kind: "deletePrefix"; readonly prefix: string };
@@ -56,10 +56,10 @@ export type StoreInput =
 /** A key with its value and version. In a state, a negative version is a lower bound; see `VersionedState`. */
 export type StoreEntry = readonly [key: string, value: string, version: number];
 
-/** All entries, keys ascending. */
+/** All entries, in ascending order of key. */
 export type StoreState = readonly StoreEntry[];
 
-/** The result of a call, which the model compares with its own result. */
+/** The recorded result of a call. The model compares it with the result that it computes. */
 export interface StoreOutput {
   /** The result as JSON; see the table in the module's documentation. */
   readonly answer: JsonValue;
@@ -93,17 +93,17 @@ export const storeModel: Model<StoreState, StoreInput, StoreOutput> = {
   describeState: (state) => JSON.stringify(state),
 };
 
-/** {@linkcode storeModel} for the checker. */
+/** {@linkcode storeModel} as a specification for the checker. */
 export const storeSpecification: Specification = specificationOf(storeModel);
 
-/** Whether the call has no result, like put and append. */
+/** Whether the call returns nothing, like put and append. */
 function isSilent(input: StoreInput): boolean {
   return input.kind === "write" && (input.write.kind === "put" || input.write.kind === "append");
 }
 
 /** One interpretation of the state that a call ran in. */
 interface Reading {
-  /** The state, with open versions resolved to those that the call returned or compared. */
+  /** The state, with each open version replaced by the version that the call returned or compared against. */
   readonly before: StoreState;
   /** Whether the comparisons of a transaction hold. */
   readonly holds: boolean;
@@ -125,7 +125,7 @@ function readingsOf(state: StoreState, input: StoreInput, output: StoreOutput | 
   return [{ before: withVersions(state, new Map(observed)), holds: true }];
 }
 
-/** Returns the state with these versions in place of open ones, where that is possible. */
+/** Returns the state with each open version replaced by the key's version in `versions`, if the two are compatible. */
 function withVersions(state: StoreState, versions: ReadonlyMap<string, number>): StoreState {
   return state.map((entry) => {
     const [key, value, version] = entry;
@@ -140,7 +140,10 @@ interface Executed {
   readonly answer: JsonValue;
 }
 
-/** Executes a call. Returns null if the store refuses it, because it increments a value that is not an integer. */
+/**
+ * Executes a call. Returns null if the store refuses the call, which happens when the call increments a value that is
+ * not an integer.
+ */
 function execute(state: StoreState, input: StoreInput, holds: boolean): Executed | null {
   switch (input.kind) {
     case "get": {

@@ -3,12 +3,12 @@
  *
  * | function | argument | result |
  * |---|---|---|
- * | `getWithVersion` | none | `{"value", "version"}`; "" and 0 if there is none |
+ * | `getWithVersion` | none | `{"value", "version"}`; "" and 0 if the key is missing |
  * | `putIfVersion` | `{"value", "version"}` | `{"outcome", "version"?}`, see {@linkcode VersionedOutcome} |
  * | `get`, `put`, `append`, `delete` | as for a register | as for a register; `put` and `append` increment the version |
  *
- * A new key has version 1. In a store that deletes keys it may have any version, because a key never reuses a version
- * there. Its version is then "open" until a result reveals it.
+ * A new key has version 1. However, once a store deletes keys, a new key may have any version, because the store never
+ * reuses a version for a key. The version of a new key is then "open" (unknown) until a result reveals it.
  *
  * @module
  */
@@ -17,19 +17,22 @@ import { canBe, keyOf, type Model, ModelError, type Specification, specification
 import { type RegisterInput, registerModel } from "./register_model.ts";
 
 /**
- * The outcome of a `putIfVersion`. "ok": the version matched and was incremented. "versionMismatch": the key has a
- * different version. "noKey": the key does not exist, and the expected version was not 0. "maybe": unknown, because the
- * call may have been a retry of one that had already taken effect.
+ * The outcome of a `putIfVersion`.
+ *
+ * - `ok`: the version matched and was incremented.
+ * - `versionMismatch`: the key has a different version.
+ * - `noKey`: the key does not exist, and the expected version was not 0.
+ * - `maybe`: the outcome is unknown, because the call may have been a retry of a call that had already taken effect.
  */
 export type VersionedOutcome = "ok" | "versionMismatch" | "noKey" | "maybe";
 
 /** A value and its version. */
 export interface VersionedState {
-  /** The value; "" if there is none. */
+  /** The value; "" if the key is missing. */
   readonly value: string;
   /**
-   * The version; 0 if there is no value. An open version is negative: its magnitude, the number of writes since the key
-   * was created, is a lower bound.
+   * The version, or 0 if the key is missing. An open version is negative. Its absolute value is the number of writes
+   * since the key was created, which is a lower bound for the actual version.
    */
   readonly version: number;
 }
@@ -98,13 +101,17 @@ const modelWith = (first: 1 | -1): Model<VersionedState, VersionedInput, Version
 /** One versioned register, which is absent initially and after `delete`. */
 export const versionedModel: Model<VersionedState, VersionedInput, VersionedOutput> = modelWith(1);
 
-/** {@linkcode versionedModel} for the checker. */
+/** {@linkcode versionedModel} as a specification for the checker. */
 export const versionedSpecification: Specification = specificationOf(versionedModel);
 
-/** Like {@linkcode versionedSpecification}, for a store in which any key is deleted: new keys may have any version. */
+/**
+ * Like {@linkcode versionedSpecification}, but for a history that contains deletes. New keys may then have any version.
+ */
 export const storeVersionedSpecification: Specification = specificationOf(modelWith(-1));
 
-/** Returns the state with the version that a result reported; empty if the state cannot have that version. */
+/**
+ * Returns the state with the version that a result reported, or an empty array if the state cannot have that version.
+ */
 function withVersion(state: VersionedState, version: number | undefined): readonly VersionedState[] {
   if (version === undefined) return [state];
   return canBe(state.version, version) ? [{ value: state.value, version }] : [];
@@ -118,7 +125,7 @@ function putIfVersion(
   first: number,
 ): readonly VersionedState[] {
   const exists = state.version !== 0;
-  // Both may be possible if the version is open.
+  // If the version is open, both success and refusal may be possible.
   const made = canBe(state.version, version)
     ? withVersion({ value, version: exists ? version + 1 : first }, output.version)
     : [];

@@ -1,5 +1,5 @@
 /**
- * Simulated clocks: rates, jumps, and timers that die with their process.
+ * Tests of simulated clocks: rates, jumps, and the timers of killed or paused processes.
  *
  * @module
  */
@@ -58,7 +58,7 @@ Deno.test("the timers of a killed process never fire, even after a restart", asy
   assertEquals(fired, ["new"]);
 });
 
-Deno.test("a resumed process gets its deferred timers in order, except cancelled ones", async () => {
+Deno.test("when a process is resumed, its deferred timers fire in order unless they were cancelled", async () => {
   using simulation = new Simulation({ seed: 1 });
   const process = simulation.process("n1");
   const { clock } = process.start();
@@ -77,7 +77,7 @@ Deno.test("a resumed process gets its deferred timers in order, except cancelled
   assertEquals(fired, [["first", 100], ["third", 100]]);
 });
 
-Deno.test("a process paused again during delivery keeps the remaining events in order", async () => {
+Deno.test("if a process is paused again while its deferred events are delivered, the rest stay in order", async () => {
   using simulation = new Simulation({ seed: 1 });
   const process = simulation.process("n1");
   const { clock } = process.start();

@@ -1,6 +1,6 @@
 /**
- * A simulated key/value cluster, with a client that appends under faults. When run as a program, it prints the trace
- * hash of the given seed, so that two processes can be compared.
+ * A simulated key/value cluster with a client that appends to a key while faults occur. When run as a program, this
+ * module prints the trace hash for the given seed, so that runs in two processes can be compared.
  *
  * @module
  */
@@ -19,7 +19,7 @@ export interface ClusterRun {
   readonly simulation: Simulation;
 }
 
-/** Kills a node, half of the time by cutting its power. */
+/** Kills a node. With a probability of one half, the kill is a power failure. */
 export function crash(cluster: KvCluster, id: string): void {
   const { random, nowMs } = cluster.simulation;
   cluster.kill(id, random.stream(`kill at ${nowMs}`).chance(0.5) ? "power" : "process");

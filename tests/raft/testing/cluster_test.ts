@@ -1,5 +1,6 @@
 /**
- * The production composition under simulation, end to end: it works, it is deterministic, and it is fast.
+ * End-to-end tests of the production server in the simulator. They check that a simulated cluster is correct,
+ * deterministic and fast.
  *
  * @module
  */
@@ -20,7 +21,7 @@ Deno.test("a cluster loses and duplicates nothing under leader kills, partitions
   }
 });
 
-Deno.test("the same seed gives the same trace with or without recording, and another seed gives a different one", async () => {
+Deno.test("the same seed gives the same trace with or without recording, and another seed gives a different trace", async () => {
   const first = await runCluster(11);
   const second = await runCluster(11, { record: true });
   assertEquals(second.hash, first.hash);

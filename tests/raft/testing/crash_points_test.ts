@@ -13,7 +13,7 @@ const appends = 12;
 interface CrashRun {
   /** Appends acknowledged before the crash. */
   readonly acknowledged: number;
-  /** Disk operations up to the crash, or in the whole run if there was none. */
+  /** Number of disk operations up to the crash, or in the whole run if the node did not crash. */
   readonly operations: number;
   /** The value read after the restart. */
   readonly found: string;
@@ -36,7 +36,7 @@ async function crashAndRestart(
     if (event.number === killAt && event.phase === phase) process.kill(kill);
   };
   return await simulation.run(async () => {
-    // Never resolves if the node dies while it starts.
+    // This is not awaited, because the promise never resolves if the node dies while it starts.
     cluster.start("n1");
     const work = (async () => {
       for (let count = 0; count < appends; count++) {
@@ -62,7 +62,7 @@ async function pollUntil(simulation: Simulation, condition: () => boolean): Prom
 const expected = Array.from({ length: appends }, (_, count) => `${count} `).join("");
 
 for (const disk of ["none", "all", "prefix", "random", "kept"] as const) {
-  Deno.test(`killed at every disk operation (${disk}), a node recovers every acknowledged write`, async () => {
+  Deno.test(`a node that is killed at any disk operation recovers every acknowledged write (${disk})`, async () => {
     const kill: KillOptions = disk === "kept"
       ? { kind: "process" }
       : { kind: "power", disk: disk satisfies CrashPolicy };

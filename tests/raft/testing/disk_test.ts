@@ -25,8 +25,8 @@ function world(seed: number | string, hasLatency = false): {
 }
 
 /**
- * Writes and syncs 700 bytes, appends and overwrites some without syncing, and cuts the power. Returns the surviving
- * bytes.
+ * Writes and syncs 700 bytes. Then appends more bytes and overwrites a few, both without syncing, and cuts the power.
+ * Returns the bytes that survive.
  */
 async function crashAfterWrite(seed: number, disk: CrashPolicy): Promise<Uint8Array> {
   const { simulation, process, files } = world(seed);
@@ -130,7 +130,7 @@ Deno.test("creates, renames and removals may be lost until the directory is sync
   assertEquals([...seen.keys()].sort(), ["doomed,fresh,old:1", "doomed,old:3", "fresh,old:1", "old:3"]);
 });
 
-Deno.test("a file whose name was not synced is lost with its synced contents", async () => {
+Deno.test("a power failure loses a synced file if its directory was not synced", async () => {
   const { simulation, process, files } = world(1);
   await simulation.run(async () => {
     const fileSystem = files();
@@ -245,7 +245,7 @@ Deno.test("writes covered by a failed sync are lost in the next power failure, e
   assertEquals(process.disk.bytes(directory, "log"), new Uint8Array(0));
 });
 
-Deno.test("writes synced after a failed sync are durable, also where they overwrite dropped writes", async () => {
+Deno.test("writes synced after a failed sync are durable, even where they overwrite dropped writes", async () => {
   const { simulation, process, files } = world(1);
   await simulation.run(async () => {
     const fileSystem = files();
@@ -282,7 +282,7 @@ Deno.test("a full disk writes what fits and refuses the rest, and freed space ca
   });
 });
 
-Deno.test("injected faults affect the intended operation: short, lost, misdirected, flipped", async () => {
+Deno.test("injected short writes, lost writes, misdirected writes and bit flips affect the intended operation", async () => {
   const { simulation, process, files } = world(1);
   await simulation.run(async () => {
     const fileSystem = files();
@@ -350,7 +350,7 @@ Deno.test("a paused process sees its operations complete when it is resumed", as
   assertEquals(completedMs, 100);
 });
 
-Deno.test("the lock names its holder, and is released when the holder dies", async () => {
+Deno.test("a locked directory reports which process holds the lock, and is unlocked when that process dies", async () => {
   const { simulation, process, files } = world(1);
   const fileSystem = files();
   await simulation.run(async () => {
@@ -379,7 +379,7 @@ Deno.test("a disk can be rolled back to an older image", async () => {
   assertEquals(process.disk.bytes(directory, "log"), bytesOf(10, 1));
 });
 
-Deno.test("a file keeps its identity across a crash, a rename and corruption, but not a restored backup", async () => {
+Deno.test("a file's identity survives a crash, a rename and corruption, but changes when a backup is restored", async () => {
   const { simulation, process, files } = world(1);
   /** Starts the process, runs `work`, and then cuts the power. */
   const during = async <Result>(work: (fileSystem: FileSystem) => Promise<Result>): Promise<Result> => {

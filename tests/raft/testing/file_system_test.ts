@@ -1,6 +1,6 @@
 /**
- * Runs the file system contract on a fast and a slow simulated disk. Virtual time must pass while the suite awaits, so
- * the scheduler runs concurrently.
+ * Runs the file system contract tests on a fast and a slow simulated disk. Virtual time must advance while a test
+ * awaits an operation, so the scheduler runs concurrently with the test.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * The simulated network: the network contract, and its faults.
+ * Tests that the simulated network satisfies the network contract, and that its faults work as documented.
  *
  * @module
  */
@@ -38,7 +38,7 @@ contractOn("simulated network (slow, in fragments)", {
 
 /** One end of a connection, with a record of what it received. */
 class End {
-  /** The second field of each frame `[_, id]` that arrived. */
+  /** The ids of the frames that arrived. Each frame has the form `[_, id]`. */
   readonly received: number[] = [];
   /** The arrival time of each frame. */
   readonly arrivals: number[] = [];
@@ -85,7 +85,7 @@ interface Pair {
   readonly b: Network;
 }
 
-/** A client's connection from machine a to machine b, past the handshake. */
+/** Returns a client connection from machine `a` to machine `b` that has completed its handshake. */
 async function connected(seed: number | string, profile: Partial<NetworkProfile> = {}): Promise<Pair> {
   const simulation = new Simulation({ seed, network: profile });
   const a = simulation.process("a").start().network;
@@ -227,7 +227,7 @@ Deno.test("a link blocked in one direction drops frames silently, and the other 
   assertEquals(simulation.network.counters.blocked, 1);
 });
 
-Deno.test("a holding link delivers everything in order once unblocked, including frames that were in flight", async () => {
+Deno.test("a link blocked in hold mode delivers everything in order once unblocked, including frames that were in flight", async () => {
   const { simulation, near, far } = await connected(1);
   near.socket.write(callFrame(1));
   simulation.network.disconnect("b", "hold");
@@ -257,7 +257,7 @@ Deno.test("new frames do not overtake held frames that are being released", asyn
   }
 });
 
-Deno.test("a link that resets breaks connections and refuses new ones", async () => {
+Deno.test("a link blocked in reset mode breaks existing connections and refuses new connections", async () => {
   const { simulation, near, far, a } = await connected(1);
   simulation.network.partition([["a"], ["b"]], "reset");
   await simulation.runFor(10);
@@ -267,7 +267,7 @@ Deno.test("a link that resets breaks connections and refuses new ones", async ()
   await simulation.run(() => a.connect("b:1").then((socket) => socket.close("enough")));
 });
 
-Deno.test("a finishing link closes and refuses connections opened in its direction, as if the remote process had exited", async () => {
+Deno.test("a link blocked in finish mode closes and refuses only the connections opened in that direction", async () => {
   const { simulation, near, far, a, b } = await connected(1);
   await simulation.run(() => a.listen("a:1", (socket) => socket.start({ data: () => {}, closed: () => {} })));
   let isFinished: boolean | undefined;
@@ -277,7 +277,7 @@ Deno.test("a finishing link closes and refuses connections opened in its directi
   await simulation.runFor(10);
   assert(near.isFinished && far.isFinished);
   await assertRejects(() => simulation.run(() => a.connect("b:1")), ConnectionRefusedError);
-  assertEquals(isFinished, undefined, "it was opened by b");
+  assertEquals(isFinished, undefined, "the connection that b opened stays open");
   await simulation.run(() => b.connect("a:1").then((socket) => socket.close("enough")));
   simulation.network.block("b", "a", "finish");
   await simulation.runFor(10);
@@ -303,7 +303,7 @@ Deno.test("a connection attempt over a silent link retries until the link is unb
   assert(Math.abs(simulation.nowMs - startedMs - 10_000) < 10);
 });
 
-Deno.test("a partition splits only the machines named in it, and a new one replaces it", async () => {
+Deno.test("a partition splits only the machines named in it, and a new partition replaces the previous one", async () => {
   const simulation = new Simulation({ seed: 1 });
   const names = ["n1", "n2", "n3", "client"];
   const networks = new Map(names.map((name) => [name, simulation.process(name).start().network]));
@@ -372,7 +372,7 @@ Deno.test("the calls of a killed process have no effect and never complete", asy
   await simulation.run(() => again.listen("a:1", () => {}));
 });
 
-Deno.test("a connection attempt dies with its process", async () => {
+Deno.test("a connection attempt stops when its process is killed", async () => {
   const simulation = new Simulation({ seed: 1 });
   const a = simulation.process("a").start().network;
   const b = simulation.process("b").start().network;
@@ -398,7 +398,7 @@ Deno.test("a partition blocks both directions of existing connections", async ()
   assertEquals([far.received, near.received], [[], []]);
 });
 
-Deno.test("a paused process receives in order when it is resumed; its kernel accepts connections meanwhile", async () => {
+Deno.test("a paused process still accepts connections, and receives its frames in order once it is resumed", async () => {
   const { simulation, near, far, a } = await connected(1);
   simulation.process("b").pause();
   near.socket.write(callFrame(1));
@@ -423,7 +423,7 @@ Deno.test("unread bytes beyond the kernel buffers count as queued", async () => 
   assertEquals([near.socket.queuedBytes, far.received.length], [0, 20]);
 });
 
-Deno.test("a receiver that keeps the view it was given finds it overwritten", async () => {
+Deno.test("the read buffer is overwritten after the receiver's data handler returns", async () => {
   const simulation = new Simulation({ seed: 1 });
   const { network } = simulation.process("a").start();
   let kept: Uint8Array = new Uint8Array(0);

@@ -24,7 +24,7 @@ Deno.test("events run in time order, and in scheduling order at equal times", as
   assertEquals(scheduler.nowMs, 5);
 });
 
-Deno.test("the heap agrees with a sorted list, cancellations and compactions included", () => {
+Deno.test("the event heap behaves like a sorted list, even with cancellations and compactions", () => {
   const random = new SeededRandom("heap");
   const queue = new EventQueue();
   const waiting = new Map<number, { cancel(): void; timeMs: number; sequence: number }>();
@@ -67,7 +67,7 @@ Deno.test("a mass cancellation removes the events, and the rest keep their order
   assertEquals(timesMs, expectedMs.sort((left, right) => left - right));
 });
 
-Deno.test("all microtasks of an event run before the next one, at the same virtual time", async () => {
+Deno.test("all microtasks of an event run before the next event, at the same virtual time", async () => {
   const scheduler = new Scheduler();
   const order: string[] = [];
   scheduler.after(1, async () => {

@@ -37,7 +37,7 @@ async function failureMessage(command: typeof transfer): Promise<string> {
   return message;
 }
 
-Deno.test("testMachine: passes a correct bank", async () => {
+Deno.test("testMachine: a correct bank passes the test", async () => {
   await testMachine(bankWith(transfer));
 });
 

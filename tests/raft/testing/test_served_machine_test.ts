@@ -1,6 +1,6 @@
 /**
- * `testMachine` with a machine that implements its own snapshots: the bank of docs/embedding.md, written without
- * `replicate()`.
+ * Tests `testMachine` with a state machine that implements its own snapshots. The machine is the bank from
+ * docs/embedding.md, written without `replicate()`.
  */
 import { assert, assertRejects } from "@std/assert";
 import type { Protocol, Restoring, ServedMachine, Shape } from "../../../raft/mod.ts";
@@ -33,7 +33,7 @@ const protocol: Protocol<Transfer, number, number, number> = {
 
 type Accounts = [name: string, balance: number][];
 
-/** A result is the number of transfers so far. */
+/** A bank in which each command returns the number of transfers so far. */
 class Bank implements ServedMachine<Transfer, number, number, number> {
   readonly protocol = protocol;
   accounts = new Map([["ann", 100], ["bob", 100], ["cyd", 100]]);
@@ -84,14 +84,14 @@ async function failureMessage(machine: () => Bank): Promise<string> {
   return message;
 }
 
-Deno.test("testMachine: passes a correct machine that implements its own snapshots", async () => {
+Deno.test("testMachine: a correct machine that implements its own snapshots passes the test", async () => {
   await testMachine({
     ...testOf(() => new Bank()),
     invariant: ({ accounts }) => accounts.values().reduce((sum, balance) => sum + balance, 0) === 300,
   });
 });
 
-Deno.test("testMachine: detects a restore that loses an entry, without an invariant", async () => {
+Deno.test("testMachine: detects a restore that loses an entry, even if the test has no invariant", async () => {
   const message = await failureMessage(() =>
     new class extends Bank {
       override restored(accounts: Accounts): Accounts {
@@ -113,7 +113,7 @@ Deno.test("testMachine: detects a restore that swaps two entries", async () => {
   assert(message.includes("Cannot restore snapshot"), message);
 });
 
-Deno.test("testMachine: detects a field missing from snapshots by the next result", async () => {
+Deno.test("testMachine: a field that is missing from snapshots is detected when the next result differs", async () => {
   const message = await failureMessage(() =>
     new class extends Bank {
       override saved(): { accounts: Accounts } {

@@ -7,12 +7,15 @@
 import type { JsonValue, Operation } from "../../../../raft/testing/linearizability/mod.ts";
 
 /**
- * Returns the possible states after a call; empty if its result is impossible. Implemented independently for each
- * object.
+ * Returns the states that are possible after a call, or an empty array if the call's result is impossible. Each kind of
+ * object has its own implementation in this file.
  */
 export type Replay<State> = (state: State, operation: Operation) => readonly State[];
 
-/** Whether some order of the calls, with any of the unknown ones left out, respects real time and replays from `initial`. */
+/**
+ * Returns whether the calls have an order that respects real time and gives the recorded results when it is replayed
+ * from `initial`. Calls with an unknown outcome may be left out.
+ */
 export function isLinearizableByDefinition<State>(
   operations: readonly Operation[],
   initial: State,
@@ -22,7 +25,7 @@ export function isLinearizableByDefinition<State>(
   const go = (remaining: readonly Operation[], placed: readonly Operation[], state: State): boolean => {
     if (remaining.every((operation) => operation.status === "unknown")) return true;
     return remaining.some((operation) => {
-      // A call must not be placed after a call that was invoked after it returned.
+      // If one call returned before another was invoked, it must not be placed after that other call.
       if (placed.some((earlier) => operation.returnLine < earlier.invokeLine)) return false;
       const others = remaining.filter((other) => other !== operation);
       return replay(state, operation).some((after) => go(others, [...placed, operation], after));
@@ -31,7 +34,7 @@ export function isLinearizableByDefinition<State>(
   return go(left, [], initial);
 }
 
-/** A register with append. */
+/** Replays a call on a register with append. */
 export function replayRegister(state: string, operation: Operation): readonly string[] {
   const { f, value, result, status } = operation;
   if (f === "get") return status === "unknown" || result === state ? [state] : [];
@@ -41,7 +44,7 @@ export function replayRegister(state: string, operation: Operation): readonly st
   return [state + String(value)];
 }
 
-/** A register with versions. */
+/** Replays a call on a register with versions. */
 export function replayVersioned(state: string, operation: Operation): readonly string[] {
   const [held, text] = [Number(state.split(":")[0]), state.slice(state.indexOf(":") + 1)];
   const { f, value, result, status } = operation;
@@ -60,8 +63,9 @@ export function replayVersioned(state: string, operation: Operation): readonly s
 }
 
 /**
- * A lock whose tokens are small integers. If no client learned which token was issued, it may be any larger one; trying
- * the next 24 covers every token that these small histories can name.
+ * Replays a call on a lock whose tokens are small integers. If no client learned which token was issued, the token may
+ * be any integer above the previous token. Trying the next 24 integers covers every token that occurs in these small
+ * histories.
  */
 export function replayLock(state: string, { f, value, result, status }: Operation): readonly string[] {
   const [held, token] = [state.startsWith("held"), Number(state.split(":")[1])];
@@ -75,7 +79,7 @@ export function replayLock(state: string, { f, value, result, status }: Operatio
   return [isHolders && f === "release" ? `free:${token}` : state];
 }
 
-/** The same lock, with a lease that may expire before any call. */
+/** Like {@link replayLock}, but the lock has a lease that may expire before any call. */
 export function replayLease(state: string, operation: Operation): readonly string[] {
   const expired = state.replace("held", "free");
   return [...new Set([state, expired])].flatMap((before) => replayLock(before, operation));

@@ -32,7 +32,7 @@ interface Counts {
   bad: number;
 }
 
-/** Checks one small history by brute force and with every specification. Fails with the history if they disagree. */
+/** Checks one small history by brute force and with every specification. If the verdicts differ, the failure shows the history. */
 function crossCheck(
   events: readonly HistoryEvent[],
   initial: string,
@@ -78,7 +78,8 @@ const functionSets = [
 ] as const;
 
 /**
- * Values to write: unique ones, repeated ones, and ones that are prefixes, suffixes or concatenations of each other.
+ * Sets of values to write. The values of a set are unique, or repeated, or prefixes, suffixes and concatenations of
+ * each other.
  */
 const textSets = [undefined, ["a", "b"], ["a", "aa", "b", "ab"], ["a", "", "ba", "a"], ["<1>", "<2>", "<3>"]];
 
@@ -103,7 +104,7 @@ Deno.test("the register: the checker agrees with the definition on 6,000 small h
   assert(counts.good > 2000 && counts.bad > 1500, JSON.stringify(counts));
 });
 
-/** Replaces the results of some reads with a value that another read saw, or with a plausible one. */
+/** Replaces the results of some reads with a value that another read saw, or with another plausible value. */
 function corruptResults(events: readonly HistoryEvent[], random: () => number): HistoryEvent[] {
   const seen = events.flatMap((event) => event.type === "ok" && event.f === "get" ? [String(event.value)] : []);
   const values = [...seen, ...seen, "", "a", "b", "ab", "aa"];
@@ -125,7 +126,7 @@ Deno.test("the versioned register: the checker agrees with the definition on 3,0
 
 const lockKinds = [
   ["lock", replayLock, false, 4000],
-  // Fewer histories, because brute force has twice as many states before each call.
+  // This case uses fewer histories, because the brute-force checker must try twice as many states before each call.
   ["lock with leases", replayLease, true, 1000],
 ] as const;
 
@@ -162,8 +163,8 @@ function withOtherToken(event: HistoryEvent, random: () => number): HistoryEvent
 }
 
 /**
- * Returns a history of a versioned register. Each call takes effect at its invocation or completion; some results are
- * corrupted.
+ * Returns a history of a versioned register. Each call takes effect at its invocation or at its completion. Some
+ * results are corrupted.
  */
 function randomVersionedHistory(random: () => number): HistoryEvent[] {
   const events: HistoryEvent[] = [];

@@ -28,7 +28,7 @@ const linearizable: Record<string, Sketch> = {
   ],
   "an unknown put may take effect": [["|-?", put("a")], ["    |-|", get("")], ["        |-|", get("a")]],
   "an unknown put may never take effect": [["|-?", put("a")], ["    |-|", get("")], ["        |-|", get("")]],
-  "an unknown put may take effect between two others": [
+  "an unknown put may take effect between two other puts": [
     ["|-?", put("a")],
     ["    |-|", put("b")],
     ["        |-|", get("a")],
@@ -45,7 +45,11 @@ const linearizable: Record<string, Sketch> = {
 };
 
 const notLinearizable: Record<string, { sketch: Sketch; offending: number; partial: number }> = {
-  "a value never written": { sketch: [["|-|", put("a")], ["    |-|", get("z")]], offending: 1, partial: 1 },
+  "a read returns a value that was never written": {
+    sketch: [["|-|", put("a")], ["    |-|", get("z")]],
+    offending: 1,
+    partial: 1,
+  },
   "a stale read": {
     sketch: [["|-|", put("a")], ["    |-|", put("b")], ["        |-|", get("a")]],
     offending: 2,
@@ -95,7 +99,7 @@ const notLinearizable: Record<string, { sketch: Sketch; offending: number; parti
     offending: 1,
     partial: 1,
   },
-  "a deleted key is seen": {
+  "a read returns the value of a deleted key": {
     sketch: [["|-|", put("a")], ["    |-|", remove], ["        |-|", get("a")]],
     offending: 2,
     partial: 2,
@@ -158,7 +162,7 @@ Deno.test("a return and an invocation with the same timestamp are ordered by lin
   assertEquals(lines("ok").kind, "notLinearizable");
 });
 
-Deno.test("an incorrect key is found among correct ones", () => {
+Deno.test("the verdict names the one non-linearizable key among linearizable keys", () => {
   const verdict = checkLinearizability(sketch(
     ["|-|", put("a")],
     ["    |-|", { ...get("b"), key: "y" }],
@@ -169,7 +173,7 @@ Deno.test("an incorrect key is found among correct ones", () => {
   assertEquals(verdict.stateAfterPartial, '""');
 });
 
-Deno.test("a check that runs out of steps is undecided, not passed", () => {
+Deno.test("a check that runs out of steps is reported as undecided", () => {
   const functions = ["put", "append", "get"] as const;
   const events = generate({ random: seededRandom(3), operations: 60, clients: 6, keys: 1, functions });
   const verdict = checkLinearizability(historyOf(events), { maxSteps: 5 });
@@ -189,11 +193,12 @@ Deno.test("a check that runs out of time is undecided", () => {
   });
   const verdict = checkLinearizability(historyOf(events), { maxMilliseconds: 50, nowMilliseconds: () => now += 20 });
   assert(verdict.kind === "undecided");
-  // The clock is read every 256 steps: at 20 ms (start), then 40, 60, 80 > 20 + 50.
+  // The clock reads 20 ms at the start. It is then read every 256 steps, and gives 40, 60 and 80 ms. The last reading
+  // is past the deadline of 20 + 50 ms.
   assertEquals([verdict.reason, verdict.steps], ["maxMilliseconds", 512]);
 });
 
-Deno.test("a non-linearizable key takes precedence over an undecided one", () => {
+Deno.test("a non-linearizable key takes precedence over an undecided key", () => {
   const events = generate({ random: seededRandom(3), operations: 60, clients: 6, keys: 1, functions: ["put", "get"] });
   const wrong = { process: 99, f: "get", key: "other", time: 10_000_000 } as const;
   const history = historyOf([

@@ -27,7 +27,8 @@ export const corruptions: Readonly<Record<string, Corruption>> = {
     const { returnLine } = pick(random, calls);
     return events.with(returnLine - 1, { ...eventAt(events, returnLine), type: "fail", value: null });
   },
-  // The call returns before calls that it overlapped with are invoked, so it must take effect before them.
+  // Moves a call's return to just after its invocation. The call must then take effect before the calls that were
+  // invoked while it was open.
   "return-too-early": (events, random) => {
     const calls = answered(events);
     if (calls.length === 0) return [...events];

@@ -1,9 +1,9 @@
 /**
  * `deno run -A tests/raft/testing/linearizability/export_histories.ts DIRECTORY [--count N] [--seed S]`: writes N
- * histories (10,000 by default), so that the verdicts of other checkers can be compared with ours.
+ * histories (10,000 by default), so that the verdicts of other checkers can be compared with those of Balsa's checker.
  *
  * Each history is a file of events, `00001.jsonl` and so on, in the format of `deno task check-history`.
- * `verdicts.jsonl` has one line for each: `{"file", "object", "made", "verdict"}`.
+ * `verdicts.jsonl` has one line per history: `{"file", "object", "made", "verdict"}`.
  *
  * | object | its calls and results |
  * |---|---|
@@ -13,16 +13,16 @@
  *
  * Events are in order, and their timestamps agree with that order. Every key is a separate object. A call that
  * completes with `fail` had no effect. A call that completes with `info`, or never completes, has no result and takes
- * effect at any time after its invocation, or never. Such an `acquire` issues a token that no client learned.
+ * effect at any time after its invocation, or never. If such a call is an `acquire`, it issues a token that no client learned.
  *
- * `made` records how the history was generated. "correct" means clients of an atomic object, so the verdict must be
- * "linearizable". Any other value names a fault in the object (`fault-…`) or a corruption of the history, which may or
- * may not be observable. The verdict is "linearizable", "notLinearizable" or "undecided".
+ * `made` records how the history was generated. "correct" means that the clients used an atomic object, so the verdict
+ * must be "linearizable". Any other value names a fault in the object (`fault-…`) or a corruption of the history, which
+ * may or may not be observable. The verdict is "linearizable", "notLinearizable" or "undecided".
  *
- * The checker was compared with Porcupine (github.com/anishathalye/porcupine) in this way. Porcupine's models of the
- * three objects were written from those tables, open calls were completed after all others, and an `acquire` with an
- * unknown token could choose any integer (a `NondeterministicModel`; it is enough to try the tokens that the history
- * names and the smallest one that it does not).
+ * These files were used to compare the checker with Porcupine (github.com/anishathalye/porcupine). Porcupine's models
+ * of the three objects were written from the tables listed above. Open calls were completed after all other calls. An
+ * `acquire` with an unknown token could choose any integer, by means of a `NondeterministicModel`. For that choice it
+ * is enough to try the tokens that occur in the history, and the smallest token that does not occur.
  *
  * @module
  */
@@ -85,7 +85,7 @@ async function main(): Promise<void> {
   );
   console.log(`${tally(lines)}\n${lines.length} histories in ${directory}`);
   const misjudged = lines.filter(({ made, verdict }) => made === "correct" && verdict !== "linearizable");
-  for (const { file, verdict } of misjudged) console.error(`${file} is correct, the checker says: ${verdict}`);
+  for (const { file, verdict } of misjudged) console.error(`${file} is correct, but the checker says: ${verdict}`);
   if (misjudged.length > 0) Deno.exit(1);
 }
 

@@ -11,15 +11,18 @@ import { type Call, type SequentialObject, simulateClients } from "./simulate_cl
 export interface RegisterOptions {
   readonly random: () => number;
   readonly keys: number;
-  /** The functions to choose from; repeat one to increase its weight. */
+  /** The functions to choose from. Listing a function more than once makes it more likely. */
   readonly functions: readonly ("get" | "put" | "append" | "appendOld" | "delete")[];
-  /** The values to write; repeat one to increase its weight. By default every write has a unique value. */
+  /**
+   * The values to write. Listing a value more than once makes it more likely. By default every write has a unique
+   * value.
+   */
   readonly texts?: readonly string[];
 }
 
 /** Options of {@linkcode generate}. */
 export interface GenerateOptions extends RegisterOptions {
-  /** Calls to invoke. */
+  /** Number of calls to invoke. */
   readonly operations: number;
   /** Number of concurrent clients. */
   readonly clients: number;
@@ -29,7 +32,7 @@ export interface GenerateOptions extends RegisterOptions {
   readonly failShare?: number;
 }
 
-/** A linearizable history of registers. */
+/** Generates a linearizable history of registers. */
 export function generate(options: GenerateOptions): HistoryEvent[] {
   return simulateClients({ ...options, object: registers(options) });
 }
@@ -39,7 +42,7 @@ interface RegisterCall extends Call {
   readonly returnsOld: boolean;
 }
 
-/** Registers with append. */
+/** Returns a sequential object that implements registers with append. */
 export function registers({ random, functions, keys, texts }: RegisterOptions): SequentialObject<string, RegisterCall> {
   return {
     initial: "",

@@ -47,7 +47,8 @@ interface Read {
 }
 
 /**
- * A way to make a history certainly incorrect: `corrupt` returns another result for a read, or undefined if it cannot.
+ * A way to make a history non-linearizable for certain. `corrupt` returns a wrong result for a read, or undefined if
+ * the mutation does not apply to that read.
  */
 interface Mutation {
   readonly functions: readonly ("get" | "put" | "append")[];
@@ -75,7 +76,7 @@ const mutations: Record<string, Mutation> = {
     functions: ["put", "append", "get"],
     corrupt: (read) => `${read.value}<never>`,
   },
-  "a stale value, replaced before the read began": {
+  "a read of an overwritten value": {
     functions: ["put", "get"],
     corrupt: (read, completed, random) => {
       const pairs = orderedWrites(read, completed);

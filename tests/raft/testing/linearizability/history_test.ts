@@ -148,7 +148,7 @@ const badHistories: readonly { name: string; text: string; line: number; reason:
     reason: 'its open call of line 1 is "put"',
   },
   {
-    name: "a completion names another key: a number is not a string",
+    name: "a completion has a string key, but its invocation has a numeric key",
     text: replaced(6, '{"process":0,"type":"ok","f":"append","key":"7","value":null,"time":11}'),
     line: 6,
     reason: 'its open call of line 5 is "append" of key 7',

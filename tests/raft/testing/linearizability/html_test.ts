@@ -14,7 +14,7 @@ function count(text: string, pattern: RegExp): number {
   return [...text.matchAll(pattern)].length;
 }
 
-/** Asserts that all tags are properly nested and closed, except void and self-closing ones. */
+/** Asserts that all tags are properly nested and closed, except void and self-closing tags. */
 function assertBalanced(page: string): void {
   const open: string[] = [];
   for (const [tag, slash, name = ""] of page.matchAll(/<(\/?)([a-zA-Z][a-zA-Z0-9]*)[^<>]*>/g)) {
@@ -25,7 +25,7 @@ function assertBalanced(page: string): void {
   assertEquals(open, []);
 }
 
-Deno.test("a correct history has a lane per process, a bar per call, and a number per call that took effect", () => {
+Deno.test("a correct history is drawn with a lane per process, a bar per call, and a number per call that took effect", () => {
   const page = draw(
     sketch(["|-----|", put("a")], ["  |-----|", get("a")], ["   |-!", put("b")], ["    |-?", append("c")]),
   );

@@ -29,24 +29,24 @@ function release(token: number, result: boolean | null = null): SketchedCall {
 }
 
 const histories: readonly (readonly [name: string, kind: Verdict["kind"], sketch: Sketch])[] = [
-  ["versions increment", "linearizable", [
+  ["each put increments the version", "linearizable", [
     ["|-|", read("", 0)],
     ["    |-|", putIf("a", 0, "ok", 1)],
     ["        |-|", putIf("b", 1, "ok")],
     ["            |-|", read("b", 2)],
   ]],
-  ["of two puts at one version, one succeeds", "linearizable", [
+  ["two puts expect the same version, and one succeeds", "linearizable", [
     ["|-|", putIf("a", 0, "ok")],
     ["    |------|", putIf("b", 1, "versionMismatch", 2)],
     ["    |------|", putIf("c", 1, "ok", 2)],
     ["            |-|", read("c", 2)],
   ]],
-  ["of two puts at one version, both succeed", "notLinearizable", [
+  ["two puts expect the same version, and both succeed", "notLinearizable", [
     ["|-|", putIf("a", 0, "ok")],
     ["    |------|", putIf("b", 1, "ok")],
     ["    |------|", putIf("c", 1, "ok")],
   ]],
-  ["a mismatch although the versions matched", "notLinearizable", [
+  ["a put reports a mismatch although the versions matched", "notLinearizable", [
     ["|-|", putIf("a", 0, "ok")],
     ["    |-|", putIf("b", 1, "versionMismatch")],
   ]],
@@ -54,7 +54,7 @@ const histories: readonly (readonly [name: string, kind: Verdict["kind"], sketch
     ["|-|", putIf("a", 0, "ok")],
     ["    |-|", putIf("b", 7, "versionMismatch", 2)],
   ]],
-  ["a mismatch where there is no key", "notLinearizable", [["|-|", putIf("a", 3, "versionMismatch")]]],
+  ["a put reports a mismatch for a missing key", "notLinearizable", [["|-|", putIf("a", 3, "versionMismatch")]]],
   ["noKey for a missing key", "linearizable", [["|-|", putIf("a", 3, "noKey")]]],
   ["noKey for an existing key", "notLinearizable", [
     ["|-|", putIf("a", 0, "ok")],
@@ -104,7 +104,7 @@ const histories: readonly (readonly [name: string, kind: Verdict["kind"], sketch
     ["                    |-|", release(5, true)],
   ]],
   ["a lock has two holders", "notLinearizable", [["|-|", acquire("a", 1)], ["    |-|", acquire("b", 2)]]],
-  ["a free lock is refused", "notLinearizable", [["|-|", acquire("a", null)]]],
+  ["an acquire is refused although the lock is free", "notLinearizable", [["|-|", acquire("a", null)]]],
   ["a token is issued twice", "notLinearizable", [
     ["|-|", acquire("a", 1)],
     ["    |-|", release(1)],
@@ -128,12 +128,12 @@ const histories: readonly (readonly [name: string, kind: Verdict["kind"], sketch
     renew(3, true),
   ]]],
   ["the holder's renewal is refused", "notLinearizable", [["|-|", acquire("a", 4)], ["    |-|", renew(4, false)]]],
-  ["a release contradicts the token that a renewal revealed for an unknown acquire", "notLinearizable", [
+  ["after an unknown acquire, a renewal and a release succeed with different tokens", "notLinearizable", [
     ["|-?", acquire("a", 1)],
     ["    |-|", renew(7, true)],
     ["        |-|", release(6)],
   ]],
-  ["the token of an unknown acquire is one that was not refused", "linearizable", [
+  ["after an unknown acquire, some tokens are refused and another token is accepted", "linearizable", [
     ["|-?", acquire("a", 1)],
     ["    |-|", acquire("b", null)],
     ["        |-|", renew(1, false)],
@@ -147,7 +147,7 @@ const histories: readonly (readonly [name: string, kind: Verdict["kind"], sketch
     ["            |-|", renew(1, false)],
     ["                |-|", release(3, true)],
   ]],
-  ["a token is refused before the unknown acquire that issues it", "linearizable", [
+  ["a token is refused, and an unknown acquire then issues that token", "linearizable", [
     ["|-----?", acquire("a", 1)],
     [" |-|", renew(3, false)],
     ["      |-|", release(3, true)],

@@ -1,6 +1,6 @@
 /**
- * Sequential objects other than the register of `generate.ts`. They are written only from the tables of their models,
- * so that the expected results do not come from the code under test.
+ * Sequential objects other than the register of `generate.ts`. They were written solely from the tables in the
+ * documentation of their models, so that the expected results do not come from the code under test.
  *
  * @module
  */
@@ -39,7 +39,10 @@ const versionedFunctions = [
   "delete",
 ] as const;
 
-/** Versioned registers. A result of `putIfVersion` may include or omit the version, and some are "maybe". */
+/**
+ * Returns a sequential object that implements versioned registers. A result of `putIfVersion` may include or omit the
+ * version, and some results are "maybe".
+ */
 export function versionedRegisters({ random, keys }: ObjectOptions): SequentialObject<Versioned, VersionedCall> {
   return {
     initial: { value: "", version: 0 },
@@ -101,7 +104,10 @@ interface Lock {
   readonly token: number;
 }
 
-/** Locks. Tokens have gaps, and some calls name a token that their caller was never issued. */
+/**
+ * Returns a sequential object that implements locks. The sequence of tokens has gaps, and some calls use a token that
+ * was never issued to their caller.
+ */
 export function locks({ random, keys }: ObjectOptions): SequentialObject<Lock, Call> {
   return {
     initial: { isHeld: false, token: 0 },

@@ -20,7 +20,7 @@ const mixes: Record<string, GenerateOptions["functions"]> = {
 // Step counts, unlike times, are the same on every machine. The bounds are several times the measured counts.
 for (const [size, [operations, clients, keys]] of Object.entries(sizes)) {
   for (const [mix, functions] of Object.entries(mixes)) {
-    Deno.test(`few steps: ${size}, ${mix}, correct and corrupted`, () => {
+    Deno.test(`correct and corrupted histories are decided in few steps: ${size}, ${mix}`, () => {
       for (const infoShare of [0, 0.02]) {
         const events = generate({ random: seededRandom(1), operations, clients, keys, functions, infoShare });
         for (const [kind, tried] of [["linearizable", events], ["notLinearizable", withStaleRead(events)]] as const) {
@@ -47,7 +47,7 @@ function withStaleRead(events: readonly HistoryEvent[]): HistoryEvent[] {
   return events.map((event, index) => index === late.index ? { ...event, value: early.event.value } : event);
 }
 
-Deno.test("few steps: a hundred unknown writes that no read saw", () => {
+Deno.test("a history with a hundred unobserved writes of unknown outcome is decided in few steps", () => {
   const events = generate({
     random: seededRandom(7),
     operations: 1000,

@@ -20,8 +20,8 @@ export type ObjectName = typeof objectNames[number];
 const faults: readonly FaultKind[] = ["lost", "twice", "stale"];
 
 /**
- * The faults and corruptions. A third of the histories are linearizable by construction; the rest have one of these,
- * which may not be observable.
+ * The names of the faults and corruptions. A third of the histories are linearizable by construction. Each of the other
+ * histories has one of these defects, although the defect may not be observable.
  */
 export const waysToBeWrong: readonly string[] = [...faults.map((kind) => `fault-${kind}`), ...Object.keys(corruptions)];
 
@@ -29,7 +29,7 @@ export const waysToBeWrong: readonly string[] = [...faults.map((kind) => `fault-
 export interface ProvenHistory {
   /** The kind of object, the same for all keys of a history. */
   readonly object: ObjectName;
-  /** How it was generated: "correct", or the name of the fault or corruption. */
+  /** How the history was generated: "correct", or the name of the fault or corruption. */
   readonly made: string;
   /** The events. */
   readonly events: readonly HistoryEvent[];
@@ -75,7 +75,10 @@ export function provenHistory(number: number): ProvenHistory {
   return { object, made, events: corrupted(events, made, random) };
 }
 
-/** Corrupts a history in one or several places; several make a rarely observable corruption more likely to show. */
+/**
+ * Corrupts a history in one or several places. Using several places makes a subtle corruption more likely to be
+ * observable.
+ */
 function corrupted(events: HistoryEvent[], made: string, random: () => number): readonly HistoryEvent[] {
   const corrupt = corruptions[made];
   if (corrupt === undefined) return events;
@@ -88,7 +91,10 @@ function textsOf(random: () => number): { readonly texts?: readonly string[] } {
   return texts === undefined ? {} : { texts };
 }
 
-/** Fixes the numbered histories that docs/proof.md compares with Porcupine; another generator would change them all. */
+/**
+ * The random number generator for the histories. Do not replace it: that would change all the numbered histories that
+ * docs/proof.md compares with Porcupine.
+ */
 function mulberry32(seed: number): () => number {
   let state = seed | 0;
   return () => {

@@ -26,15 +26,15 @@ export interface SequentialObject<State, ObjectCall extends Call> {
 }
 
 /**
- * A bug in the object: it acknowledges a call without applying it, applies a call twice, or answers from the state
- * before the last change.
+ * A kind of bug in the object. `lost` acknowledges a call without applying it. `twice` applies a call twice. `stale`
+ * answers from the state before the last change.
  */
 export type FaultKind = "lost" | "twice" | "stale";
 
 /** An intermittent bug in the object. */
 export interface Fault {
   readonly kind: FaultKind;
-  /** Fraction of calls that it affects. */
+  /** Fraction of calls that the bug affects. */
   readonly share: number;
 }
 
@@ -42,7 +42,7 @@ export interface Fault {
 export interface ClientsOptions<State, ObjectCall extends Call> {
   readonly random: () => number;
   readonly object: SequentialObject<State, ObjectCall>;
-  /** Calls to invoke. */
+  /** Number of calls to invoke. */
   readonly operations: number;
   /** Number of concurrent clients. */
   readonly clients: number;
@@ -50,7 +50,7 @@ export interface ClientsOptions<State, ObjectCall extends Call> {
   readonly infoShare?: number;
   /** Fraction of calls that fail without effect. Default: 0. */
   readonly failShare?: number;
-  /** Default: none, and the history is linearizable. */
+  /** A bug to inject into the object. Without a bug, which is the default, the history is linearizable. */
   readonly fault?: Fault;
 }
 
@@ -71,7 +71,7 @@ export function simulateClients<State, ObjectCall extends Call>(
   const clients: Client<ObjectCall>[] = Array.from({ length: options.clients }, (_, process) => ({ process }));
   let processes = options.clients;
   let invoked = 0;
-  /** Unknown calls that have not yet taken effect, and may later. */
+  /** Calls with an unknown outcome that have not taken effect yet, but may do so later. */
   const zombies: ObjectCall[] = [];
   const record = ({ process, call }: Client<ObjectCall>, type: HistoryEvent["type"], value: JsonValue): void => {
     if (call === undefined) return;
@@ -106,7 +106,7 @@ export function simulateClients<State, ObjectCall extends Call>(
   }
 }
 
-/** The states of all keys; calls take effect one at a time. */
+/** Holds the states of all keys, and applies calls to them one at a time. */
 class Store<State, ObjectCall extends Call> {
   readonly #options: Pick<ClientsOptions<State, ObjectCall>, "random" | "object" | "fault">;
   readonly #states = new Map<string, State>();

@@ -1,5 +1,5 @@
 /**
- * Histories as sketches: a lane per call, as they are drawn on a whiteboard.
+ * Builds histories from ASCII sketches, with one line per call, as they would be drawn on a whiteboard.
  *
  * ```
  * |--| put a
@@ -26,7 +26,7 @@ export interface SketchedCall {
   readonly key?: string;
 }
 
-/** Pairs of a bar and a call. */
+/** A list of calls. Each call is paired with its bar, the ASCII drawing of when it starts and ends. */
 export type Sketch = (readonly [bar: string, call: SketchedCall])[];
 
 /** Converts a sketch into a history. The key defaults to "x". Events in the same column keep the order of the list. */

@@ -93,7 +93,7 @@ const histories: readonly (readonly [name: string, kind: Verdict["kind"], sketch
     ["                |-|", write({ kind: "append", key: "a", value: "2" })],
     ["                    |-|", range(all, [["a", "2", 1]])],
   ]],
-  ["a new key may have any version, which then increments", "linearizable", [
+  ["a new key may have any version, and each later write increments it", "linearizable", [
     ["|-|", put("a", "1")],
     ["    |-|", range(all, [["a", "1", 7]])],
     [
@@ -107,7 +107,7 @@ const histories: readonly (readonly [name: string, kind: Verdict["kind"], sketch
     ["    |-|", range(all, [["a", "1", 7]])],
     ["        |-|", { f: "get", value: "a", result: ["1", 8] }],
   ]],
-  ["a successful comparison also fixes a version", "notLinearizable", [
+  ["a version that a comparison has confirmed cannot change without a write", "notLinearizable", [
     ["|-|", put("a", "1")],
     ["    |-|", transaction({ compare: [{ key: "a", version: 7 }] }, true)],
     ["        |-|", transaction({ compare: [{ key: "a", version: 8 }] }, true)],

@@ -22,7 +22,7 @@ function overlapping(): OpenOperations {
   });
 }
 
-/** Returns the set with a constant hash, so that only its words distinguish it from others. */
+/** Returns the set with a constant hash, so that only its words distinguish it from other sets. */
 function colliding(open: OpenOperations): TakenSet {
   const { frontier, words, optionalWord } = open;
   return { hash: 0, frontier, words, optionalWord, lastRequiredWord: () => open.lastRequiredWord() };
@@ -48,7 +48,7 @@ Deno.test("the visited set agrees with a Set on random configurations", () => {
   const visited = new VisitedConfigurations();
   for (let round = 0; round < 3000; round++) {
     const open = overlapping();
-    // Use few operations so that many sets repeat, and include the first ones so that the frontier moves.
+    // Use only a few operations, so that many sets repeat. Include operations 0 to 2, so that the frontier moves.
     const taken = new Set(
       Array.from({ length: below(random, 5) }, () => [0, 1, 2, 40, 99, 100, 169][below(random, 7)] ?? 0),
     );
@@ -83,8 +83,9 @@ Deno.test("untake restores the frontier, the invocation order and the hash", () 
   assertEquals([...open.words].every((word) => word === 0), true);
 });
 
-Deno.test("an operation invoked after the frontier returned cannot come next", () => {
-  // 0: 1 to 4, 1: 2 to 6, 2: 5 to 8, 3: from 7 on, unknown.
+Deno.test("an operation invoked after the frontier operation has returned cannot come next", () => {
+  // Operation 0 runs from 1 to 4, operation 1 from 2 to 6, and operation 2 from 5 to 8. Operation 3 starts at 7 and has
+  // an unknown outcome.
   const open = new OpenOperations({ callPositions: [1, 2, 5, 7], returnPositions: [4, 6, 8, Infinity] });
   assertEquals([open.firstRequired(), open.after(0), open.after(1), open.firstOptional()], [0, 1, -1, -1]);
   open.take(1);
