@@ -346,8 +346,8 @@ class Run {
     throw new MachineTestError(
       [
         `Seed ${simulation.seed}: ${this.#problem}`,
-        `Faults before it: ${this.#faults.slice(-shownFaults).join("; ") || "none"}`,
-        `To repeat it alone: testMachine({ …, firstSeed: ${simulation.seed}, seeds: 1 })`,
+        `Faults before the failure: ${this.#faults.slice(-shownFaults).join("; ") || "none"}`,
+        `To repeat only this run: testMachine({ …, firstSeed: ${simulation.seed}, seeds: 1 })`,
       ].join("\n"),
     );
   }

@@ -290,8 +290,8 @@ function explain(part: Partition, budget: Budget): NotLinearizable {
       `${
         shorten(part.specification.describe(offending), 300)
       } by process ${offending.process} (lines ${offending.invokeLine} to ` +
-      `${offending.returnLine}). The ${correct} answers before ${wrong - correct > 1 ? "about there " : ""}can be ` +
-      `explained, by an order of ${longestPartial.length} calls that leaves ${shorten(stateAfterPartial, 300)}.`,
+      `${offending.returnLine}). The first ${correct} results ${wrong - correct > 1 ? "(at least) " : ""}can be ` +
+      `explained by an order of ${longestPartial.length} calls, ending in state ${shorten(stateAfterPartial, 300)}.`,
     steps: budget.steps,
   };
 }

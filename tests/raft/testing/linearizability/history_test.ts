@@ -105,7 +105,7 @@ const badHistories: readonly { name: string; text: string; line: number; reason:
     reason: 'field "process" must be a whole number',
   })),
   {
-    name: "a field is only inherited",
+    name: "a field appears only under __proto__",
     text: replaced(1, '{"process":0,"type":"invoke","key":"x","value":"a","time":5,"__proto__":{"f":"put"}}'),
     line: 1,
     reason: 'field "f" is missing',
