@@ -123,7 +123,7 @@ async function awaitNewest(
   const endMs = simulation.nowMs + maxStepMs;
   while (!hasArrived()) {
     if (simulation.nowMs > endMs) {
-      throw new Violation("liveness", `group ${group} does not awaitNewest configuration ${newest.number}`);
+      throw new Violation("liveness", `group ${group} does not reach configuration ${newest.number}`);
     }
     await simulation.sleep(50);
   }
