@@ -23,7 +23,7 @@ export interface MutantsArguments {
   readonly shards: boolean;
   /** Whether to also run each check alone against the mutants that name it in `provokes`. */
   readonly checks: boolean;
-  /** Whether to ignore the recorded runs that caught mutants before. */
+  /** Whether to ignore the record of which runs caught the mutants last time. */
   readonly afresh: boolean;
   /** Whether to record the runs that catch mutants, for next time. */
   readonly remember: boolean;

@@ -7,7 +7,7 @@ import { CommittedLog } from "../committed_log.ts";
 import { allInvariants } from "../invariants/all.ts";
 import type { EndCheckName } from "../violation.ts";
 
-/** For each check, the reason why it needs no mutant; null if it must catch at least one. */
+/** For each check, the reason why it needs no mutant, or null if the check must catch at least one mutant. */
 const endChecks: Readonly<Record<EndCheckName, string | null>> = {
   "node-failure": null,
   "node-start": null,

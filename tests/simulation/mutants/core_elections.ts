@@ -15,7 +15,7 @@ const log = "raft/core/log.ts";
 export const electionMutants: readonly Mutant[] = [
   {
     name: "stale-term-accepted",
-    origin: "paper Figure 2, AppendEntries and RequestVote, receiver 1",
+    origin: "paper Figure 2, AppendEntries and RequestVote, receiver step 1",
     file: raft,
     find:
       `} else if (message.term < state.currentTerm && message.type !== "ReadIndex") return this.#refuseStale(message);`,
@@ -32,7 +32,8 @@ export const electionMutants: readonly Mutant[] = [
     replace: `    const header = state.headerTo(message.from);
     if (message.term < state.currentTerm) return;
     switch (message.type) {`,
-    whyItMatters: "a node with a stale term never learns the current one; if only it can win, no leader is elected",
+    whyItMatters:
+      "a node with a stale term never learns the current term; if no other node can win, no leader is elected",
     focus: "elections",
   },
   {
@@ -77,7 +78,7 @@ export const electionMutants: readonly Mutant[] = [
     file: leader,
     find: "if (leadership.graceTicks === 0 && !isQuorumActive(state, leadership)) {",
     replace: "if (leadership.graceTicks < 0 && !isQuorumActive(state, leadership)) {",
-    whyItMatters: "a leader that receives no replies prevents the others from electing a new one",
+    whyItMatters: "a leader that receives no replies prevents the other nodes from electing a new leader",
   },
   {
     name: "vote-kept-across-terms",
@@ -163,7 +164,7 @@ export const electionMutants: readonly Mutant[] = [
     file: log,
     find: "return candidate.term > last.term || (candidate.term === last.term && candidate.index >= last.index);",
     replace: "return candidate.index >= last.index;",
-    whyItMatters: "a long log of an old term beats a committed entry",
+    whyItMatters: "a node with a long log from an old term is elected although it lacks a committed entry",
     focus: "elections",
     provokes: ["leader-completeness"],
   },
@@ -174,7 +175,7 @@ export const electionMutants: readonly Mutant[] = [
     file: log,
     find: "return candidate.term > last.term || (candidate.term === last.term && candidate.index >= last.index);",
     replace: "return candidate.term >= last.term;",
-    whyItMatters: "a node that lacks committed entries of the last term is elected, and they are lost",
+    whyItMatters: "a node that lacks committed entries of the last term is elected, and those entries are lost",
   },
   {
     name: "quorum-off-by-one",
@@ -207,7 +208,7 @@ export const electionMutants: readonly Mutant[] = [
   },
   {
     name: "pre-candidates-never-yield",
-    origin: "thesis 9.6 has no tie-break between pre-candidates; Balsa's own",
+    origin: "Balsa's own tie-break between pre-candidates, which thesis 9.6 does not have",
     file: follower,
     find: "if (voteGranted && mustYield(state, request)) {",
     replace: "if (voteGranted && mustYield(state, request) && request.term < 0) {",
@@ -216,7 +217,7 @@ export const electionMutants: readonly Mutant[] = [
   },
   {
     name: "fastest-victory-never-forgotten",
-    origin: "a candidate must wait for the most distant voter of its quorum; Balsa's own",
+    origin: "Balsa's own rule: a candidate must wait for the most distant voter of its quorum",
     file: state,
     find: `    if (this.role === "candidate") this.#minVoteTicks = Infinity;\n`,
     replace: "",

@@ -59,7 +59,7 @@ export const logMutants: readonly Mutant[] = [
   },
   {
     name: "truncation-without-conflict",
-    origin: "paper Figure 2, AppendEntries, receiver 3; akka 151",
+    origin: "paper Figure 2, AppendEntries, receiver step 3; akka 151",
     knownBug: 7,
     file: log,
     find: "if (this.contains(entry)) continue;",
@@ -68,7 +68,7 @@ export const logMutants: readonly Mutant[] = [
   },
   {
     name: "no-truncation-at-a-conflict",
-    origin: "paper Figure 2, AppendEntries, receiver 3; qdrant 1329",
+    origin: "paper Figure 2, AppendEntries, receiver step 3; qdrant 1329",
     knownBug: 7,
     file: log,
     find: "if (entry.index <= this.last.index) this.#truncateFrom(entry.index);",
@@ -78,7 +78,7 @@ export const logMutants: readonly Mutant[] = [
   },
   {
     name: "consistency-check-left-out",
-    origin: "paper Figure 2, AppendEntries, receiver 2",
+    origin: "paper Figure 2, AppendEntries, receiver step 2",
     file: follower,
     find: "if (!log.contains(request.prevLog)) {",
     replace: "if (request.prevLog.index > log.last.index) {",
@@ -86,7 +86,7 @@ export const logMutants: readonly Mutant[] = [
   },
   {
     name: "commit-beyond-what-was-compared",
-    origin: "paper Figure 2, AppendEntries, receiver 5",
+    origin: "paper Figure 2, AppendEntries, receiver step 5",
     file: follower,
     find: "log.commitTo(Math.min(request.leaderCommit, lastNew));",
     replace: "log.commitTo(Math.min(request.leaderCommit, log.last.index));",
@@ -95,7 +95,7 @@ export const logMutants: readonly Mutant[] = [
   },
   {
     name: "commit-index-falls",
-    origin: "CCF 5674: a commit rolled back on stepping down",
+    origin: "CCF 5674: a commit was rolled back when the leader stepped down",
     knownBug: 7,
     file: log,
     find: "this.#commitIndex = Math.max(this.#commitIndex, index);",

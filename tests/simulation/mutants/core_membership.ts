@@ -92,7 +92,7 @@ export const membershipMutants: readonly Mutant[] = [
   },
   {
     name: "restored-configuration-ignored",
-    origin: "paper Figure 13, receiver 8: load the snapshot's cluster configuration",
+    origin: "paper Figure 13, receiver step 8: load the snapshot's cluster configuration",
     knownBug: 12,
     file: log,
     find: `    this.#configurations.truncateFrom(0);

@@ -22,7 +22,7 @@ export const readMutants: readonly Mutant[] = [
   },
   {
     name: "read-by-lease",
-    origin: "Consul 54: a lease without bounds on clocks",
+    origin: "Consul 54: a lease that assumes no bound on clock drift",
     knownBug: 16,
     file: leader,
     find: "of leadership.reads.confirm(round)) {",
@@ -48,17 +48,17 @@ export const readMutants: readonly Mutant[] = [
   },
   {
     name: "any-reply-confirms-reads",
-    origin: "thesis 6.4: heartbeats sent after the read arrived; etcd-io/raft 397",
+    origin: "thesis 6.4: only heartbeats sent after the read arrived confirm it; etcd-io/raft 397",
     knownBug: 4,
     file: leader,
     find: "progress.ackedReadRound = reply.readRound;",
     replace: "progress.ackedReadRound = leadership.reads.lastRound;",
-    whyItMatters: "a reply to an old heartbeat confirms a read that came after it",
+    whyItMatters: "a reply to an old heartbeat confirms a read that arrived after that heartbeat was sent",
     focus: "coups",
   },
   {
     name: "read-round-joined-late",
-    origin: "thesis 6.4: heartbeats sent after the read arrived",
+    origin: "thesis 6.4: only heartbeats sent after the read arrived confirm it",
     knownBug: 4,
     file: "raft/core/reads.ts",
     find: "    this.startEmptyRound();",
@@ -116,7 +116,7 @@ export const readMutants: readonly Mutant[] = [
   },
   {
     name: "lease-without-quorum",
-    origin: "thesis 6.4.1: acknowledged by a majority",
+    origin: "thesis 6.4.1: a lease needs heartbeats that a majority has acknowledged",
     file: lease,
     find: "  return nowMs < startMs +",
     replace: "  return nowMs < Math.max(startMs, leadership.roundTimes.of(Infinity)) +",
@@ -126,7 +126,7 @@ export const readMutants: readonly Mutant[] = [
   },
   {
     name: "lease-of-the-first-answer",
-    origin: "thesis 6.4.1: acknowledged by a majority",
+    origin: "thesis 6.4.1: a lease needs heartbeats that a majority has acknowledged",
     file: lease,
     find: "leadership.progress.get(member)?.ackedRoundStartMs ?? -Infinity,",
     replace: "Math.max(...[...leadership.progress.values()].map((one) => one.ackedRoundStartMs)),",
@@ -168,7 +168,8 @@ export const readMutants: readonly Mutant[] = [
     file: follower,
     find: "state.ticksSinceLeader < state.config.electionTimeoutTicks;",
     replace: "(state.leader !== null && state.ticksSinceLeader < state.config.electionTimeoutTicks);",
-    whyItMatters: "a restarted follower forgets its leader and votes while that leader's lease relies on it",
+    whyItMatters:
+      "a restarted follower forgets its leader and votes while that leader's lease relies on the follower's promise",
     focus: "leases",
   },
   {
@@ -193,7 +194,7 @@ export const readMutants: readonly Mutant[] = [
   },
   {
     name: "lease-as-long-as-the-timeout",
-    origin: "thesis 6.4.1: electionTimeout / clockDriftBound; Consul 54: a lease without bounds on clocks",
+    origin: "thesis 6.4.1: electionTimeout / clockDriftBound; Consul 54: a lease with unbounded clock drift",
     knownBug: 16,
     file: lease,
     find: "return (electionTimeoutTicks - tickSlack) * tickMs / clockDriftBound;",

@@ -36,7 +36,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: "heartbeats-behind-entries",
-    origin: "paper 5.6: broadcasts must take much less than an election timeout; Balsa's own",
+    origin: "paper 5.6: broadcasts must take much less than an election timeout (specific to Balsa)",
     file: "raft/wire/outbox.ts",
     find: "      this.#send(encodeMessageFrame(withoutLogPosition(message as AppendEntries)));\n",
     replace: "",
@@ -45,7 +45,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: "early-heartbeat-asks-no-promise",
-    origin: "thesis 6.4.1: a lease rests on the followers' promise not to vote; Balsa's own",
+    origin: "thesis 6.4.1: a lease rests on the followers' promise not to vote (specific to Balsa)",
     file: "raft/wire/outbox.ts",
     find: "prevLog: zeroEntryId, leaderCommit: 0 };",
     replace: "prevLog: zeroEntryId, leaderCommit: 0, usesLease: false };",
@@ -55,20 +55,20 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: "long-link-not-paced",
-    origin: "RFC 5681 section 4.1: a full window after an idle period is one burst; Balsa's own",
+    origin: "RFC 5681 section 4.1: a full window after an idle period is one burst (specific to Balsa)",
     file: "raft/wire/outbox.ts",
     find: "return Math.max(minWindowBytes, bytesPerMs * burstMs);",
     replace: "return Infinity;",
-    whyItMatters: "on a long, slow link each burst holds up the heartbeats and costs the leader its term",
+    whyItMatters: "on a slow, high-latency link, each burst delays the heartbeats and the leader loses its term",
     focus: "distances",
   },
   {
     name: "distant-leader-steps-down",
-    origin: "thesis 6.2 counts the time without replies, but the first replies need a round trip; Balsa's own",
+    origin: "thesis 6.2 counts the time without replies, but the first replies need a round trip (specific to Balsa)",
     file: "raft/core/state.ts",
     find: "graceTicks: this.config.electionTimeoutTicks + this.electionElapsedTicks,",
     replace: "graceTicks: 0,",
-    whyItMatters: "between continents no leader lasts longer than an election timeout",
+    whyItMatters: "with nodes on different continents, no leader lasts longer than an election timeout",
     focus: "lines",
   },
   {
@@ -77,11 +77,11 @@ export const replicationMutants: readonly Mutant[] = [
     file: leader,
     find: "if (!reply.success) return handleRejection(state, progress, reply);",
     replace: "if (!reply.success && reply.matchIndex > log.last.index) return handleRejection(state, progress, reply);",
-    whyItMatters: "entries are committed that the follower does not have",
+    whyItMatters: "the leader commits entries that the follower does not have",
   },
   {
     name: "snapshot-chunk-not-sent-again",
-    origin: "paper 7 and Figure 13: the leader sends chunks in order, and again if there is no answer",
+    origin: "paper 7 and Figure 13: the leader sends chunks in order, and resends a chunk that gets no answer",
     file: leader,
     find:
       "if (++pendingSnapshot.idleTicks < Math.max(electionTimeoutTicks, 2 * lastChunkTicks, chunkTicks / 2)) return;",
@@ -100,17 +100,17 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: "snapshot-trusted-by-length",
-    origin: "paper Figure 13, receiver 6: same index and term",
+    origin: "paper Figure 13, receiver step 6: the existing entry must have the snapshot's index and term",
     knownBug: 12,
     file: follower,
     find: "if (log.last.index >= index && log.contains(snapshot.last)) log.commitTo(index);",
     replace: "if (log.last.index >= index) log.commitTo(index);",
-    whyItMatters: "a follower with a long, conflicting log treats it as committed",
+    whyItMatters: "a follower with a long, conflicting log treats that log as committed",
     focus: "tails",
   },
   {
     name: "snapshot-discards-what-follows",
-    origin: "paper Figure 13, receiver 6: retain log entries following it",
+    origin: "paper Figure 13, receiver step 6: retain the log entries that follow the snapshot",
     knownBug: 12,
     file: follower,
     find: `if (log.last.index >= index && log.contains(snapshot.last)) log.commitTo(index);
@@ -176,7 +176,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: "reminded-of-what-was-sent",
-    origin: "a follower is only bound by the entries that it has acknowledged; Balsa's own",
+    origin: "a follower is only bound by the entries that it has acknowledged (specific to Balsa)",
     file: leader,
     find: "  if (rejectedIndex <= progress.matchIndex) return sendAcknowledgedIndex(state, progress);\n",
     replace: `  if (rejectedIndex <= progress.matchIndex) return sendAcknowledgedIndex(state, progress);
@@ -186,7 +186,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: "what-is-there-called-lost",
-    origin: "a rejection may be older than the latest acknowledgement; Balsa's own",
+    origin: "a rejection may be older than the latest acknowledgement (specific to Balsa)",
     file: follower,
     find: "  if (last < matchIndex) effects.reportLost(",
     replace: "  if (last <= matchIndex) effects.reportLost(",

@@ -11,7 +11,7 @@ const driver = "raft/node/state_machine_driver.ts";
 export const divergenceMutants: readonly Mutant[] = [
   {
     name: "digests-not-compared",
-    origin: "etcd 13766: replicas differed for months, unnoticed",
+    origin: "etcd 13766: replicas diverged and nobody noticed for months",
     file: check,
     find: "if (others.length === 0) return void",
     replace: "if (others.length >= 0) return void",
@@ -20,7 +20,7 @@ export const divergenceMutants: readonly Mutant[] = [
   },
   {
     name: "minority-thinks-it-is-right",
-    origin: "three replicas: two that agree outvote one",
+    origin: "of three replicas, the two that agree outvote the third",
     file: check,
     find: "if (hasMajority(digest)) return this.#agree",
     replace: "if (hasMajority(digest) || others.length > 1) return this.#agree",
@@ -29,11 +29,11 @@ export const divergenceMutants: readonly Mutant[] = [
   },
   {
     name: "majority-not-asked",
-    origin: "three replicas: two that agree outvote one",
+    origin: "of three replicas, the two that agree outvote the third",
     file: check,
     find: "if (hasMajority(digest)) return this.#agree",
     replace: "if (others.length === 0 && hasMajority(digest)) return this.#agree",
-    whyItMatters: "one diverged replica stops the correct ones",
+    whyItMatters: "one diverged replica makes the correct replicas stop",
     provokes: ["divergence"],
   },
   {
@@ -47,7 +47,7 @@ export const divergenceMutants: readonly Mutant[] = [
   },
   {
     name: "state-left-out-of-the-digest",
-    origin: "states can differ long before a result shows it",
+    origin: "states can differ long before a result shows the difference",
     file: driver,
     find: "    if (machine.digest !== undefined) digest.mix(machine.digest());\n",
     replace: "",

@@ -8,7 +8,7 @@ import type { Mutant } from "./mutant.ts";
 const follower = "raft/core/follower.ts";
 const transport = "raft/wire/tcp_transport.ts";
 
-/** All of these show up when links flap. */
+/** Link flaps expose all of these mutants. */
 export const failoverMutants: readonly Mutant[] = [
   {
     name: "early-vote-under-a-lease",
@@ -21,7 +21,7 @@ export const failoverMutants: readonly Mutant[] = [
   },
   {
     name: "lease-of-rounds-that-asked-for-none",
-    origin: "a lease rests on the followers' promises, which they give only on request; Balsa's own",
+    origin: "a lease rests on the followers' promises, which they give only on request (specific to Balsa)",
     file: "raft/core/leader.ts",
     find: "reply.readRound > (leadership.lease?.afterRound ?? Infinity);",
     replace: "reply.readRound > (leadership.lease === null ? 0 : -1);",
@@ -29,15 +29,15 @@ export const failoverMutants: readonly Mutant[] = [
   },
   {
     name: "dead-by-a-closed-port",
-    origin: "a refused connection does not prove that the process has exited; Balsa's own",
+    origin: "a refused connection does not prove that the process has exited (specific to Balsa)",
     file: transport,
     find: "const hello = this.#finished.get(id);",
     replace: "const hello = this.#finished.get(id) ?? this.#inbound.get(id)?.hello;",
-    whyItMatters: "a leader that all followers hear is replaced",
+    whyItMatters: "a leader is replaced although all followers can hear it",
   },
   {
     name: "dead-again-and-again",
-    origin: "a process that was wrongly reported dead must not be reported again; Balsa's own",
+    origin: "a process that was wrongly reported dead must not be reported again (specific to Balsa)",
     file: transport,
     find: "    if (this.#dead.get(id) === hello.run) return;\n",
     replace: "",
@@ -45,7 +45,7 @@ export const failoverMutants: readonly Mutant[] = [
   },
   {
     name: "vote-on-hearsay",
-    origin: "thesis 4.2.3: a server that hears from a leader does not vote, even if others hear none",
+    origin: "thesis 4.2.3: a server that hears from a leader does not vote, even if other servers hear no leader",
     file: follower,
     find: `return state.role === "leader" || state.ticksSinceLeader < state.config.electionTimeoutTicks;`,
     replace: `return state.role === "leader" || state.ticksSincePromise < state.config.electionTimeoutTicks;`,
@@ -61,7 +61,7 @@ export const failoverMutants: readonly Mutant[] = [
   },
   {
     name: "new-leader-replaced-at-once",
-    origin: "back-to-back elections leave no time for writes; Balsa's own",
+    origin: "back-to-back elections leave no time for writes (specific to Balsa)",
     file: "raft/core/state.ts",
     find: "    if (leader !== null) this.ticksSincePromise = 0;\n",
     replace: "",

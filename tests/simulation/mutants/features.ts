@@ -85,7 +85,7 @@ export const featureMutants: readonly Mutant[] = [
     file: "kv/operations/locks.ts",
     find: "locks.acquire(it.name, it.leaseMs, sequence, clusterTimeMs)",
     replace: "locks.acquire(it.name, it.leaseMs, 1 + (sequence >>> 4), clusterTimeMs)",
-    whyItMatters: "a resource cannot distinguish the current holder from the previous one",
+    whyItMatters: "a resource cannot distinguish the current holder from the previous holder",
   },
   {
     name: "locks-lost-on-restore",

@@ -36,7 +36,7 @@ export const keyValueMutants: readonly Mutant[] = [
     file: sessions,
     find: "        if (result === undefined) {\n",
     replace: "        if (result === undefined || command !== null) {\n",
-    whyItMatters: "an append whose reply was lost is done twice",
+    whyItMatters: "an append whose reply was lost is executed twice",
     provokes: ["exactly-once"],
   },
   {
@@ -59,7 +59,7 @@ export const keyValueMutants: readonly Mutant[] = [
       find: "      if (isAbandoned) writer.null();\n      else writer",
       replace: "      if (!isAbandoned) writer",
     }],
-    whyItMatters: "the writes after an abandoned one get the wrong serial numbers and results",
+    whyItMatters: "the writes after an abandoned write get the wrong serial numbers and results",
   },
   {
     name: "given-up-call-sent-all-the-same",
@@ -80,7 +80,7 @@ export const keyValueMutants: readonly Mutant[] = [
       find: "if (lowest <= this.lowestSerial) return;",
       replace: "if (lowest < this.lowestSerial) return;",
     }],
-    whyItMatters: "the oldest write that a client still waits for is done twice",
+    whyItMatters: "the oldest write that a client still waits for is executed twice",
   },
   {
     name: "lowest-serial-of-the-next-batch",
@@ -142,7 +142,7 @@ export const keyValueMutants: readonly Mutant[] = [
     file: "raft/collections/ordered_map.ts",
     find: "    this.#owner = {};\n    this.#foundLeaf = null;\n    return copy",
     replace: "    return copy",
-    whyItMatters: "a snapshot holds the effects of entries that will be applied to it once more",
+    whyItMatters: "a snapshot holds the effects of entries that will be applied again after a restore",
   },
   {
     name: "versions-lost-in-the-snapshot",
@@ -171,7 +171,7 @@ export const keyValueMutants: readonly Mutant[] = [
   },
   {
     name: "unknown-taken-for-not-done",
-    origin: "protocol.ts: it may have been executed, or may be yet; Redis-Raft 23",
+    origin: "protocol.ts: such a command may have been executed, or may still be executed; Redis-Raft 23",
     knownBug: 14,
     file: client,
     find: 'if (refusal.kind === "unknown") batch.mayHaveRun = true;\n        else for',
@@ -191,7 +191,7 @@ export const keyValueMutants: readonly Mutant[] = [
         "if (batch.mayHaveRun && batch.session !== 0 && batch.session !== this.#session?.id) this.#failExpired(batch);",
       replace: "",
     }],
-    whyItMatters: "a write is done once in each session",
+    whyItMatters: "a write is executed twice, once in the expired session and once in the new session",
   },
   {
     name: "new-serial-for-each-sending",
@@ -200,7 +200,7 @@ export const keyValueMutants: readonly Mutant[] = [
     file: client,
     find: "    if (batch.session === session.id) return true;\n",
     replace: "    if (batch.session === session.id && !batch.mayHaveRun) return true;\n",
-    whyItMatters: "a retry is not recognized as one",
+    whyItMatters: "a retry is executed as if it were a new command",
   },
   {
     name: "malformed-message-believed",

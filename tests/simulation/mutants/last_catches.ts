@@ -1,7 +1,7 @@
 /**
  * Records the run that last caught each mutant. This is only a hint: that run is tried first and usually catches the
  * mutant again, in seconds instead of minutes. After a change to the sources, the same seed may produce a different
- * run. If it passes, the usual search follows.
+ * run. If that run passes, the usual search follows.
  *
  * `deno task mutants --remember` writes the file.
  *

@@ -8,7 +8,7 @@ import type { Mutant } from "./mutant.ts";
 const leases = "kv/state/leases.ts";
 const machine = "kv/machine/machine.ts";
 
-/** All of these show up under the focus "features". */
+/** Runs with the focus "features" expose all of these mutants. */
 export const leaseMutants: readonly Mutant[] = [
   {
     name: "lease-ends-without-its-keys",
@@ -16,7 +16,7 @@ export const leaseMutants: readonly Mutant[] = [
     file: "kv/operations/leases.ts",
     find: "    for (const key of keys) state.store.delete(key);\n    return keys.length + ",
     replace: "    return keys.length + ",
-    whyItMatters: "a member that died is listed forever",
+    whyItMatters: "the keys of a client that has died stay forever",
   },
   {
     name: "lease-kept-alive-after-its-end",

@@ -22,11 +22,11 @@ const mutants: readonly Mutant[] = [
   },
   {
     name: "founder-not-looked-for",
-    origin: "the peer lists of both nodes must refer to each other; Balsa's own",
+    origin: "the peer lists of both nodes must refer to each other (specific to Balsa)",
     file: bootstrap,
     find: "    if (!leadsToFounder) return refused(`its --peers do not lead to ${round.founder}`);\n",
     replace: "",
-    whyItMatters: "a second process under the founder's name bootstraps a cluster with the others",
+    whyItMatters: "a second process with the name of the bootstrapping node forms a cluster with the other nodes",
     focus: "founding",
   },
   {
@@ -66,7 +66,7 @@ const mutants: readonly Mutant[] = [
   },
   {
     name: "copy-taken-for-the-original",
-    origin: "a copied directory lacks the promises that the original has made since",
+    origin: "a copied directory lacks the promises that the original has made since the copy was taken",
     file: "raft/storage/directory.ts",
     find: "if (foundMeta.isCopy && options.acceptsCopy !== true) {",
     replace: "if (foundMeta.isCopy && options.acceptsCopy === false) {",
@@ -74,7 +74,7 @@ const mutants: readonly Mutant[] = [
   },
   {
     name: "empty-directory-never-taken-in",
-    origin: "a lost disk is replaced without an operator; Balsa's own",
+    origin: "a lost disk is replaced without an operator (specific to Balsa)",
     file: next,
     find: "...replaced(view), ",
     replace: "",
@@ -139,5 +139,5 @@ const mutants: readonly Mutant[] = [
   },
 ];
 
-/** Unless they name another focus, these show up when an operator makes mistakes. */
+/** Unless a mutant names another focus, runs in which an operator makes mistakes expose it. */
 export const memberMutants: readonly Mutant[] = mutants.map((mutant) => ({ focus: "operator", ...mutant }));

@@ -11,7 +11,7 @@ import type { FocusName } from "../focused_plans.ts";
 export interface Edit {
   /** The file's path, relative to the repository root. */
   readonly file: string;
-  /** The text to be replaced; occurs exactly once in the file. */
+  /** The text to replace. It must occur exactly once in the file. */
   readonly find: string;
   /** The replacement text. */
   readonly replace: string;
@@ -33,7 +33,10 @@ export interface Mutant extends Edit {
   readonly focus?: FocusName;
   /** The swarm that must catch the bug. Defaults to the single-cluster swarm. */
   readonly swarm?: "shards";
-  /** Checks that must each catch the bug with all other checks disabled, which proves that they can fail. */
+  /**
+   * Checks that must each catch the bug when all other checks are disabled. This proves that each of these checks can
+   * fail.
+   */
   readonly provokes?: readonly string[];
 }
 

@@ -33,7 +33,7 @@ export const nodeMutants: readonly Mutant[] = [
   },
   {
     name: "log-without-a-bound",
-    origin: "a log that grows for as long as a snapshot takes; Balsa's own",
+    origin: "the log must not keep growing while a slow snapshot is written (specific to Balsa)",
     file: node,
     find: "quota?.bytes(log.unpersistedBytes) ?? Infinity",
     replace: "Infinity",
@@ -63,7 +63,7 @@ export const nodeMutants: readonly Mutant[] = [
   },
   {
     name: "snapshot-not-restored",
-    origin: "paper Figure 13, receiver 8: reset the state machine using the snapshot's contents",
+    origin: "paper Figure 13, receiver step 8: reset the state machine using the snapshot's contents",
     knownBug: 18,
     file: driver,
     find: "await this.#options.machine.restore(machineChunks);",
@@ -79,7 +79,7 @@ export const nodeMutants: readonly Mutant[] = [
     replace: `      get entries() {
         return store.view();
       },`,
-    whyItMatters: "a snapshot holds the effects of entries that will be applied to it once more",
+    whyItMatters: "a snapshot holds the effects of entries that will be applied again after a restore",
   },
   {
     name: "cluster-time-goes-back",
@@ -140,7 +140,7 @@ export const nodeMutants: readonly Mutant[] = [
   },
   {
     name: "dials-broken-by-each-other",
-    origin: "an attempt that is always restarted too early never completes; Balsa's own",
+    origin: "an attempt that is always restarted too early never completes (specific to Balsa)",
     file: "raft/wire/peer_link.ts",
     find: "      this.#staleness.next();\n",
     replace: "",

@@ -12,7 +12,7 @@ const connect = "kv/operations/connect.ts";
 const mutants: readonly Mutant[] = [
   {
     name: "sizes-splits-a-surrogate-pair",
-    origin: "strings are cut on code points; a former bug of Balsa",
+    origin: "strings are cut at code point boundaries (Balsa once had this bug)",
     file: queries,
     find: "for (const character of key.slice(end)) {",
     replace: 'for (const character of key.slice(end).split("")) {',
@@ -20,7 +20,7 @@ const mutants: readonly Mutant[] = [
   },
   {
     name: "sizes-cursor-leaves-the-prefix",
-    origin: "access is checked by the prefix; a former bug of Balsa",
+    origin: "access is checked against the token's prefix (Balsa once had this bug)",
     file: queries,
     find: "cursor === null || cursor < first ? first :",
     replace: "cursor === null ? first :",
@@ -42,7 +42,7 @@ const mutants: readonly Mutant[] = [
     file: "kv/state/store.ts",
     find: "this.deletedVersion = Math.max(this.deletedVersion, entry.version);",
     replace: "this.deletedVersion = entry.version;",
-    whyItMatters: "putIfVersion overwrites a later key of the same name",
+    whyItMatters: "putIfVersion overwrites a key that was deleted and recreated",
   },
   {
     name: "page-without-an-entry",
@@ -54,7 +54,7 @@ const mutants: readonly Mutant[] = [
   },
   {
     name: "dropped-change-not-reported",
-    origin: "a watch has no gaps; a former bug of Balsa",
+    origin: "a watch has no gaps (Balsa once had this bug)",
     file: watches,
     find: '    if (isFromCurrentCommand) this.listener?.changed(this.#keys[slot] ?? "", this.#index);\n',
     replace: "",
@@ -62,7 +62,7 @@ const mutants: readonly Mutant[] = [
   },
   {
     name: "watch-counts-code-units",
-    origin: "a batch is bounded in the bytes of its encoding; a former bug of Balsa",
+    origin: "the encoded size of a batch is limited (Balsa once had this bug)",
     file: watches,
     find: "bytes += utf8Bytes(key) + (entry?.bytes ?? 0) + changeOverheadBytes;",
     replace: "bytes += changeBytes(key, entry);",
@@ -71,7 +71,7 @@ const mutants: readonly Mutant[] = [
   },
   {
     name: "changes-not-counted",
-    origin: "a CBOR value has at most 65,536 items; a former bug of Balsa",
+    origin: "a CBOR value has at most 65,536 items (Balsa once had this bug)",
     file: watches,
     find: "changes.length === thresholds.answerChanges || ",
     replace: "",
@@ -79,7 +79,7 @@ const mutants: readonly Mutant[] = [
   },
   {
     name: "items-of-answers-not-counted",
-    origin: "a CBOR value has at most 65,536 items; a former bug of Balsa",
+    origin: "a CBOR value has at most 65,536 items (Balsa once had this bug)",
     file: "kv/operations/answers.ts",
     find: "return Math.max(bytes, itemBytes * itemsEach * (list.length + 1));",
     replace: "return bytes;",
@@ -87,7 +87,7 @@ const mutants: readonly Mutant[] = [
   },
   {
     name: "table-query-unbounded",
-    origin: "a batch is bounded in the bytes of its encoding; a former bug of Balsa",
+    origin: "the encoded size of a batch is limited (Balsa once had this bug)",
     file: connect,
     find: "if (total > maxQueryEntries) {",
     replace: "if (total > ranges.most * maxQueryEntries) {",
@@ -95,7 +95,7 @@ const mutants: readonly Mutant[] = [
   },
   {
     name: "versionstamped-key-too-long",
-    origin: "whatever a write stores, a read can encode; a former bug of Balsa",
+    origin: "a read can encode anything that a write can store (Balsa once had this bug)",
     file: connect,
     find: "key.most + keySuffixBytes",
     replace: "key.most",
@@ -103,15 +103,15 @@ const mutants: readonly Mutant[] = [
   },
   {
     name: "longest-key-cannot-be-followed",
-    origin: "every valid key works in every call; a former bug of Balsa",
+    origin: "every valid key works in every call (Balsa once had this bug)",
     file: "kv/client/watch.ts",
     find: "isPrefix || utf8Bytes(key) === maxKeyBytes ?",
     replace: "isPrefix ?",
-    whyItMatters: "follow fails as invalid for a key of 4,096 bytes",
+    whyItMatters: "follow() rejects a key of 4,096 bytes as invalid",
   },
   {
     name: "wide-character-in-binary-key",
-    origin: "input is either stored unchanged or rejected; a former bug of Balsa",
+    origin: "input is either stored unchanged or rejected (Balsa once had this bug)",
     file: "raft/encoding/shape.ts",
     find: "if (/[\\u0100-\\uffff]/.test(text)) {",
     replace: "if (text.length < 0) {",
@@ -119,7 +119,7 @@ const mutants: readonly Mutant[] = [
   },
   {
     name: "empty-chunk-begins-a-table",
-    origin: "chunks may end anywhere; a former bug of Balsa",
+    origin: "chunks may end anywhere (Balsa once had this bug)",
     file: "raft/encoding/snapshot_frames.ts",
     find: "    if (chunk.length === 0) return;\n",
     replace: "",
@@ -127,5 +127,5 @@ const mutants: readonly Mutant[] = [
   },
 ];
 
-/** All of these show up in the operations scenario. */
+/** The operations scenario exposes all of these mutants. */
 export const operationMutants: readonly Mutant[] = mutants.map((mutant) => ({ ...mutant, focus: "operations" }));

@@ -6,7 +6,7 @@
 import type { Mutant } from "./mutant.ts";
 
 const client = "raft/service/client/client.ts";
-const origin = "an identifier is valid in one cluster; etcd-io/etcd#1225";
+const origin = "an identifier is valid in only one cluster; etcd-io/etcd#1225";
 
 const mutants: readonly Omit<Mutant, "origin">[] = [
   {
@@ -35,14 +35,14 @@ const mutants: readonly Omit<Mutant, "origin">[] = [
     file: client,
     find: "if (!this.#scope.admits(server)) this.#resetSession();",
     replace: "",
-    whyItMatters: "two clients share a session, and one gets the results of the other: acknowledged puts are lost",
+    whyItMatters: "two clients share a session, and one gets the other's results, so acknowledged puts are lost",
   },
   {
     name: "rebuilt-and-calls-sent-again",
     file: client,
     find: "(batch.mayHaveRun || batch.isInFlight)",
     replace: "batch.isInFlight",
-    whyItMatters: "a call that the former cluster has executed runs again in the new one",
+    whyItMatters: "a call that the former cluster has executed runs again in the new cluster",
   },
   {
     name: "rebuilt-and-lock-renewed",

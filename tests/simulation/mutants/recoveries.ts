@@ -15,7 +15,7 @@ const sessions = "raft/service/server/sessions.ts";
 const mutants: readonly Mutant[] = [
   {
     name: "former-cluster-forgotten",
-    origin: "a recovered directory keeps the ids of its predecessor clusters; Balsa's own",
+    origin: "a recovered directory keeps the ids of its predecessor clusters (specific to Balsa)",
     file: disk,
     find: "origin: originFrom([...meta.meta.origin?.formerIds ?? [], meta.meta.clusterId, meta.meta.successorId]),",
     replace: "origin: originFrom([]),",
@@ -24,7 +24,7 @@ const mutants: readonly Mutant[] = [
   },
   {
     name: "backup-without-an-origin",
-    origin: "a restored backup continues the cluster that it was saved from; Balsa's own",
+    origin: "a restored backup continues the cluster that it was saved from (specific to Balsa)",
     file: backup,
     find: "origin: originFrom([info.clusterId])",
     replace: "origin: null",
@@ -32,7 +32,7 @@ const mutants: readonly Mutant[] = [
   },
   {
     name: "former-node-goes-on",
-    origin: "one address list leads to one cluster; Balsa's own",
+    origin: "a list of addresses must lead to only one cluster (specific to Balsa)",
     file: joining,
     find: "if (next !== undefined && !this.#hasFoundSuccessor) {",
     replace: "if (next !== undefined && this.#hasFoundSuccessor) {",
@@ -40,7 +40,7 @@ const mutants: readonly Mutant[] = [
   },
   {
     name: "recovery-beside-a-living-cluster",
-    origin: "a mistaken recovery must wait while a majority is alive; Balsa's own",
+    origin: "a mistaken recovery must wait while a majority is alive (specific to Balsa)",
     file: continued,
     find: "if (formerIds.includes(other)) return hasLeader;",
     replace: "if (formerIds.includes(other)) return false;",
@@ -65,7 +65,7 @@ const mutants: readonly Mutant[] = [
   },
   {
     name: "way-back-not-told",
-    origin: "a node's flags are outdated once all other nodes have moved; Balsa's own",
+    origin: "a node's flags are outdated once all other nodes have moved (specific to Balsa)",
     file: joining,
     find: `      if (advice !== "") return advice;\n`,
     replace: "",
@@ -96,10 +96,10 @@ const mutants: readonly Mutant[] = [
         replace: `const own = await file.update(() => ({ draft })).then(() => ({ kind: "done" }));`,
       },
     ],
-    whyItMatters: "a node that lost its disk bootstraps an empty cluster beside the running one",
+    whyItMatters: "a node that lost its disk bootstraps an empty cluster beside the running cluster",
     provokes: ["clusters"],
   },
 ];
 
-/** All of these show up in the disaster recovery scenario. */
+/** The disaster recovery scenario exposes all of these mutants. */
 export const recoveryMutants: readonly Mutant[] = mutants.map((mutant) => ({ ...mutant, focus: "recoveries" }));

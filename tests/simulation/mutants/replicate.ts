@@ -1,5 +1,6 @@
 /**
- * Bugs in how `replicate()` runs each command once, on the leader. The scenario "replicate" catches them.
+ * Bugs in the part of `replicate()` that runs each command only once, on the leader. The scenario "replicate" catches
+ * them.
  *
  * @module
  */
@@ -23,7 +24,7 @@ export const replicateMutants: readonly Mutant[] = [
   },
   {
     name: "replicate-results-not-kept",
-    origin: "an entry has the result of each call, and all replicas keep it",
+    origin: "an entry contains the result of each call, and all replicas keep these results",
     file: sessions,
     find: "        table.keep(session, serial, result);\n        return result;",
     replace: "        return result;",
@@ -32,7 +33,7 @@ export const replicateMutants: readonly Mutant[] = [
   },
   {
     name: "replicate-entry-after-any-other",
-    origin: "an entry names the predecessor whose state it was computed from",
+    origin: "an entry names the preceding entry, because it was computed from the state after that entry",
     file: sessions,
     find: "after !== this.#lastId || after === 0 || ",
     replace: "",
@@ -147,7 +148,7 @@ export const replicateMutants: readonly Mutant[] = [
   },
   {
     name: "replicate-split-request-not-done",
-    origin: "a refusal of the first part of a split request does not hold for the rest",
+    origin: "refusing the first part of a split request does not imply that the rest was refused",
     file: runs,
     find: 'callback(isRefusal(outcome) ? { kind: "unknown", reason: "timeout" } : outcome)',
     replace: "callback(outcome)",
@@ -168,7 +169,7 @@ export const replicateMutants: readonly Mutant[] = [
         "isFull || (this.#options.replica.node.clusterVersion < deduplicationVersion && this.#isInFlight(position))",
     }],
     focus: "replicate",
-    whyItMatters: "a bug of the leader makes calls run twice",
+    whyItMatters: "a bug in the leader makes calls run twice",
   },
   {
     name: "replicate-session-keeps-two-results",
@@ -197,7 +198,7 @@ export const replicateMutants: readonly Mutant[] = [
   },
   {
     name: "replicate-error-message-cut-anywhere",
-    origin: "an error message is truncated on a code point, and made well-formed",
+    origin: "an error message is truncated at a code point boundary and made well-formed",
     file: machine,
     find: "return truncatedMessageOf(error, maxMessageLength)",
     replace:
@@ -226,6 +227,6 @@ export const replicateMutants: readonly Mutant[] = [
     }],
     focus: "replicate",
     provokes: ["node-failure"],
-    whyItMatters: "one read stops each node that it is sent to",
+    whyItMatters: "a single read request stops every node that receives it",
   },
 ];

@@ -13,7 +13,7 @@ const transfers = "raft/replicate/transfers.ts";
 export const connectMutants: readonly Mutant[] = [
   {
     name: "replicate-connect-transfers-numbered-by-node",
-    origin: "a transfer is addressed by its state's id, and the client checks id and checksum",
+    origin: "a transfer is identified by the id of its state, and the client checks the id and the checksum",
     file: transfers,
     find: "this.#current ||= 1 + Math.floor(this.#random.next() * 2 ** 52);",
     replace:
@@ -24,7 +24,7 @@ export const connectMutants: readonly Mutant[] = [
       { file: copy, find: "if (checksum !== null && checksum !== load.checksum) return false;", replace: "" },
     ],
     focus: "replicate",
-    whyItMatters: "after a failover a client joins chunks of two states",
+    whyItMatters: "after a failover a client combines chunks of two different states",
   },
   {
     name: "replicate-connect-transfer-in-use-displaced",
@@ -46,7 +46,7 @@ export const connectMutants: readonly Mutant[] = [
   },
   {
     name: "replicate-connect-answer-unbounded-in-items",
-    origin: "an answer is bounded in items, not only in bytes",
+    origin: "the number of items in an answer is limited, as well as its size in bytes",
     file: feed,
     find: " && changes.length < thresholds.answerItems",
     replace: "",
@@ -55,12 +55,12 @@ export const connectMutants: readonly Mutant[] = [
   },
   {
     name: "replicate-connect-history-unbounded-in-items",
-    origin: "the history is bounded in items, not only in bytes",
+    origin: "the number of items in the history is limited, as well as its size in bytes",
     file: feed,
     find: "this.#history.length - count > share * thresholds.historyItems",
     replace: "count < 0",
     focus: "replicate",
-    whyItMatters: "a million small changes take far more memory than their bytes",
+    whyItMatters: "a million small changes take far more memory than their encoded size",
   },
   {
     name: "replicate-connect-failure-of-a-load-shared",
@@ -75,20 +75,20 @@ export const connectMutants: readonly Mutant[] = [
       replace: "  #isLoading = false;\n  #shared = Promise.resolve();\n  /**",
     }],
     focus: "replicate",
-    whyItMatters: "one caller's abort fails the reads of all others",
+    whyItMatters: "one caller's abort fails the reads of all other callers",
   },
   {
     name: "replicate-connect-follow-exceeds-timeout",
-    origin: "followers fail when no node has answered for timeoutMs",
+    origin: "a client that follows the state gets an error when no node has answered for timeoutMs",
     file: copy,
     find: "this.#answeredMs >= timeoutMs",
     replace: "this.#answeredMs >= timeoutMs + 10_000",
     focus: "replicate",
-    whyItMatters: "a page shows stale state for ten seconds longer than its timeout allows",
+    whyItMatters: "a web page shows stale state for ten seconds longer than its timeout allows",
   },
   {
     name: "replicate-connect-reload-when-follower-lags",
-    origin: "a node confirms that it is up to date before it calls an id unknown, and only a read discards the id",
+    origin: "a node confirms that it is up to date before it reports an unknown id, and only a read discards the id",
     file: feed,
     find: "query.id === this.#id || !this.#positions.has(query.id) ?",
     replace: "query.id === this.#id ?",
@@ -126,6 +126,6 @@ export const connectMutants: readonly Mutant[] = [
     find: "of answer.changes.slice(known))",
     replace: "of answer.changes)",
     focus: "replicate",
-    whyItMatters: "concurrent reads make a state that never existed",
+    whyItMatters: "concurrent reads produce a state that never existed",
   },
 ];

@@ -11,7 +11,7 @@ import { focusSeeds, type Trial } from "./trial.ts";
 /** The result of trying one mutant. */
 export interface Tried {
   readonly mutant: Mutant;
-  /** The check that was tried alone; null for all of them together. */
+  /** The only check that was enabled, or null if all checks were enabled. */
   readonly only: string | null;
   readonly trial: Trial;
 }

@@ -42,7 +42,8 @@ export const storeMutants: readonly Omit<Mutant, "swarm">[] = [
     file: "kv/shards/server/mover.ts",
     find: "clusterName: clusterNameOf(group), clusterId };",
     replace: "clusterName: clusterNameOf(group) };",
-    whyItMatters: "an old group fetches shards of a rebuilt store, and causes their only copies to be dropped",
+    whyItMatters:
+      "an old group fetches shards of a rebuilt store, and causes the only copies of those shards to be dropped",
   },
   {
     name: "restored-store-names-no-former-one",

@@ -49,7 +49,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     find: "    return this.#state.serving.get(shard)?.query(queries) ?? null;\n",
     replace: "    const lost = [...this.#state.lost.values()].find((copy) => copy.shard === shard)?.hosted;\n" +
       "    return (this.#state.serving.get(shard) ?? lost)?.query(queries) ?? null;\n",
-    whyItMatters: "a read at the former owner misses what the new one has written",
+    whyItMatters: "a read at the former owner misses what the new owner has written",
   },
   {
     name: "later-change-forgotten",
@@ -69,7 +69,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
   },
   {
     name: "dead-group-has-all-slots",
-    origin: "with one group dead and two leaving, no key of the live groups could be read",
+    origin: "a past failure: with one group dead and two leaving, no key of the live groups could be read",
     file: mover,
     find: "if (!this.#attempts.begin(group, name)) return;",
     replace: "if (!this.#attempts.begin(noGroup, name)) return;",
@@ -78,7 +78,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
       find: "this.#attempts.end(group, name, end);",
       replace: "this.#attempts.end(noGroup, name, end);",
     }],
-    whyItMatters: "shards of live groups wait for a dead one",
+    whyItMatters: "shards of live groups wait for a dead group",
   },
   {
     name: "later-changes-not-in-the-snapshot",
@@ -100,7 +100,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
       replace: "    let number = configuration === null ? 0 : configuration.number + 1;\n" +
         "    if (number > 0 && await controller.at(number + 1, { timeoutMs: 4 * askTimeoutMs }) !== null) number++;\n",
     }],
-    whyItMatters: "a group does not freeze a shard at the configuration for which another group requests it",
+    whyItMatters: "a group skips the configuration at which it should freeze a shard that another group requests",
   },
   {
     name: "dropped-before-it-is-whole",
@@ -153,7 +153,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     find: "      if (isWanted() && !await leader.submit(",
     replace: '      if (typeof answer !== "string") incoming.take(answer);\n' +
       "      if (isWanted() && !await leader.submit(",
-    whyItMatters: "the leader applies a chunk twice, so its shard differs from its followers'",
+    whyItMatters: "the leader applies a chunk twice, so its copy of the shard differs from the followers' copies",
   },
   {
     name: "last-piece-taken-for-all",
@@ -225,7 +225,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     replace: '      if (hosted === undefined && command.command.kind === "batch") {\n' +
       '        return { kind: "results", results: command.command.commands.map(() => 1) };\n      }\n' +
       '      if (hosted === undefined) return { kind: "elsewhere", number: this.number };\n',
-    whyItMatters: "a write that follows the configuration change is acknowledged and lost",
+    whyItMatters: "a write that follows the configuration change is acknowledged and then lost",
   },
   {
     name: "key-of-another-shard-taken",
@@ -233,7 +233,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     file: service,
     find: '    if (problem !== null) return respond(refusalToCbor({ kind: "badRequest", message: problem }));\n',
     replace: "",
-    whyItMatters: "a write is acknowledged that no other client will ever find",
+    whyItMatters: "a write is acknowledged, but no other client will ever find it",
   },
   {
     name: "those-who-wait-not-told-of-a-move",
@@ -253,7 +253,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
   },
   {
     name: "configuration-never-looked-up-again",
-    origin: "clients refetch when they are refused",
+    origin: "a client fetches the configuration again when its request is refused",
     file: router,
     find: '    if (reply.kind === "elsewhere") {\n',
     replace: '    if (reply.kind === "elsewhere" && reply.number < 0) {\n',
@@ -277,7 +277,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
   },
   {
     name: "join-without-asking",
-    origin: "a wrong address took 51 of 256 shards out of service",
+    origin: "a past failure: a wrong address took 51 of 256 shards out of service",
     file: controller,
     find: "if (options.asksServers === false)",
     replace: "if (options.asksServers !== true)",
@@ -285,7 +285,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
   },
   {
     name: "number-used-again",
-    origin: "reusing a group number with an empty directory stranded 128 shards",
+    origin: "a past failure: reusing a group number with an empty directory stranded 128 shards",
     file: configurations,
     find: 'before.clusterId !== "" && clusterId !== "" &&',
     replace: 'before.clusterId === "" && clusterId !== "" &&',
@@ -293,7 +293,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
   },
   {
     name: "controller-takes-any-key",
-    origin: "put shards/latest 99 stopped the cluster",
+    origin: "a past failure: the command `put shards/latest 99` stopped the cluster",
     file: rulesOfController,
     find: "one === null || isOwnWrite(one)) ? null : advice;",
     replace: "one === null || isOwnWrite(one)) ? null : null;",
@@ -317,7 +317,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
   },
   {
     name: "copy-before-the-lost-one-not-looked-for",
-    origin: "a shard that a lost group had not yet fetched is still with its former owner",
+    origin: "if a group is lost before it has fetched a shard, the former owner still has that shard",
     file: formerOwners,
     find: "copy = (await gainOf(shard, copy, at)).source;",
     replace: "copy = (await gainOf(shard, copy, at)).source === null ? null : null;",
@@ -357,7 +357,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
   },
   {
     name: "restored-controller-takes-changes-at-once",
-    origin: "a controller from an older backup left 91 of 200 keys without an answer",
+    origin: "a past failure: a controller restored from an older backup made 91 of 200 keys unavailable",
     file: rulesOfController,
     find: "    if (!this.isAsking) return null;\n    const silent",
     replace: "    if (!this.isAsking || this.latest !== null) return null;\n    const silent",
@@ -377,7 +377,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     file: group,
     find: "      if (copy !== undefined) lost.set(key, { ...copy, to });\n",
     replace: "",
-    whyItMatters: "the copy for a given-up group is kept forever, and that group can still fetch it",
+    whyItMatters: "the copy for a group that was given up is kept forever, and that group can still fetch it",
   },
   {
     name: "copy-for-whoever-asks",
@@ -393,7 +393,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     file: watch,
     find: "    await this.#close(problem);\n",
     replace: "",
-    whyItMatters: "a given-up group returns and does not discover that other groups own its shards",
+    whyItMatters: "a group that was given up returns and does not discover that other groups own its shards",
   },
 ];
 

@@ -56,7 +56,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: "last-entry-left-out-at-replay",
-    origin: "qdrant 2508: the last element; Redis-Raft 14",
+    origin: "qdrant 2508: a bug at the last element of the log; Redis-Raft 14",
     knownBug: 13,
     file: directory,
     find: "const entries: readonly Entry[] = state.suffix.map(({ entry }) => entry);",
@@ -82,8 +82,8 @@ export const storageMutants: readonly Mutant[] = [
     find: "if (number !== newest) throw corruptError",
     replace: "if (number <= newest) throw corruptError",
     // Log repair then finds that nothing else is missing and rewrites the log, so the node still starts. The only
-    // remaining symptom is that every power loss is reported and preserved as damage, which checking the data alone
-    // never reveals.
+    // remaining symptom is that every power loss is reported as damage and leaves a copy of the log behind. A check of
+    // the data alone would never reveal this.
     whyItMatters:
       "every power loss leaves a copy of the log marked as damaged; without repair the node would not start",
     focus: "segments",
@@ -112,7 +112,7 @@ export const storageMutants: readonly Mutant[] = [
     file: "raft/storage/snapshot_file.ts",
     find: "      await this.#file.sync();\n",
     replace: "",
-    whyItMatters: "a power loss leaves an empty snapshot after the log before it was deleted",
+    whyItMatters: "a power loss leaves an empty snapshot after the log entries that it covers were deleted",
   },
   {
     name: "unfinished-snapshot-adopted",
@@ -136,7 +136,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: "replaced-log-comes-back",
-    origin: "paper Figure 13, receiver 7: discard the entire log",
+    origin: "paper Figure 13, receiver step 7: discard the entire log",
     knownBug: 12,
     file: directory,
     find: "return { snapshot, suffix: [], replaced: true };",
@@ -145,7 +145,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: "refused-batch-not-cut-off",
-    origin: "a write that fails on a full disk may leave partial data; Balsa's own",
+    origin: "a write that fails on a full disk may leave partial data (specific to Balsa)",
     file: wal,
     find: "    await this.#file.truncate(this.#offset);\n",
     replace: "",
@@ -155,7 +155,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: "cut-not-made-durable-before-a-new-segment",
-    origin: "a truncation is in the page cache until an fsync; Balsa's own",
+    origin: "a truncation is in the page cache until an fsync (specific to Balsa)",
     file: wal,
     find: "    if (this.#hasUnsyncedTruncation) await this.#file.sync();\n",
     replace: "",
@@ -164,7 +164,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: "full-disk-called-written",
-    origin: "a failed write must be reported; Balsa's own",
+    origin: "a failed write must be reported (specific to Balsa)",
     file: "raft/storage/file_storage.ts",
     find: '    } catch (error) {\n      throw this.#fail("write the log", error);',
     replace:

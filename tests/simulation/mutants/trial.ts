@@ -9,7 +9,7 @@ import { editsOf, type Mutant } from "./mutant.ts";
 import type { ScratchCopy } from "./scratch_copy.ts";
 import type { SwarmSettings } from "../swarm_runner.ts";
 
-/** Number of seeds in the first swarm for a mutant, and in the largest. */
+/** Number of seeds in the first swarm that is run for a mutant, and the maximum number of seeds in a later swarm. */
 const firstSwarmSeeds = 10;
 const maxSwarmSeeds = 40;
 
@@ -22,7 +22,10 @@ interface SwarmOptions {
   readonly only: string | null;
   /** Whether to run the swarm of the sharded store. */
   readonly shards: boolean;
-  /** The scenarios double the cost of a seed. A mutant that only a scenario finds names it as its focus. */
+  /**
+   * Whether to skip the scenarios, which double the cost of a seed. If only a scenario can catch a mutant, the mutant
+   * names that scenario as its focus.
+   */
   readonly skipScenarios: boolean;
 }
 
@@ -30,7 +33,7 @@ interface SwarmOptions {
 export interface Budget {
   /** The first seed. */
   readonly firstSeed: number;
-  /** Number of seeds; > 0. */
+  /** Number of seeds. Must be positive. */
   readonly seeds: number;
   /** Wall-clock time limit, in milliseconds. */
   readonly timeMs: number;
@@ -73,7 +76,7 @@ export interface TrialOptions {
   readonly only?: string | null;
   /** The run to try first. */
   readonly lastCatch?: Catch | undefined;
-  /** The swarm to run. Defaults to the mutant's. */
+  /** The swarm to run. Defaults to the swarm that the mutant names. */
   readonly swarm?: Mutant["swarm"];
 }
 
@@ -98,7 +101,7 @@ export async function tryMutant(
   }
 }
 
-/** Repeats the run that last caught the mutant. Returns null if it no longer does. */
+/** Repeats the run that last caught the mutant. Returns null if that run no longer catches it. */
 async function runAgain(
   copy: ScratchCopy,
   { seed, focus }: Catch,

@@ -20,7 +20,7 @@ export const watchMutants: readonly Mutant[] = [
   },
   {
     name: "history-survives-a-restore",
-    origin: "a node that has restored a snapshot has no history from before it",
+    origin: "a node that has restored a snapshot has no history from before the snapshot",
     file: history,
     find: "    this.#index = this.#floor = index;\n",
     replace: "    this.#index = index;\n",
