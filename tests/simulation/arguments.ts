@@ -11,7 +11,7 @@ import type { SwarmSettings } from "./swarm_runner.ts";
 export interface SimulationArguments extends SwarmSettings {
   /** Whether to print the trace of one seed. */
   readonly trace: boolean;
-  /** The HTML file for the trace replay of one seed; null for none. */
+  /** The HTML file to which the trace replay of one seed is written, or null to write no replay. */
   readonly replayFile: string | null;
 }
 

@@ -7,7 +7,10 @@ import type { Configuration } from "../../raft/core/types.ts";
 import type { SimulatedCluster } from "./cluster.ts";
 import type { Monitor } from "./monitor.ts";
 
-/** Every configuration that a node with an intact directory may still use: its latest, and any it may fall back to. */
+/**
+ * Returns every configuration that a node with an intact data directory may still use: the node's latest configuration,
+ * and any earlier one that the node may fall back to.
+ */
 export function believedConfigurations(
   { cluster, monitor }: { readonly cluster: SimulatedCluster; readonly monitor: Monitor },
 ): Configuration[] {

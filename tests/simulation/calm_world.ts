@@ -13,7 +13,7 @@ import { drawPlan, type SwarmPlan } from "./swarm_plan.ts";
 import { releases } from "./upgrades.ts";
 import type { Violation } from "./violation.ts";
 
-/** Injects no faults except those that the test causes. */
+/** A cluster in which the only faults are those that the test causes. */
 export class CalmWorld implements Disposable {
   readonly simulation = new Simulation({ seed: 1 });
   readonly counters = new Counters();

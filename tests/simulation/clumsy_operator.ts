@@ -24,7 +24,7 @@ import type { Recovery } from "./recovery.ts";
 import type { SwarmPlan } from "./swarm_plan.ts";
 import type { Violation } from "./violation.ts";
 
-/** Duration of the bootstrap phase, in which the nodes start and the early mistakes are made, in milliseconds. */
+/** Duration of the bootstrap phase, in milliseconds. In this phase the nodes start and the early mistakes are made. */
 const bootstrapMs = 3_000;
 
 /** Fraction of the mistakes during which a process is also killed. */
@@ -114,7 +114,7 @@ export class ClumsyOperator {
     const { cluster } = this.#context;
     for (const name of names) {
       const waiting = cluster.server(name)?.service.node.status().waiting ?? "";
-      // All its peers have moved since this node started, so restart it with their current addresses.
+      // All of this node's peers have moved since the node started, so restart it with their current addresses.
       if (cluster.leader() !== undefined && waiting.includes("no answer from")) {
         cluster.kill(name, { kind: "process" });
         cluster.start(name);
@@ -211,13 +211,13 @@ export class ClumsyOperator {
     return true;
   }
 
-  /** Starts a second process under a node's name, with an empty directory or a copy of the node's. */
+  /** Starts a second process under a node's name, with an empty directory or a copy of that node's directory. */
   #startTwice(): void {
     const { cluster, counters } = this.#context;
     const name = this.#random.pick(this.#names);
     counters.add("second process under one name");
     const peers = Object.fromEntries(cluster.ids.map((id) => [id, cluster.addressOf(id)]));
-    // As the only entry in its --peers, it would legitimately bootstrap a separate cluster.
+    // If the second process were the only entry in its --peers, it would legitimately bootstrap a separate cluster.
     const isJoining = cluster.ids.length === 1 || this.#random.chance(0.3);
     const flagsAt = (address: string): NodeFlags =>
       isJoining ? { join: cluster.addresses.slice() } : { peers: { ...peers, [name]: address } };

@@ -28,7 +28,8 @@ import { Violation } from "./violation.ts";
 const dataDir = "data";
 
 /**
- * How long all nodes must support the newer release before the leader upgrades the cluster version, in milliseconds.
+ * Time in milliseconds for which all nodes must support the newer release before the leader upgrades the cluster
+ * version.
  */
 const upgradeAfterMs = 3_000;
 
@@ -54,18 +55,20 @@ export class SimulatedCluster {
   readonly #onViolation: (violation: Violation) => void;
   /** Flags that override {@link flags}, by node name. */
   readonly #wrongFlags = new Map<string, NodeFlags>();
-  /** The version that each node supports from its next start, if it differs from the initial one, by node name. */
+  /**
+   * By node name, the version that the node supports from its next start. Absent if the node keeps the initial version.
+   */
   readonly #installed = new Map<string, number>();
-  /** The version that each life (process incarnation) of a node supports, by name and life number. */
+  /** The version that each incarnation of a node supports, keyed by node name and incarnation number. */
   readonly #versions = new Map<string, number>();
   /** Members whose directories are gone. */
   readonly #lost = new Set<NodeId>();
   readonly #servers = new Map<NodeId, KvServer>();
   readonly #restarts: SeededRandom;
-  /** Nodes that are expected to stop, each with its error once it has stopped. */
+  /** Nodes that are expected to stop. The value is the node's error, or null until the node has stopped. */
   readonly #expectedStops = new Map<NodeId, Error | null>();
 
-  /** Starts no nodes. */
+  /** Creates the cluster without starting any node. */
   constructor(
     simulation: Simulation,
     plan: SwarmPlan,
@@ -105,7 +108,7 @@ export class SimulatedCluster {
     return this.addresses[this.ids.indexOf(name)] ?? "";
   }
 
-  /** The node's member id, or null while its directory has not joined the cluster. */
+  /** The node's member id, or null while the node, with its current data directory, has not joined the cluster. */
   memberOf(name: string): NodeId | null {
     const view = this.#monitor.viewOf(name);
     if (view === undefined || view.state.log.last.index === 0 || this.#lost.has(view.id)) return null;
@@ -143,7 +146,8 @@ export class SimulatedCluster {
   }
 
   /**
-   * The version supported by one life of a node, given its label (`n1#k3#2`), or by the latest life, given its name.
+   * Returns the version that an incarnation of a node supports. `label` is either the label of an incarnation
+   * (`n1#k3#2`) or a node name, which selects the latest incarnation.
    */
   versionOf(label: string): number {
     const name = nameOf(label);
@@ -156,7 +160,7 @@ export class SimulatedCluster {
     return this.#plan.faults.upgrades > 0 ? releases.older : releases.newer;
   }
 
-  /** Replaces the data directory of a node that is dead; an empty image makes it a new disk. */
+  /** Replaces the data directory of a node that is dead. An empty image simulates a new disk. */
   replaceDirectory(name: string, image: DirectoryImage): void {
     this.#lost.add(this.#monitor.identityOf(name));
     this.process(name).disk.restore(dataDir, image, true);
@@ -269,12 +273,13 @@ export class SimulatedCluster {
   }
 
   /**
-   * The simulated disks never corrupt synced data, so a node must recognize whatever a crash leaves as a torn write. A
-   * node that mistakes it for corruption repairs itself from its peers, which hides the bug until no intact copy is
-   * left.
+   * The simulated disks never corrupt synced data, so a node must treat any damage that a crash leaves as a torn write.
+   * A node that mistakes a torn write for corruption repairs itself from its peers, which hides the bug until no intact
+   * copy is left.
    *
-   * A node that has given up its identity sets aside all its files, including meta, and may have a valid reason: it was
-   * replaced, or it cannot know whether a write torn by a power cut had been acknowledged (`sync_marker.ts`).
+   * A node that has given up its identity sets aside all its files, including `meta`. This is not a violation, because
+   * the node may have a valid reason: it was replaced, or it cannot know whether a write torn by a power cut had been
+   * acknowledged (`sync_marker.ts`).
    */
   #checkForDamage(id: NodeId, life: number): void {
     const names = this.process(id).disk.list(dataDir);
@@ -285,7 +290,7 @@ export class SimulatedCluster {
     this.#onViolation(new Violation("damage", message));
   }
 
-  /** The node stopped, as it must when its disk fails. Restarts it as an operator would. */
+  /** Restarts a node that has correctly stopped after a disk failure, as an operator would. */
   #stoppedByDisk(id: NodeId, life: number): void {
     this.#counters.add("node stopped by a failing disk");
     const process = this.process(id);

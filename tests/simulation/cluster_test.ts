@@ -6,7 +6,7 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { CalmWorld } from "./calm_world.ts";
 
-Deno.test("reporting corruption on an intact disk is a violation, even if the node repairs it", async () => {
+Deno.test("it is a violation if a node reports corruption on an intact disk, even if the node repairs itself", async () => {
   using world = new CalmWorld({});
   await world.simulation.run(async () => {
     await world.restart();

@@ -1,6 +1,6 @@
 /**
- * Invariants of a node's state, and of any two of its states. Core tests and the simulation check them after every step (as
- * LogCabin's RaftConsensusInvariants do).
+ * Invariants of a node's state, and of the transition between any two of its states. Core tests and the simulation
+ * check them after every step (like LogCabin's RaftConsensusInvariants).
  *
  * @module
  */
@@ -48,7 +48,7 @@ export function checkBasic(state: RaftState): string[] {
   expect(log.lastApplied <= log.commitIndex, "lastApplied is beyond commitIndex");
   expect(log.persistedIndex <= log.last.index, "persistedIndex is beyond the last entry");
   expect(log.last.term <= state.currentTerm, "the last entry is of a later term than currentTerm");
-  // A new member has no configuration before it has the log.
+  // A new member has no configuration until it receives the log.
   expect(log.configuration.voters.length > 0 || log.last.index === 0, "the configuration has no voters");
   expect((role === "leader") === (leadership !== null), "leadership and role disagree");
   expect(role !== "leader" || state.leader === state.config.id, "a leader does not know that it leads");

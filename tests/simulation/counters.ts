@@ -1,6 +1,6 @@
 /**
- * Counters for the events of a run: each injected fault, and each rare event without which a run proves little. The
- * lists below are the contract: a counter that stays at zero fails the swarm.
+ * Counters for the events of a run: each injected fault, and each rare event that the runs must reach to be meaningful.
+ * The swarm fails if any counter in the lists below stays at zero.
  *
  * @module
  */

@@ -89,7 +89,7 @@ export function crashTwice(
   };
 }
 
-/** Makes a disk slow for a while: every fsync takes longer, or some take very long; reads may be slow, too. */
+/** Makes a disk slow for a while. Either every fsync takes longer, or some fsyncs stall. Reads may be slow, too. */
 export function slowDisk({ plan, cluster, counters, random }: NemesisContext, recovery: Recovery, id: NodeId): void {
   const { disk } = cluster.process(id);
   const isStalling = random.chance(0.5);

@@ -172,7 +172,7 @@ Deno.test("an fsync that fails with ENOSPC is not retried: the node stops", asyn
   });
 });
 
-Deno.test("heartbeats do not wait behind a follower's fsync of ten election timeouts", async () => {
+Deno.test("a follower's fsync that takes ten election timeouts does not delay heartbeats", async () => {
   using world = new World(3);
   await world.simulation.run(async () => {
     await world.startAll();
@@ -199,7 +199,7 @@ Deno.test("heartbeats do not wait behind a follower's fsync of ten election time
   });
 });
 
-Deno.test("a leader whose fsync takes ten election timeouts keeps sending heartbeats and hands over; writes resume within four", async () => {
+Deno.test("a leader whose fsync takes ten election timeouts keeps sending heartbeats and hands over; writes resume within four election timeouts", async () => {
   using world = new World(3);
   await world.simulation.run(async () => {
     await world.startAll();

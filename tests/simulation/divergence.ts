@@ -19,7 +19,10 @@ const divergenceShare = 0.3;
 /** A diverged replica must stop before it has applied this many more entries. */
 const maxEntries = 1000;
 
-/** The in-memory scan of `KvMachine.digest`: entries between two scans, and the keys and bytes that one scan covers. */
+/**
+ * Parameters of the in-memory scan in `KvMachine.digest`: the number of entries between two scans, and the number of
+ * keys and bytes that one scan covers.
+ */
 const scan = { entries: 256, keys: 64, bytes: 64 * 1024 };
 
 /** Maximum number of attempts to corrupt a replica that keeps being repaired by a snapshot from its peers. */
@@ -37,7 +40,7 @@ const writers = 16;
 /**
  * How the replica diverges:
  * - `command`: it applies a command that is not in the log.
- * - `snapshot`: the same, and it then takes a snapshot and restarts from it.
+ * - `snapshot`: it applies such a command, takes a snapshot, and restarts from that snapshot.
  * - `answer`: it returns one wrong result.
  * - `memory`: one value changes in its memory.
  */
@@ -73,11 +76,11 @@ export async function checkDivergence(context: HealingContext): Promise<void> {
   counters.add("replica divergence detected");
 }
 
-/** Corrupts the replica. Resolves to the last index that it had applied before. */
+/** Corrupts the replica. Resolves to the last index that the replica had applied before the corruption. */
 async function corrupt(context: HealingContext, victim: NodeId, kind: DivergenceKind): Promise<LogIndex> {
   const { cluster, monitor } = context;
-  // The monitor learns a replica's state machine only when it applies a command, which a replica that was just restored
-  // from a snapshot has not done yet.
+  // The monitor discovers a replica's state machine only when the replica applies a command. A replica that was just
+  // restored from a snapshot has not applied any command yet.
   const applied = (): LogIndex => cluster.server(victim)?.status().lastApplied ?? 0;
   const before = applied();
   await drive(context, "before", victim, () => applied() > before + 2);
@@ -170,8 +173,9 @@ function changeValue(machine: KvReplica): void {
 }
 
 /**
- * Writes until the replica stops, which it must do in time and with a reason. Resolves to null if it no longer has to
- * stop, because it lagged behind and a snapshot from its peers replaced its state.
+ * Writes until the replica stops, and resolves to the error that stopped it. The replica must stop within the limit.
+ * Resolves to null if the replica no longer has to stop, because it lagged behind and a snapshot from its peers
+ * replaced its state.
  */
 async function driveUntilStopped(
   context: HealingContext,
@@ -186,7 +190,7 @@ async function driveUntilStopped(
   const isRepaired = (): boolean =>
     restores() > restoresBefore || (monitor.machineOf(victim) !== machine && isHealed(context, victim));
   const { keys, storeBytes } = machine?.inner.figures() ?? { keys: 0, storeBytes: 0 };
-  // Add the writers' keys, and one scan because the current pass may already be past the corrupted key.
+  // Count the writers' keys too. Add one scan, because the current pass may already be past the corrupted key.
   const scans = Math.ceil((keys + writers) / scan.keys + storeBytes / scan.bytes) + 1;
   const limit = kind === "memory" ? Math.max(maxEntries, scan.entries * (scans + 1)) : maxEntries;
   const appliedIndex = (): LogIndex => cluster.server(victim)?.service.node.appliedIndex ?? 0;

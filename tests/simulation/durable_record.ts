@@ -7,20 +7,20 @@
 import type { EntryId, LogIndex, Term } from "../../raft/core/types.ts";
 import type { WriteBatch } from "../../raft/storage/storage.ts";
 
-/** The durable log in one life of a node. */
+/** The durable log in an incarnation of a node. */
 export class DurableRecord {
-  /** Everything up to here is in a snapshot or was overwritten with one. */
+  /** Everything up to this index is in a snapshot or was overwritten with one. */
   #start: LogIndex;
   #last: LogIndex;
   readonly #terms = new Map<LogIndex, Term>();
 
-  /** Starts from the state found on disk at startup: a snapshot up to `start`, and entries. */
+  /** Starts from the state found on disk at startup: a snapshot up to `start`, and the entries after it. */
   constructor(start: LogIndex, entries: readonly EntryId[]) {
     this.#start = this.#last = start;
     this.#append(entries);
   }
 
-  /** A batch has become durable. */
+  /** Records that a batch has become durable. */
   written({ logStart, entries }: WriteBatch): void {
     if (logStart !== null) {
       this.#terms.clear();

@@ -87,7 +87,7 @@ Deno.test("a write that reaches a follower during an election is answered once a
   }
 });
 
-/** Cuts links of the leader for 50 ms, thirteen times; returns how many elections there were. */
+/** Cuts links of the leader for 50 ms, thirteen times. Returns the number of elections that took place. */
 async function electionsIn13Flaps(mode: BlockMode, areAllCut: boolean): Promise<number> {
   return await withCluster(1, async (cluster) => {
     const { simulation } = cluster;
@@ -106,7 +106,7 @@ async function electionsIn13Flaps(mode: BlockMode, areAllCut: boolean): Promise<
   });
 }
 
-Deno.test("flapping links cause no election, except one when all of the leader's connections close as if it had exited", async () => {
+Deno.test("flapping links cause no election, except for one election when all of the leader's connections close as if it had exited", async () => {
   for (const mode of ["drop", "reset", "finish"] as const) {
     assertEquals(await electionsIn13Flaps(mode, false), 0, `one by one, ${mode}`);
     assertEquals(await electionsIn13Flaps(mode, true), mode === "finish" ? 1 : 0, `all together, ${mode}`);

@@ -49,8 +49,8 @@ const patterns: readonly Pattern[] = [
     elections: () => 0,
   },
   {
-    // This looks like a process exit, so the leader is replaced. A node that has wrongly declared a process dead does
-    // not repeat that mistake.
+    // This looks like a process exit, so the leader is replaced. A node that has once wrongly declared a process dead
+    // does not declare the same process dead again.
     name: "all links of the leader were closed briefly and repeatedly",
     mode: "finish",
     cut: around,
@@ -68,12 +68,13 @@ const patterns: readonly Pattern[] = [
   },
 ];
 
-/** Fraction of the runs without flaps in the fault phase that still run this check. */
+/** Fraction of runs that perform this check even though their fault phase had no link flaps. */
 const flapShare = 0.2;
 
 /**
- * A closed connection is re-established after 50 ms plus ten times the latency, since both sides connect in turn. With
- * a shorter election timeout, a leader may legitimately step down before then.
+ * A closed connection is re-established after 50 ms plus ten times the latency, since both sides connect in turn. The
+ * check is skipped if the election timeout is below `minTimeoutMs` plus `latencies` times the latency, because a leader
+ * could then legitimately step down before it has reconnected.
  */
 const minTimeoutMs = 250;
 const latencies = 20;

@@ -67,17 +67,23 @@ export type FocusName = typeof focusNames[number];
 /** A focus of the main fault-injection run. */
 export type PlannedFocus = typeof plannedNames[number];
 
-/** Focuses added later are drawn from a separate stream, so that the remaining seeds still produce the same runs. */
+/**
+ * These focuses were added later. They are drawn from a separate random stream, so that the remaining seeds still
+ * produce the same runs.
+ */
 const laterNames: readonly PlannedFocus[] = ["segments", "tails", "operator", "founding", "flaps", "upgrades", "lines"];
 
-/** The focuses drawn when none is given. Ordinary runs already cover features and timeouts. */
+/**
+ * The focuses that are drawn if no focus is given. `features` and `timeouts` are omitted, because ordinary runs cover
+ * them.
+ */
 const drawnNames = plannedNames.filter((name) =>
   name !== "features" && name !== "timeouts" && !laterNames.includes(name)
 );
 
 /**
- * The fraction of runs that are focused, and their fault phase relative to the mean. Other runs are longer to
- * compensate.
+ * `share` is the fraction of runs that are focused. `time` is the duration of their fault phase, relative to the mean
+ * duration. The other runs are longer to compensate.
  */
 const focused = { share: 0.2, time: 1 / 6 };
 const otherTime = (1 - focused.share * focused.time) / (1 - focused.share);
@@ -143,7 +149,8 @@ const noFaults: FaultPlan = {
 };
 
 /**
- * In half of all runs, sets the latency to a tenth of the election timeout, the tolerable limit (paper, section 5.6).
+ * In half of all runs, sets the latency to a tenth of the election timeout. This is the highest latency that Raft is
+ * meant to tolerate (paper, section 5.6).
  */
 function drawHighLatency(random: SeededRandom, timing: Timing): MsRange | null {
   if (random.chance(0.5)) return null;
@@ -154,19 +161,20 @@ function drawHighLatency(random: SeededRandom, timing: Timing): MsRange | null {
 type Focus = (random: SeededRandom, plan: SwarmPlan) => Partial<SwarmPlan>;
 
 const focuses: Readonly<Record<PlannedFocus, Focus>> = {
-  // A deposed leader is unaware of it, and earlier read confirmations are still in flight to it.
+  // A leader does not know that it was deposed, and earlier read confirmations are still in flight to it.
   coups: () => ({ faults: { ...noFaults, coups: 20 } }),
 
-  // A node with the longest log and the lowest term faces one with a short log and a high term, and no third node is
-  // available. Latency may exceed a tick. Then all nodes that have lost the leader campaign before hearing from each
-  // other, unless randomized timeouts separate them.
+  // A node with the longest log and the lowest term competes with a node with a short log and a high term, and no third
+  // node is available. The latency may exceed a tick. In that case all nodes that have lost the leader campaign before
+  // hearing from each other, unless randomized timeouts separate them.
   elections: (random, { timing }) => ({
     interimHeals: 4,
     latency: drawHighLatency(random.stream("wires"), timing),
     faults: { ...noFaults, failedElections: 40 },
   }),
 
-  // While a follower is away, the leader replaces the snapshot it was about to send. Entries arrive during the restore.
+  // While a follower is down, the leader replaces the snapshot that it was about to send. Entries arrive while the
+  // follower restores a snapshot.
   absences: (random, { disk }) => ({
     interimHeals: 2,
     disk: { ...disk, read: { minMs: 0, maxMs: random.pick([0, 20]) } },
@@ -189,7 +197,7 @@ const focuses: Readonly<Record<PlannedFocus, Focus>> = {
   }),
 
   // A leader times out waiting for an entry, the client times out before a retry succeeds, and then the entry commits.
-  // Or a sessionless client retries, and is rejected because of its own first attempt.
+  // Alternatively, a sessionless client retries, and the retry is rejected because the first attempt took effect.
   timeouts: (random, { workload }) => ({
     serverTimeoutMs: random.pick([100, 200]),
     workload: { ...workload, timeoutMs: random.pick([300, 500, 1_000]) },
@@ -210,7 +218,7 @@ const focuses: Readonly<Record<PlannedFocus, Focus>> = {
     },
   }),
 
-  // Followers already have what the leader thinks they lack: replies are late, and snapshots are taken every few
+  // The leader sends data that its followers already have, because replies are late and snapshots are taken every few
   // entries.
   stragglers: (random, { workload }) => {
     const delay = { probability: 0.8, minMs: 0, spreadMs: random.between(50, 300), shape: "low" } as const;
@@ -246,12 +254,12 @@ const focuses: Readonly<Record<PlannedFocus, Focus>> = {
     },
   }),
 
-  // Repeated requests for membership changes that cannot commit.
+  // Membership changes that cannot commit are requested repeatedly.
   members: () => ({ faults: { ...noFaults, strandedChanges: 25, memberships: 15 } }),
 
   // Leaders that serve lease reads are paused or cut off in one direction, while their followers restart or are asked
-  // to campaign. Some runs write very little, since only then can a node that has not heard from the leader for a while
-  // win.
+  // to campaign. Some runs write very little, because a node that has not heard from the leader for a while can win an
+  // election only if it has missed no writes.
   leases: (random, { workload }) => ({
     nodes: random.pick([3, 3, 4, 5, 5]),
     workload: { ...workload, reads: random.pick([0.5, 0.98]) },
@@ -300,7 +308,7 @@ const focuses: Readonly<Record<PlannedFocus, Focus>> = {
     faults: { ...noFaults, staleTails: 30 },
   }),
 
-  // Machines are lost, replaced, moved and mistaken for others, while processes die and links are cut.
+  // Machines are lost, replaced, moved and confused with each other, while processes die and links are cut.
   operator: (random, { chaosMs }) => ({
     chaosMs: 2 * chaosMs,
     nodes: random.pick([3, 3, 4, 5]),
@@ -330,8 +338,8 @@ const focuses: Readonly<Record<PlannedFocus, Focus>> = {
     faults: { ...noFaults, mistakes: { ...noMistakes, atBootstrap: 3 + random.integer(8) }, kills: 10 },
   }),
 
-  // Freshly started processes, which have no false alarm behind them, declare the leader dead. The leader has a lease,
-  // has none, or has just started to acquire one.
+  // Freshly started processes, which have not yet raised a false alarm, declare the leader dead. At that moment the
+  // leader has a lease, has no lease, or has just started to acquire a lease.
   flaps: (random) => ({
     nodes: random.pick([3, 3, 4, 5, 5]),
     leaseReads: random.pick([0, 0.002, 0.002, 1]),

@@ -32,7 +32,7 @@ export interface Healing {
   readonly recoveryTimeouts: number;
 }
 
-/** Heals and checks; rejects with a {@link Violation} if a check fails. */
+/** Heals all faults and runs the checks. Rejects with a {@link Violation} if a check fails. */
 export async function healAndCheck(context: HealingContext): Promise<Healing> {
   const { simulation, workload, nemesis } = context;
   const recoveryTimeouts = await healAndProbe(context);
@@ -46,8 +46,8 @@ export async function healAndCheck(context: HealingContext): Promise<Healing> {
   await checkFlaps(context);
   await converge(context);
   await checkWrites(context);
-  // Audit before corrupting a replica: it would mislead watches until detected, and once it stops, the cluster version
-  // can no longer be raised.
+  // Audit before corrupting a replica. A corrupted replica would send wrong events to watches until it is detected, and
+  // once it stops, the cluster version can no longer be raised.
   await context.features.audit();
   await context.newestCalls?.audit();
   await checkDivergence(context);
@@ -60,7 +60,7 @@ export async function healTemporarily(context: HealingContext): Promise<void> {
   context.nemesis.heal(new Set());
 }
 
-/** Heals, though a minority may stay down, and returns how many election timeouts the first write took. */
+/** Heals the faults, except that a minority may stay down. Returns how many election timeouts the first write took. */
 async function healAndProbe(context: HealingContext): Promise<number> {
   const { simulation, plan, cluster, nemesis, counters } = context;
   // Let slow disk operations that are already in flight finish.
@@ -73,7 +73,7 @@ async function healAndProbe(context: HealingContext): Promise<number> {
   return recoveryTimeouts;
 }
 
-/** Draws the nodes that stay down. Half of the time there are none. */
+/** Draws the nodes that stay down. Half of the time no node stays down. */
 function drawDown(context: HealingContext): Set<NodeId> {
   const { simulation, cluster } = context;
   const random = simulation.random.stream(`heal at ${simulation.nowMs}`);
@@ -84,7 +84,7 @@ function drawDown(context: HealingContext): Set<NodeId> {
   return drawMinority(cluster.ids, configurations, (name) => cluster.memberOf(name), (ids) => random.shuffle(ids));
 }
 
-/** Has the operator follow the instructions of nodes outside the configuration, until all nodes are voters. */
+/** Makes the operator follow the instructions given by nodes outside the configuration, until all nodes are voters. */
 async function rejoinAllNodes(context: HealingContext): Promise<void> {
   const { simulation, cluster, monitor, operator } = context;
   const configuration = (): Configuration | undefined => {

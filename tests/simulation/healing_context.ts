@@ -20,8 +20,8 @@ import { Violation } from "./violation.ts";
 import type { Workload } from "./workload.ts";
 
 /**
- * Extra time for a cluster that has not bootstrapped yet, which needs all its nodes at the same time. A lost request
- * delays the bootstrap by 3 seconds, and the pause before the retry by another half second.
+ * Extra time allowed for a cluster that has not bootstrapped yet. The bootstrap needs all nodes at the same time. A
+ * lost request delays it by 3 seconds, and the pause before the retry adds another half second.
  */
 const maxBootstrapMs = 3_500;
 
@@ -34,7 +34,7 @@ export interface HealingContext {
   readonly workload: Workload;
   /** Clients that exercise individual features. */
   readonly features: Features;
-  /** Calls the newest operations, if nodes are upgraded in this run. */
+  /** The client that calls the newest operations, or null if no nodes are upgraded in this run. */
   readonly newestCalls: Pick<NewestCalls, "audit"> | null;
   readonly nemesis: Nemesis;
   readonly operator: ClumsyOperator;
@@ -77,7 +77,8 @@ export async function probe(
 }
 
 /**
- * The delays of a slow link: the round-trip time, and the time to drain the largest backlog. Zero without a slow link.
+ * Returns the delays of a slow link: the round-trip time, and the time to drain the largest backlog. Both are zero if
+ * the run has no slow link.
  */
 function linkDelaysOf(
   { latency, bytesPerSecond, paddingBytes }: SwarmPlan,

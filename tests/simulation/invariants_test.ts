@@ -1,6 +1,6 @@
 /**
- * Each invariant accepts correct states and reports incorrect ones. The mutants show that it also does so in a running
- * cluster.
+ * Each invariant accepts correct states and reports incorrect states. The mutants show that the invariants also work in
+ * a running cluster.
  *
  * @module
  */
@@ -28,7 +28,7 @@ interface Scene {
   check(name: string): Invariant;
 }
 
-/** Three cores and fresh invariants. Node a leads term 1, and one command is committed at index 2. */
+/** Creates three cores and fresh invariants. Node `a` leads term 1, and one command is committed at index 2. */
 function scene(): Scene {
   const cluster = new TestCluster(["a", "b", "c"]);
   cluster.elect("a");
@@ -88,7 +88,7 @@ Deno.test("a healthy cluster passes every invariant", () => {
   }
 });
 
-Deno.test("log-bound: a leader accepts a command although its log is full", () => {
+Deno.test("log-bound: reports a leader that accepts a command although its log is full", () => {
   const { cluster, view, check } = scene();
   const leader = view("a");
   const before = capture(leader.state);
@@ -110,7 +110,7 @@ Deno.test("log-bound: a leader accepts a command although its log is full", () =
   assertEquals(invariant.stepped?.(follower, before), null, "a follower accepts what its leader appended");
 });
 
-Deno.test("election-safety: two leaders of a term", () => {
+Deno.test("election-safety: reports two leaders in the same term", () => {
   const { view, check } = scene();
   const [a, b] = [view("a"), view("b")];
   const follower = capture(b.state);
@@ -119,14 +119,14 @@ Deno.test("election-safety: two leaders of a term", () => {
   assertEquals(check("election-safety").stepped?.(b, follower), "b#1 leads term 1, which a has led already");
 });
 
-Deno.test("leader-append-only: a leader deletes an entry", () => {
+Deno.test("leader-append-only: reports a leader that deletes an entry", () => {
   const { view, check } = scene();
   const { logChanged } = check("leader-append-only");
   assertEquals(logChanged?.(view("a"), [{ index: 2, term: 1 }], []), "a#1 leads term 1 and deletes 2");
   assertEquals(logChanged?.(view("b"), [{ index: 2, term: 1 }], []), null);
 });
 
-Deno.test("log-matching: the same index and term with a different command or history", () => {
+Deno.test("log-matching: reports entries with the same index and term but a different command or history", () => {
   const { view, check } = scene();
   const { logChanged } = check("log-matching");
   const node = view("a");
@@ -135,7 +135,7 @@ Deno.test("log-matching: the same index and term with a different command or his
   assertEquals(logChanged?.(node, [], [entry(3, 1, "other")]), "a#1 has another entry at 3 of term 1");
 });
 
-Deno.test("leader-completeness: a leader lacks an entry committed before its term", () => {
+Deno.test("leader-completeness: reports a leader that lacks an entry committed before its term", () => {
   const { committed, view, check } = scene();
   const node = view("a");
   const before = { ...capture(node.state), role: "candidate" as const };
@@ -146,7 +146,7 @@ Deno.test("leader-completeness: a leader lacks an entry committed before its ter
   assertMatch(check("leader-completeness").stepped?.(node, before) ?? "", /without entry 3 of term 1/);
 });
 
-Deno.test("lease-promise: a follower that receives a round of the lease without a promise", () => {
+Deno.test("lease-promise: reports a follower that answers a lease round without promising not to vote", () => {
   const { view, check } = scene();
   const [{ state: { leadership } }, follower] = [view("a"), view("b")];
   const received = (readRound: number): string | null | undefined =>
@@ -160,7 +160,7 @@ Deno.test("lease-promise: a follower that receives a round of the lease without 
   assertEquals(received(6), null);
 });
 
-Deno.test("leader-lease: an election during a leader's lease, and a lease read that misses a committed entry", () => {
+Deno.test("leader-lease: reports an election during a leader's lease, and a lease read that misses a committed entry", () => {
   const { committed, leaseHolders, view, check } = scene();
   const [node, holder] = [view("a"), view("b")];
   const before = { ...capture(node.state), role: "candidate" as const };
@@ -181,7 +181,7 @@ Deno.test("leader-lease: an election during a leader's lease, and a lease read t
   assertMatch(check("leader-lease").readByLease?.(node) ?? "", /a#1 answers a read by lease at index 2, while 3 is/);
 });
 
-Deno.test("commit-agreement: a different entry was committed at the same index", () => {
+Deno.test("commit-agreement: reports two different entries committed at the same index", () => {
   const { committed, view, check } = scene();
   const node = view("a");
   const before = { ...capture(node.state), committed: { index: 1, term: 1 } };
@@ -189,7 +189,7 @@ Deno.test("commit-agreement: a different entry was committed at the same index",
   assertMatch(check("commit-agreement").stepped?.(node, before) ?? "", /entry 2 of term 1 .* term 7 before/);
 });
 
-Deno.test("commit-rule: committing an earlier term's entry by counting replicas, or without a quorum", () => {
+Deno.test("commit-rule: reports an earlier term's entry committed by counting replicas, and a commit without a quorum", () => {
   const { cluster, view, check } = scene();
   const node = view("a");
   const before = { ...capture(node.state), committed: { index: 1, term: 1 } };
@@ -202,7 +202,7 @@ Deno.test("commit-rule: committing an earlier term's entry by counting replicas,
   assertMatch(check("commit-rule").stepped?.(node, before) ?? "", /which only a has durably/);
 });
 
-Deno.test("commit-rule and durable-log: the disk's contents count, not the core's bookkeeping", () => {
+Deno.test("commit-rule and durable-log check the disk's contents instead of the core's bookkeeping", () => {
   const { view, check } = scene();
   const node = view("a");
   const before = { ...capture(node.state), committed: { index: 1, term: 1 } };
@@ -215,7 +215,7 @@ Deno.test("commit-rule and durable-log: the disk's contents count, not the core'
   assertEquals(node.holdsDurably({ index: 2, term: 1 }), true);
 });
 
-Deno.test("configuration-matches-log: a configuration that is not in the log, and a snapshot with an outdated one", () => {
+Deno.test("configuration-matches-log: reports a configuration that is not in the log, and a snapshot with an outdated configuration", () => {
   const { cluster, committed, view, check } = scene();
   const { started, logChanged, stepped } = check("configuration-matches-log");
   const node = view("a");
@@ -238,7 +238,7 @@ Deno.test("configuration-matches-log: a configuration that is not in the log, an
   assertMatch(stepped?.(node, before) ?? "", /a#1 has a snapshot at 3 with members a,b,c/);
 });
 
-Deno.test("candidate-is-voter: a non-member campaigns", () => {
+Deno.test("candidate-is-voter: reports a non-member that campaigns", () => {
   const { view, check } = scene();
   const node = view("b");
   const follower = capture(node.state);
@@ -248,7 +248,7 @@ Deno.test("candidate-is-voter: a non-member campaigns", () => {
   assertMatch(check("candidate-is-voter").stepped?.(nonMember, follower) ?? "", /z#1 is candidate of term 1/);
 });
 
-Deno.test("monotonic-commit: commitIndex and lastApplied decrease", () => {
+Deno.test("monotonic-commit: reports a decrease of commitIndex or lastApplied", () => {
   const { view, check } = scene();
   const node = view("a");
   const before = capture(node.state);
@@ -258,7 +258,7 @@ Deno.test("monotonic-commit: commitIndex and lastApplied decrease", () => {
   assertMatch(stepped?.(node, { ...before, committed: { index: 2, term: 5 } }) ?? "", /committed entry 2 is gone/);
 });
 
-Deno.test("durable-vote: two votes in a term, and a vote lost in a restart", () => {
+Deno.test("durable-vote: reports two votes in a term, and a vote lost in a restart", () => {
   const { view, check } = scene();
   const promises = new NodePromises();
   const node = view("b", promises);
@@ -274,7 +274,7 @@ Deno.test("durable-vote: two votes in a term, and a vote lost in a restart", () 
   assertMatch(started?.(node) ?? "", /starts in term 0: it has voted in term 1/);
 });
 
-Deno.test("durable-log: acknowledging an entry that is not in the log, except in a reply of an earlier term", () => {
+Deno.test("durable-log: reports a node that acknowledges an entry that it lacks, unless the reply is from an earlier term", () => {
   const { view, check } = scene();
   const node = view("b");
   const { currentTerm } = node.state;
@@ -284,7 +284,7 @@ Deno.test("durable-log: acknowledging an entry that is not in the log, except in
   assertEquals(check("durable-log").sent?.(node, acknowledge(currentTerm - 1)), null);
 });
 
-Deno.test("durable-log: an acknowledged entry is gone after a restart", () => {
+Deno.test("durable-log: reports an acknowledged entry that is gone after a restart", () => {
   const { cluster, view, check } = scene();
   const promises = new NodePromises();
   const node = view("b", promises);
@@ -307,7 +307,7 @@ Deno.test("durable-log: an acknowledged entry is gone after a restart", () => {
   );
 });
 
-Deno.test("state-machine-safety: another command at an index, or a command twice", () => {
+Deno.test("state-machine-safety: reports different commands at the same index, and a command applied twice", () => {
   const { executed } = scene().check("state-machine-safety");
   assertEquals(executed?.(execution(1)), null);
   assertEquals(executed?.(execution(1, { replica: "b#1" })), null);
@@ -315,14 +315,14 @@ Deno.test("state-machine-safety: another command at an index, or a command twice
   assertMatch(executed?.(execution(2, { previousIndex: 2 })) ?? "", /applies entry 2 after entry 2/);
 });
 
-Deno.test("replica-state: another state or result at an index", () => {
+Deno.test("replica-state: reports different states or results at the same index", () => {
   const { executed } = scene().check("replica-state");
   assertEquals(executed?.(execution(1)), null);
   assertMatch(executed?.(execution(1, { hashAfter: "z" })) ?? "", /is at z .*\[1\]/);
   assertMatch(executed?.(execution(1, { result: { kind: "expired" } })) ?? "", /is at y .*expired.* after/);
 });
 
-Deno.test("exactly-once: a write changes the state a second time, or returns a different result", () => {
+Deno.test("exactly-once: reports a repeated write that changes the state again or returns a different result", () => {
   const { executed } = scene().check("exactly-once");
   const first = execution(1);
   const again = (changes: Partial<Execution>): string | null | undefined =>
@@ -333,7 +333,7 @@ Deno.test("exactly-once: a write changes the state a second time, or returns a d
   assertMatch(again({ result: { kind: "results", results: [9] } }) ?? "", /with 9: it was 1 at first/);
 });
 
-Deno.test("exactly-once: the same holds within a batch that mixes new and repeated writes", () => {
+Deno.test("exactly-once: also checks repeated writes in a batch that contains new writes", () => {
   const { executed } = scene().check("exactly-once");
   const operation = { kind: "append", key: "k", value: "v" } as const;
   const batch = (index: number, firstSerial: number, versions: readonly number[], hashAfter: string) =>
@@ -356,7 +356,7 @@ Deno.test("exactly-once: the same holds within a batch that mixes new and repeat
   assertMatch(batch(5, 3, [9, 4], "x") ?? "", /answers write 1.3 with 9: it was 3 at first/);
 });
 
-Deno.test("key-versions: a key version is reused after monotonic versions were enabled", () => {
+Deno.test("key-versions: reports a key version that is reused after monotonic versions were enabled", () => {
   const { executed } = scene().check("key-versions");
   const run = (index: number, operation: Operation, result: number, firstSerial = 0): string | null | undefined =>
     executed?.(execution(index, {
@@ -376,7 +376,7 @@ Deno.test("key-versions: a key version is reused after monotonic versions were e
   assertMatch(run(7, put, 3) ?? "", /gives k version 3 at 7; it has had 3/);
 });
 
-Deno.test("versions: a node executes an unknown operation, or receives an unsupported cluster version", () => {
+Deno.test("versions: reports a node that executes an unknown operation or receives an unsupported cluster version", () => {
   const { view, check } = scene();
   const { executed, logChanged } = check("versions");
   const command: KvCommand = { kind: "plain", commands: [{ kind: "setQuota", bytes: 1 }] };
@@ -391,7 +391,7 @@ Deno.test("versions: a node executes an unknown operation, or receives an unsupp
   assertMatch(logChanged?.(view("a"), [], added) ?? "", /a#1 gets a version at 9/);
 });
 
-Deno.test("node-state and node-step: invalid states and invalid transitions", () => {
+Deno.test("node-state and node-step report invalid states and invalid transitions", () => {
   const { view, check } = scene();
   const node = view("b");
   const before = capture(node.state);

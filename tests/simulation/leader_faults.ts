@@ -12,11 +12,11 @@ import type { Recovery } from "./recovery.ts";
 
 /**
  * The leader transfers leadership, and its inbound messages are delayed from the moment it sends TimeoutNow. For an
- * election timeout or two it believes that it still leads, alongside its successor, and receives its followers' earlier
- * replies.
+ * election timeout or two, the old leader believes that it still leads although its successor has been elected. During
+ * that time it receives its followers' earlier replies.
  *
  * Sometimes the TimeoutNow is delayed instead, until the leader has aborted the transfer and really does still lead.
- * The successor's messages then reach the leader equally late.
+ * The successor's messages to the leader are then delayed by the same amount.
  */
 export function deposeUnnoticed(context: NemesisContext, recovery: Recovery): void {
   const { simulation, plan, cluster, monitor, readers, counters, random } = context;
@@ -49,9 +49,10 @@ export function deposeUnnoticed(context: NemesisContext, recovery: Recovery): vo
 }
 
 /**
- * The leader is cut off with its latest commands. Each new candidate is muted as it starts to campaign and unmuted too
- * late to win, so terms grow while logs do not. A candidate two terms ahead of the leader stays muted until the fault
- * ends. From then on even the leader's PreVote has a stale term, which it can learn only from a rejection.
+ * The leader is cut off before it has replicated its latest commands. Each new candidate is muted as it starts to
+ * campaign and is unmuted too late to win, so terms grow while logs do not. A candidate that is two terms ahead of the
+ * leader stays muted until the fault ends. From then on, even the old leader's PreVote has a stale term, and the old
+ * leader can learn the current term only from a rejection.
  */
 export function disruptElections(context: NemesisContext, recovery: Recovery): void {
   const { simulation: { network }, plan, cluster, monitor, counters } = context;
@@ -67,7 +68,7 @@ export function disruptElections(context: NemesisContext, recovery: Recovery): v
       else network.unblock(id, other);
     }
   };
-  // A candidate repeats its request, so only a silence that outlasts its candidacy is sure to make it fail.
+  // A candidate repeats its vote request, so it is certain to lose only if it stays muted for its whole candidacy.
   const shortestMs = context.random.pick([timeoutMs / 4, 2 * timeoutMs]);
   const listener: StepListener = ({ name, state, before }) => {
     if (name === leader || state.role !== "candidate" || before.role === "candidate") return;
@@ -86,9 +87,9 @@ export function disruptElections(context: NemesisContext, recovery: Recovery): v
 }
 
 /**
- * The leader's outbound messages are lost, while its followers' earlier replies are delayed. It therefore keeps hearing
- * from all of them, and keeps committing, after they have elected a new leader. The disks of the other nodes then
- * stall.
+ * The leader's outbound messages are lost, while its followers' earlier replies are delayed. The leader therefore keeps
+ * hearing from all followers, and keeps committing, after they have elected a new leader. The disks of the other nodes
+ * then stall.
  */
 export function muteLeader(context: NemesisContext, recovery: Recovery): void {
   const { simulation: { network }, plan, cluster, monitor, readers, counters, random } = context;
@@ -124,8 +125,9 @@ export function muteLeader(context: NemesisContext, recovery: Recovery): void {
 }
 
 /**
- * The leader is cut off from its peers while clients keep writing to it. It is reconnected as soon as the snapshot of a
- * new leader ends inside its uncommitted tail, so that it has an entry at that index, but from a different history.
+ * The leader is cut off from its peers while clients keep writing to it. It is reconnected as soon as a new leader's
+ * snapshot ends inside the old leader's uncommitted entries. The old leader then has an entry at the snapshot's last
+ * index, but that entry belongs to a different history.
  */
 export function leaveStaleTail(context: NemesisContext, recovery: Recovery): void {
   const { plan, cluster, monitor, counters } = context;
@@ -152,9 +154,10 @@ export function leaveStaleTail(context: NemesisContext, recovery: Recovery): voi
 }
 
 /**
- * For a while only some followers hear the leader: just enough for a quorum, or just one. When one of the other nodes
- * is about to campaign, these followers are all restarted and cut off from the leader too. A node that granted a vote
- * right after starting would depose a leader whose lease relies on that node's acknowledgement.
+ * For a while, only some followers hear the leader: either just enough for a quorum, or a single follower. When one of
+ * the other nodes is about to campaign, the connected followers are all restarted and also cut off from the leader. If
+ * a restarted node granted a vote immediately, it would depose a leader whose lease relies on that node's
+ * acknowledgement.
  */
 export function restartConnectedFollowers(context: NemesisContext, recovery: Recovery): void {
   const { simulation: { network }, plan, cluster, monitor, readers, counters, random } = context;

@@ -29,10 +29,10 @@ import { Violation } from "./violation.ts";
 
 interface MachineView {
   replica: string;
-  /** Whether `replica` is certain: before the first command the machine's owner is unknown. */
+  /** Whether `replica` is reliable. Until the machine executes its first command, its owner is unknown. */
   hasExecuted: boolean;
   previousIndex: number | null;
-  /** Hash of the state after the last command; null after a start or a restored snapshot. */
+  /** Hash of the state after the last command. It is null after a start or after a snapshot was restored. */
   hash: string | null;
   /** Number of times the state was restored from a snapshot. */
   restores: number;
@@ -44,7 +44,7 @@ export interface MonitorOptions {
   readonly hasLeases: boolean;
   /** See `MachineOptions`. */
   readonly maxRaftState: number;
-  /** The version that one life of a node supports, given its label. */
+  /** The version that an incarnation of a node supports, given its label. */
   readonly versionOf: (label: string) => number;
   /** Whether nodes may be downgraded to an older release. */
   readonly allowsDowngrades: boolean;
@@ -81,19 +81,19 @@ export class Monitor implements Observer {
   readonly #logChanged: readonly Invariant[];
   readonly #onViolation: (violation: Violation) => void;
   readonly #viewOfRaft = new WeakMap<Raft, NodeView>();
-  /** The latest life of each node, by name. */
+  /** The latest incarnation of each node, by name. */
   readonly #latest = new Map<string, NodeView>();
-  /** The latest life of each identity. */
+  /** The latest incarnation of each identity. */
   readonly #views = new Map<NodeId, NodeView>();
   readonly #promises = new Map<NodeId, NodePromises>();
   readonly #machines = new WeakMap<KvReplica, MachineView>();
-  /** The machine of each node's latest life. */
+  /** The machine of each node's latest incarnation. */
   readonly #machineOf = new Map<NodeId, KvReplica>();
   /** Machines and nodes that were made to diverge. */
   readonly #disregarded = new Set<KvReplica | NodeId>();
   /** The id of the bootstrapped cluster. Null until one of its nodes has written something. */
   #clusterId: string | null = null;
-  /** The label of the node life that is currently executing. */
+  /** The label of the node incarnation that is currently executing. */
   #current = "";
 
   /** `onViolation` is called at most once for each invariant that fails, and must not throw. */
@@ -120,7 +120,7 @@ export class Monitor implements Observer {
     this.#logChanged = this.#invariants.filter((one) => one.logChanged !== undefined);
   }
 
-  /** The latest life of a node, under whatever identity; undefined before the first. */
+  /** Returns the latest incarnation of a node, whatever its member id, or undefined if the node has never started. */
   viewOf(name: string): NodeView | undefined {
     return this.#latest.get(name);
   }
@@ -130,7 +130,7 @@ export class Monitor implements Observer {
     return this.#latest.get(name)?.id ?? name;
   }
 
-  /** The machine of a node, once it has executed a command. */
+  /** Returns the state machine of a node, or undefined until the node has executed a command. */
   machineOf(id: NodeId): KvReplica | undefined {
     return this.#machineOf.get(id);
   }
@@ -285,7 +285,10 @@ export class Monitor implements Observer {
     return true;
   }
 
-  /** Uses the node's own clock. A paused node cannot answer now, but its clock keeps running until it can. */
+  /**
+   * Whether a node holds a lease according to its own clock. A paused node cannot answer reads now, but its clock keeps
+   * running during the pause.
+   */
   #holdsLease(view: NodeView): boolean {
     const { time } = this.#simulation.process(view.name);
     return this.#isAlive(view) && leaseIndex(view.state, time.monotonicMs()) !== null;

@@ -153,7 +153,7 @@ export class Nemesis implements Recovery {
     ];
   }
 
-  /** The node that was picked, or one time in three the leader. */
+  /** Returns the leader one time in three, and otherwise the node that was picked. */
   #victim(picked: NodeId): NodeId {
     const { cluster, random } = this.#context;
     return random.chance(1 / 3) ? cluster.leader() ?? picked : picked;
@@ -228,7 +228,8 @@ export class Nemesis implements Recovery {
   }
 
   /**
-   * Half of all pauses hit the leader and last about one election, so that a deposed leader answers earlier requests.
+   * Pauses a node. Half of all pauses affect the leader and last about as long as one election, so that the deposed
+   * leader then answers requests that arrived earlier.
    */
   #pause(picked: NodeId): void {
     const { plan, cluster, counters, readers, random } = this.#context;
@@ -266,7 +267,7 @@ export class Nemesis implements Recovery {
 
   #jump(id: NodeId): void {
     const { cluster, counters, random } = this.#context;
-    // Up to three hours, usually much less: enough to make sessions expire.
+    // The jump is up to three hours, which is enough to make sessions expire. Usually it is much smaller.
     const byMs = 10_800_000 * random.next() ** 3;
     cluster.process(id).time.jumpWall(random.chance(0.5) ? byMs : -byMs);
     counters.add("wall clock jump");

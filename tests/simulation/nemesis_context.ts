@@ -19,7 +19,7 @@ export interface NemesisContext {
   readonly cluster: SimulatedCluster;
   readonly monitor: Monitor;
   readonly workload: Workload;
-  /** Probe for stale reads when a leader may have been deposed. */
+  /** Clients that probe for stale reads when a leader may have been deposed. */
   readonly readers: Readers;
   readonly operator: ClumsyOperator;
   readonly counters: Counters;
@@ -30,7 +30,7 @@ export interface NemesisContext {
 /** Maximum time that a disk fault adds to one fsync, in milliseconds. */
 export const maxStallMs = 1_500;
 
-/** Writes must be served again within this many election timeouts after healing. */
+/** Recovery time limit, in election timeouts. After healing, writes must be served again within this time. */
 export const maxRecoveryTimeouts = 10;
 
 /** Which unsynced data survives a power cut. Repeated elements are drawn more often. */

@@ -1,6 +1,6 @@
 /**
- * The monitor's record of a node: its current life (the time from one process start to its end), and the promises made
- * in all its lives.
+ * The monitor's record of a node: its current incarnation (one run of its process, from start to exit), and the
+ * promises that it made in all its incarnations.
  *
  * @module
  */
@@ -16,7 +16,7 @@ export class NodePromises {
   readonly votes: Map<Term, NodeId> = new Map();
   /** The latest term in which the node sent a vote. */
   votedTerm: Term = 0;
-  /** The last entry that the node acknowledged to others or counted as durable itself. Lowered by truncation. */
+  /** The last entry that the node acknowledged to others or counted as durable itself. A log truncation lowers it. */
   durable: EntryId = { index: 0, term: 0 };
 }
 
@@ -28,21 +28,21 @@ export interface LogChange {
   readonly added: readonly Entry[];
 }
 
-/** One life of a node, as an observer sees it. */
+/** One incarnation of a node, as an observer sees it. */
 export class NodeView {
   /** The member id. It changes when the node gives up its identity and rejoins. */
   readonly id: NodeId;
-  /** The node's name, which never changes, like its machine. */
+  /** The node's name. Like the node's machine, it never changes. */
   readonly name: string;
-  /** The node's identity and the number of this life, `n1#2`. */
+  /** The member id and the incarnation number, for example `n1#2`. */
   readonly label: string;
   /** The core's state. */
   readonly state: RaftState;
-  /** What the node has promised in this life and all before it. */
+  /** What the node has promised in this incarnation and in all earlier ones. */
   readonly promises: NodePromises;
   /** The entries that are certainly durable on its disk. */
   readonly disk: DurableRecord;
-  /** Where the node writes; null before it has written anything in this life. */
+  /** The node's storage, or null until the node has written something in this incarnation. */
   storage: Pick<Storage, "status"> | null = null;
   /** The state before the current step. */
   before: StateCapture;
@@ -50,7 +50,7 @@ export class NodeView {
   wasShortened = false;
   /** Whether reads waited for confirmation before the step. */
   hadReads = false;
-  /** Terms of all entries seen in this life, by index; entries that were compacted away stay. */
+  /** The terms of all entries seen in this incarnation, by index. Entries stay here after log compaction. */
   readonly #terms = new Map<number, Term>();
   #last: EntryId;
 
@@ -67,7 +67,10 @@ export class NodeView {
     this.#terms.set(this.#last.index, this.#last.term);
   }
 
-  /** The log's changes since the last call; null when there are none. At the first call everything is new. */
+  /**
+   * Returns the log's changes since the last call, or null if there are none. The first call reports all entries as
+   * added.
+   */
   takeLogChange(): LogChange | null {
     const { log } = this.state;
     const { last } = log;

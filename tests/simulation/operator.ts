@@ -29,7 +29,7 @@ export function changeMembers(context: NemesisContext, recovery: Recovery): void
   else if (random.chance(0.3)) recovery.later(5, 500, () => askForMembers(context));
 }
 
-/** Returns the leader that received the request. */
+/** Requests a random membership from the leader. Returns that leader, or undefined if no request was made. */
 function askForMembers({ cluster, monitor, random }: NemesisContext): NodeId | undefined {
   const leader = cluster.leader();
   const log = leader === undefined ? undefined : monitor.viewOf(leader)?.state.log;
@@ -46,7 +46,10 @@ function askForMembers({ cluster, monitor, random }: NemesisContext): NodeId | u
   return leader;
 }
 
-/** Builds a membership. Addresses come from the current configuration, or for new members from where they run. */
+/**
+ * Builds a membership. Existing members keep their addresses from the current configuration. New members get the
+ * addresses at which they are running.
+ */
 export function membershipOf(
   cluster: SimulatedCluster,
   current: Configuration,
@@ -59,9 +62,9 @@ export function membershipOf(
 }
 
 /**
- * Partitions the cluster so that the leader has no quorum, then repeatedly requests a configuration in which the
- * leader's side would be one. If a second change could start before the first is committed, the result would be split
- * brain.
+ * Partitions the cluster so that the leader has no quorum. Then repeatedly requests a configuration in which the nodes
+ * on the leader's side would form a quorum. If a second change could start before the first is committed, the result
+ * would be split brain.
  */
 export function changeMembersInMinority(context: NemesisContext, recovery: Recovery): void {
   const { simulation, plan, cluster, monitor, counters, random } = context;
@@ -105,8 +108,9 @@ function cutOffLeader(
 }
 
 /**
- * Draws a minority that may stay down: without it, every configuration that any node may still use has a quorum.
- * `memberOf` maps a name to its member id. A member whose directory is lost is down permanently.
+ * Draws a minority of nodes that may stay down. Even without these nodes, every configuration that any node may still
+ * use has a quorum. `memberOf` maps a name to its member id. A member whose directory is lost counts as permanently
+ * down.
  */
 export function drawMinority(
   ids: readonly string[],

@@ -1,6 +1,6 @@
 /**
  * Nodes outside the cluster, which an operator started by mistake or for another purpose. They must never join the
- * cluster, and the cluster's nodes must never join theirs.
+ * cluster, and the cluster's nodes must never join a cluster of outsiders.
  *
  * @module
  */
@@ -22,7 +22,10 @@ const firstPort = 8001;
 
 const dataDir = "data";
 
-/** Follows the name in an outsider's member id. Any other node draws this prefix with probability 36^-6. */
+/**
+ * The string that follows the node name in an outsider's member id. Any other node draws this string with probability
+ * 36^-6.
+ */
 const outsiderPrefix = "zzzzzz";
 
 /** Whether a member id is that of an outsider. */
@@ -42,7 +45,7 @@ export class Outsiders {
   readonly #plan: SwarmPlan;
   readonly #onViolation: (violation: Violation) => void;
   readonly #strays: Outsider[] = [];
-  /** A single-node cluster whose node has the same name as one of ours. */
+  /** A single-node cluster whose node has the same name as a node of the cluster under test. */
   #neighbour: Outsider | null = null;
   #count = 0;
 
@@ -58,8 +61,8 @@ export class Outsiders {
   }
 
   /**
-   * Starts a node that does not belong to the cluster. `flagsAt` returns its flags, given its address. Its directory is
-   * empty, or a copy of another node's, in which case it must refuse to start.
+   * Starts a node that does not belong to the cluster. `flagsAt` returns the node's flags, given its address. The
+   * node's directory is either empty or a copy of another node's directory. With a copy, the node must refuse to start.
    */
   start(name: string, flagsAt: (address: string) => NodeFlags, copy: DirectoryImage | null = null): string {
     const outsider = this.#start(name, flagsAt, copy);
@@ -73,7 +76,10 @@ export class Outsiders {
     return this.#neighbour.address;
   }
 
-  /** Stops all outsiders except the other cluster. Throws a {@link Violation} if one of them has joined a cluster. */
+  /**
+   * Stops all outsiders except the other cluster's node. Throws a {@link Violation} if one of them has joined a
+   * cluster.
+   */
   stopAll(): void {
     for (const { process, server, address } of this.#strays.splice(0)) {
       const clusterId = server?.status().clusterId ?? "";
@@ -125,8 +131,8 @@ export class Outsiders {
 }
 
 /**
- * Fixes the first random number, which determines the first half of the member id, so that the id has the outsider
- * prefix.
+ * Wraps `random` so that its first number is a constant. That number determines the first half of the member id, so the
+ * id gets the outsider prefix.
  */
 function markedRandom(random: Random): Random {
   let isFirst = true;

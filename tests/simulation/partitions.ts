@@ -8,7 +8,7 @@ import { electionTimeoutMs } from "../../raft/node/timing.ts";
 import { drawBlockMode, type NemesisContext } from "./nemesis_context.ts";
 import type { Recovery } from "./recovery.ts";
 
-/** One direction between two nodes. */
+/** A link from one node to another, in one direction. */
 export type Link = readonly [from: NodeId, to: NodeId];
 
 /** Returns all links between a node and others. */
@@ -44,8 +44,9 @@ function isolate(context: NemesisContext, recovery: Recovery, id: NodeId): void 
 }
 
 /**
- * Cuts a node off from its peers, but not from clients: inbound, outbound or both. In "late" mode its outbound messages
- * are blocked, and inbound ones are delayed by up to an election timeout.
+ * Cuts a node off from its peers, but not from clients. The cut affects inbound messages, outbound messages or both. In
+ * "late" mode, the node's outbound messages are blocked, and its inbound messages are delayed by up to an election
+ * timeout.
  */
 function isolateFromPeers(
   { simulation, plan, cluster, readers, counters, random }: NemesisContext,
@@ -113,8 +114,8 @@ function cutPartially({ simulation, cluster, counters, random }: NemesisContext,
 }
 
 /**
- * Cuts the leader's links briefly and repeatedly: all of them, one, or only the inbound ones. Connections close and new
- * ones are refused, as if the process had died.
+ * Cuts the leader's links briefly and repeatedly: either all links, a single link, or only the inbound links. Open
+ * connections close and new connections are refused, as if the process had died.
  */
 export function flapLinks(context: NemesisContext, recovery: Recovery): void {
   const { simulation: { network }, plan, cluster, readers, counters, random } = context;

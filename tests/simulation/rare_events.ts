@@ -1,5 +1,5 @@
 /**
- * Detects and counts the rare events among the observed ones.
+ * Detects and counts the rare events among all observed events.
  *
  * @module
  */
@@ -35,7 +35,7 @@ export class RareEvents {
     this.#committed = committed;
   }
 
-  /** A node has started. `former` is its previous life. */
+  /** A node has started. `former` is its previous incarnation. */
   started({ state }: NodeView, former: NodeView | undefined): void {
     if (state.log.snapshot.last.index > 0) this.#counters.add("start from a snapshot");
     if (former === undefined) return;

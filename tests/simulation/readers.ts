@@ -2,8 +2,8 @@
  * Readers that bypass the Clerks. A stale read is possible only while a deposed leader is unaware of its successor or a
  * follower lags, and Clerks rarely hit those windows because they follow the leader. These readers therefore query a
  * node's replica directly, as in-process code can, regardless of network faults. They read from all nodes evenly. When
- * a leader is in doubt (cut off or paused), they read from it continuously while a rival client writes through the
- * other nodes.
+ * a leader may have been deposed because it is cut off or paused, they read from that leader continuously while a rival
+ * client writes through the other nodes.
  *
  * @module
  */
@@ -20,7 +20,7 @@ import type { Workload } from "./workload.ts";
 /** Timeout of a read, in milliseconds. */
 const readTimeoutMs = 2_000;
 
-/** Name of the process of the client that writes while the leader is in doubt. */
+/** Name of the process of the client that writes while the leader may have been deposed. */
 const rivalName = "rival";
 
 /** The readers' dependencies. */
@@ -57,7 +57,10 @@ export class Readers {
     for (let count = 0; count < 4; count++) this.#read(id);
   }
 
-  /** Reads intensively from a node that may act as leader without a quorum for the next few election timeouts. */
+  /**
+   * Reads intensively from a node for the next few election timeouts. Call it for a node that may keep acting as leader
+   * without a quorum.
+   */
   doubt(id: NodeId): void {
     const { simulation, plan, workload } = this.#context;
     if (this.#inDoubt || !plan.workload.probesSuspectLeaders || workload.isStopped) return;

@@ -9,7 +9,7 @@ import type { Counters } from "./counters.ts";
 import type { RunOptions, SeedReport } from "./seed_report.ts";
 import { type Violation, violationOf } from "./violation.ts";
 
-/** The world of one seed. */
+/** The state and behaviour of a scenario for one seed. */
 export interface Scenario {
   readonly simulation: Simulation;
   readonly counters: Counters;

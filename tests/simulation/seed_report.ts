@@ -8,7 +8,7 @@ import type { FocusName } from "./focused_plans.ts";
 
 /** How a seed is run. */
 export interface RunOptions {
-  /** Whether an unfocused seed runs only its cluster under faults. */
+  /** Whether a seed without a focus runs only its main fault-injection run and skips the scenarios. */
   readonly skipScenarios?: boolean;
   /** Whether the trace is kept as text. */
   readonly record?: boolean;
@@ -25,15 +25,15 @@ export interface RunOptions {
 /** The result of a seed. */
 export interface SeedReport {
   readonly seed: number;
-  /** The first violation; null when everything held. */
+  /** The first violation, or null if all checks passed. */
   readonly violation: { readonly check: string; readonly message: string } | null;
   /** Hash of all events of the run. */
   readonly traceHash: string;
   /** Cluster size. */
   readonly nodes: number;
-  /** Virtual time. */
+  /** Duration of the run in virtual time, in milliseconds. */
   readonly simulatedMs: number;
-  /** Real time. */
+  /** Duration of the run in real time, in milliseconds. */
   readonly realMs: number;
   /** Number of simulation events. */
   readonly events: number;
@@ -43,6 +43,6 @@ export interface SeedReport {
   readonly recoveryTimeouts: number | null;
   /** See `counters.ts`. */
   readonly counts: Readonly<Record<string, number>>;
-  /** The trace as text, if it was to be recorded. */
+  /** The trace as text, if recording was enabled. */
   readonly trace: readonly string[];
 }

@@ -1,5 +1,5 @@
 /**
- * A small swarm for every change; `deno task sim` runs a large one.
+ * A small swarm, to be run on every change. `deno task sim` runs a large swarm.
  *
  * @module
  */
@@ -90,7 +90,7 @@ Deno.test("a focused run injects the faults of its focus, and passes", async () 
   }
 });
 
-Deno.test("some logs have short segments, some links have high latency, and each focus is drawn", () => {
+Deno.test("random plans include short log segments, high-latency links and runs with a focus", () => {
   const plans = Array.from({ length: 400 }, (_, seed) => drawRun(new SeededRandom(seed).stream("plan"), 100_000));
   const short = plans.filter(({ walLimits }) => walLimits.segmentBytes !== undefined);
   const long = plans.filter(({ latency }) => latency !== null);

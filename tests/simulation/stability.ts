@@ -1,7 +1,7 @@
 /**
- * A cluster with a connected quorum keeps its leader. Neither a node that receives nothing, nor a returning node, nor a
- * cut link may depose it repeatedly (thesis 4.2.3, 6.2, 9.6). Safety does not depend on this property, so no other
- * check would notice its absence.
+ * Checks that a cluster with a connected quorum keeps its leader. The leader must not be deposed repeatedly by a node
+ * that receives nothing, by a returning node, or by a cut link (thesis 4.2.3, 6.2, 9.6). Safety does not depend on this
+ * property, so no other check would notice a violation.
  *
  * @module
  */
@@ -18,7 +18,7 @@ const watchedTimeouts = 12;
 /** How long a returning node is given to disrupt the cluster, in election timeouts. */
 const returnTimeouts = 4;
 
-/** Elections allowed after healing, because a fault that was still in progress may cause one. */
+/** Number of elections allowed after healing. A fault that was still in progress may cause an election. */
 const electionsAfterHeal = 1;
 
 /** Fraction of the runs in which some links stay cut for longer. */
@@ -70,8 +70,8 @@ function drawDamage({ cluster, monitor }: HealingContext, random: SeededRandom):
   const { outgoing } = log.configuration;
   const voters = log.configuration.voters.map(nameOf);
   if (voters.length < 3 || outgoing.length > 0 || !voters.includes(leader)) return null;
-  // With high latency, a node that has just started may not follow yet, and the quorum may then need the node that
-  // would be cut off.
+  // With high latency, a node that has just started may not follow the leader yet. The quorum may then depend on the
+  // node that would be cut off.
   const followed = (id: string): string => nameOf(monitor.viewOf(id)?.state.leader ?? "");
   if (voters.some((id) => followed(id) !== leader)) return null;
   const follower = random.pick(voters.filter((id) => id !== leader));

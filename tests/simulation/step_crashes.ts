@@ -1,5 +1,5 @@
 /**
- * Moments at which a crash is most likely to hurt.
+ * Moments at which a crash is most likely to expose a bug.
  *
  * @module
  */
@@ -37,7 +37,10 @@ const moments: readonly Moment[] = [
   ({ state, before }) => state.log.configurationIndex > before.last.index,
 ];
 
-/** Waits for the k-th occurrence of some kind of moment on any node. */
+/**
+ * Returns a predicate that matches the k-th occurrence, on any node, of one kind of moment. Both k and the kind are
+ * random.
+ */
 export function momentOf(random: SeededRandom): Moment {
   const moment = random.pick(moments);
   let toPass = random.integer(4);

@@ -6,7 +6,10 @@
  */
 import { Violation } from "./violation.ts";
 
-/** Far more than a correct run needs in one second of virtual time. Busy runs have about 2,000 events per second. */
+/**
+ * Maximum number of events per second of virtual time. This is far more than a correct run needs: busy runs have about
+ * 2,000 events per second.
+ */
 const maxEventsPerSecond = 100_000;
 
 /** The parts of a simulation that the guard reads. */

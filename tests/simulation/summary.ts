@@ -6,7 +6,7 @@
 import { faultNames, rareNames } from "./counters.ts";
 import type { SeedAnswer } from "./swarm.ts";
 
-/** With at required this many seeds, every rare event must have happened {@link minCount} times. */
+/** In a swarm of at least this many seeds, every rare event must happen at least {@link minCount} times. */
 const seedsForMinCount = 1_000;
 const minCount = 10;
 
@@ -21,7 +21,7 @@ export interface FailedSeed {
 export interface Counted {
   /** Faults that are injected. */
   readonly faults: readonly string[];
-  /** Events without which a run proves little. */
+  /** Rare events that the runs must reach to be meaningful. */
   readonly rare: readonly string[];
 }
 

@@ -9,13 +9,13 @@ import type { SeedReport } from "./seed_report.ts";
 export interface SeedTask {
   /** The seed. */
   readonly seed: number;
-  /** Whether to run it twice and compare. */
+  /** Whether to run the seed twice and compare the two runs. */
   readonly twice: boolean;
 }
 
 /** A worker's reply: the report without the trace. */
 export type SeedAnswer = Omit<SeedReport, "trace"> & {
-  /** Hash of the second run; null when there was none. */
+  /** Hash of the second run, or null if the seed ran only once. */
   readonly secondHash: string | null;
 };
 
@@ -32,8 +32,8 @@ export interface SwarmOptions {
 }
 
 /**
- * A seed that takes longer than this, in milliseconds of real time, is considered hung. A typical seed takes a second.
- * Only another process can detect a hang, since code that never yields blocks its own event loop.
+ * Timeout of a seed, in milliseconds of real time. A seed that takes longer is considered hung. A typical seed takes a
+ * second. Only another process can detect a hang, since code that never yields blocks its own event loop.
  */
 const maxSeedMs = 300_000;
 

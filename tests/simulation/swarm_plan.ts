@@ -1,7 +1,7 @@
 /**
  * The plan of a seed. Each seed draws its own cluster, workload and mix of faults (swarm testing, Groce et al. 2012). A
  * run with all faults enabled rarely gets far enough to be interesting, and a run with few faults finds bugs that the
- * others would hide.
+ * remaining faults would hide.
  *
  * @module
  */
@@ -24,27 +24,33 @@ export interface WorkloadPlan {
   readonly clients: number;
   /** Number of calls that one client has in flight. */
   readonly pipeline: number;
-  /** Pause between calls, in milliseconds; each is uniform in [0, 2 * thinkMs). */
+  /** Mean pause between calls, in milliseconds. Each pause is uniformly distributed in [0, 2 * thinkMs). */
   readonly thinkMs: number;
-  /** Keys in use at a time. */
+  /** Number of keys in use at a time. */
   readonly keys: number;
-  /** How long those keys are used before others take their place, in milliseconds. */
+  /** Time in milliseconds after which the clients switch to new keys. */
   readonly epochMs: number;
-  /** Share of reads, in [0, 1]. */
+  /** Fraction of the calls that are reads, in [0, 1]. */
   readonly reads: number;
-  /** Share of puts among the writes, in [0, 1]. */
+  /** Fraction of the writes that are puts, in [0, 1]. */
   readonly puts: number;
   /** Bytes of padding in each value. */
   readonly paddingBytes: number;
   /** Timeout of each call, in milliseconds. Infinity for none. */
   readonly timeoutMs: number;
-  /** Mean pause between two reads at replicas, in milliseconds; Infinity for none. See `readers.ts`. */
+  /**
+   * Mean pause between two direct reads from replicas, in milliseconds. Infinity disables these reads. See
+   * `readers.ts`.
+   */
   readonly readerThinkMs: number;
   /** Whether to read from leaders that are cut off or paused, while a rival writes through the other nodes. */
   readonly probesSuspectLeaders: boolean;
 }
 
-/** An operator's mistakes in one run; see `clumsy_operator.ts`. A rate is in events per minute, 0 for none. */
+/**
+ * An operator's mistakes in one run (see `clumsy_operator.ts`). Each number is a rate in events per minute, where 0
+ * disables the mistake.
+ */
 export interface MistakePlan {
   /** Disks emptied. */
   readonly lostDisks: number;
@@ -64,7 +70,7 @@ export interface MistakePlan {
   readonly atBootstrap: number;
 }
 
-/** Faults of one run; a rate is in events per minute, 0 for none. */
+/** The faults of one run. Each number is a rate in events per minute, where 0 disables the fault. */
 export interface FaultPlan {
   /** The operator's mistakes. */
   readonly mistakes: MistakePlan;
@@ -72,7 +78,7 @@ export interface FaultPlan {
   readonly frameFaults: readonly FrameFaults[];
   /** Partitions of all kinds. */
   readonly partitions: number;
-  /** Which kinds of partitions. */
+  /** The kinds of partitions to choose from. */
   readonly partitionKinds: readonly PartitionKind[];
   /** Connections reset. */
   readonly resets: number;
@@ -82,11 +88,11 @@ export interface FaultPlan {
   readonly powerCuts: number;
   /** Power cuts of the whole cluster. */
   readonly blackouts: number;
-  /** Crashes at an I/O. */
+  /** Crashes right before or after a disk operation. */
   readonly crashesAtIo: number;
   /** Crashes at a step of the core. */
   readonly crashesAtStep: number;
-  /** Pauses. */
+  /** Process pauses. */
   readonly pauses: number;
   /** Changes of clock rates. */
   readonly clockRates: number;
@@ -98,13 +104,13 @@ export interface FaultPlan {
   readonly slowDisks: number;
   /** Errors of a disk. */
   readonly diskErrors: number;
-  /** Which kinds of errors; not empty. */
+  /** The kinds of disk errors to choose from. Must not be empty. */
   readonly diskErrorKinds: readonly DiskErrorKind[];
   /** Leadership transfers. */
   readonly transfers: number;
   /** Changes of the configuration. */
   readonly memberships: number;
-  /** Absences of a node that outlast the leader's retained log. */
+  /** Node outages so long that the leader no longer has the log entries that the node needs. */
   readonly absences: number;
   /** Leaders deposed without their knowledge. */
   readonly coups: number;
@@ -118,7 +124,7 @@ export interface FaultPlan {
   readonly mutedLeaders: number;
   /** Crashes right after the log starts a new segment. */
   readonly crashesAtSegment: number;
-  /** Leaders cut off until another leader's snapshot overlaps their uncommitted tail. */
+  /** Leaders that are cut off until another leader's snapshot overlaps their uncommitted entries. */
   readonly staleTails: number;
   /** Series of brief outages of the leader's links. */
   readonly flaps: number;
@@ -136,11 +142,11 @@ export type FeatureName = typeof featureNames[number];
 
 /** Which feature workloads a run has. */
 export interface FeaturesPlan {
-  /** Probability that it has any, in [0, 1]. */
+  /** Probability that a run has any feature workload, in [0, 1]. */
   readonly share: number;
   /** The candidate features. */
   readonly names: readonly FeatureName[];
-  /** Maximum number of features in the run; >= 1. */
+  /** Maximum number of features in the run. Must be at least 1. */
   readonly maxCount: number;
 }
 
@@ -168,7 +174,7 @@ export interface SwarmPlan {
   readonly serverTimeoutMs: number;
   /** Duration of the fault phase, in milliseconds. */
   readonly chaosMs: number;
-  /** How often the fault phase is interrupted by a heal, to check that the cluster recovers; >= 0. */
+  /** Number of times that the fault phase is interrupted by a heal, to check that the cluster recovers. May be 0. */
   readonly interimHeals: number;
   /** Bytes written once at the start; see `padding.ts`. */
   readonly paddingBytes: number;
@@ -195,7 +201,7 @@ export interface SwarmPlan {
 /**
  * The kind of a run. A hot run makes the usual number of calls in a sixth of the time and on few keys, so that some
  * call is always in flight when a leader fails. A bulky run has a state larger than one chunk, so that snapshots need
- * several. Both are shorter than plain runs, which are lengthened to keep the mean.
+ * several chunks. Both kinds are shorter than plain runs, which are lengthened to preserve the mean duration.
  */
 export type RunKind = "plain" | "bulky" | "hot";
 
@@ -247,7 +253,9 @@ export function drawPlan(random: SeededRandom, meanChaosMs: number): SwarmPlan {
   };
 }
 
-/** Segments that hold a few batches, because a whole run would not fill a segment of production size. */
+/**
+ * Draws segment sizes that hold only a few batches, because a whole run would not fill a segment of production size.
+ */
 export function drawWalLimits(random: SeededRandom): WalLimits {
   return { segmentBytes: random.pick([1_000, 4_000, 20_000]), minimumSegmentBytes: random.pick([200, 1_000]) };
 }

@@ -1,8 +1,8 @@
 /**
  * Runs a swarm and reports its result.
  *
- * This module is also a program, `swarm_runner.ts SETTINGS_AS_JSON [worker]`, for worker processes and for the scratch copies
- * with mutants. Those run without a configuration file, so it must not import a package.
+ * This module is also a program: `swarm_runner.ts SETTINGS_AS_JSON [worker]`. Worker processes and the scratch copies
+ * with mutants run it without a configuration file, so this module must not import a package.
  *
  * @module
  */
@@ -32,7 +32,7 @@ export interface SwarmSettings {
   readonly chaosMs: number | null;
   /** The focus of all runs; null lets each seed draw one. */
   readonly focus: FocusName | null;
-  /** Whether an unfocused seed runs only its cluster under faults, without the scenarios that follow it. */
+  /** Whether a seed without a focus runs only its main fault-injection run and skips the scenarios. */
   readonly skipScenarios?: boolean;
   /** Whether to simulate the sharded store. */
   readonly shards: boolean;
@@ -41,7 +41,10 @@ export interface SwarmSettings {
 /** One in this many seeds is run twice, to check determinism. */
 const twiceEvery = 100;
 
-/** Its position within each group of seeds. It is early, so that a small swarm includes one. */
+/**
+ * The position, within each group of seeds, of the seed that runs twice. It is early, so that even a small swarm
+ * includes such a seed.
+ */
 const twiceAt = 5;
 
 /** Pause between two lines of progress, in milliseconds. */

@@ -42,7 +42,7 @@ export async function replaySeed(seed: number, options: RunOptions, file: string
   return report;
 }
 
-/** Replaces member ids and life numbers with node names. */
+/** Replaces member ids and incarnation numbers with node names. */
 function plain(message: string): string {
   return message.replace(/\b(n\d+)#[#\w]+/g, "$1");
 }
@@ -122,7 +122,7 @@ class Messages {
     const { nowMs } = this.#simulation;
     const text = describeMessage(message);
     const entries = message.type === "AppendEntries" ? message.entries.length : 0;
-    // Until it arrives it counts as lost half a millisecond after it was sent.
+    // Until the message arrives, it is recorded as lost half a millisecond after it was sent.
     const end = { endMs: nowMs + 0.5, isLost: true };
     const flight = { id: ++this.#count, from, to, type: message.type, text, entries, sentMs: nowMs, ...end };
     this.#tape.flights.push(flight);

@@ -24,8 +24,8 @@ import { Violation } from "./violation.ts";
 export const releases = { older: keepVersionsSince - 1, newer: currentVersion } as const;
 
 /**
- * Operations that a run pretends only the newer release knows. They were chosen because clients and leaders use them
- * often.
+ * The operations that a run treats as known only to the newer release. They were chosen because clients and leaders use
+ * them often.
  */
 const newest = [connectWrite, setQuota];
 
@@ -47,7 +47,7 @@ export function isNewest(operation: Operation | null): boolean {
 /** Pause between two calls, in milliseconds. */
 const thinkMs = 500;
 
-/** Timeout of a call, also after healing, in milliseconds. */
+/** Timeout of a call, in milliseconds. It also applies after healing. */
 const timeoutMs = 5_000;
 
 /** The error for an operation that some member does not support. */
@@ -68,8 +68,8 @@ export class NewestCalls {
   }
 
   /**
-   * Calls until {@link audit}. Rejects with a {@link Violation} if an operation is rejected for any reason but its
-   * version.
+   * Makes calls until {@link audit} is called. Rejects with a {@link Violation} if an operation is refused for any
+   * reason other than its version.
    */
   async run(): Promise<void> {
     while (!this.#isStopped) {
@@ -81,7 +81,10 @@ export class NewestCalls {
     }
   }
 
-  /** All nodes run the newer release now, so they must support every operation. */
+  /**
+   * Checks that the newest operation succeeds. All nodes run the newer release by now, so they must support every
+   * operation.
+   */
   async audit(): Promise<void> {
     this.#isStopped = true;
     const refusal = await this.#call();

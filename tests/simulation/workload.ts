@@ -16,8 +16,8 @@ import type { SwarmPlan } from "./swarm_plan.ts";
 import { Violation } from "./violation.ts";
 
 /**
- * An error that a correct Clerk never gets, since the server keeps the results from the Clerk's lowest pending serial
- * on.
+ * Matches an error that a correct Clerk never gets, because the server keeps all results starting at the Clerk's lowest
+ * pending serial number.
  */
 export const discardedResultError = /no longer has its result/;
 
@@ -37,7 +37,7 @@ export class Workload {
   readonly #random: SeededRandom;
   #isStopped = false;
 
-  /** Starts no clients. */
+  /** Creates the workload without starting any client. */
   constructor(
     simulation: Simulation,
     plan: SwarmPlan,
@@ -93,7 +93,7 @@ export class Workload {
     return this.#keyAt(random.integer(this.#plan.workload.keys));
   }
 
-  /** Records the start of a read in the history. The caller reports the outcome through the result. */
+  /** Records the start of a read in the history. The caller reports the outcome through the returned object. */
   beginRead(key: string, where = ""): RecordedCall {
     const call = this.recorder.begin({ f: "get", key });
     this.#note(call.process, () => `get ${key} ${where}`);
@@ -188,7 +188,7 @@ export class Workload {
       else await this.get(clerk, key);
       return;
     }
-    // Every other key is only appended to, so that the ledger can account for every write to it.
+    // Every second key is only appended to, so that the ledger can account for every write to it.
     const isPut = place % 2 === 1 && random.chance(puts);
     const writes = [this.write(clerk, isPut ? "put" : "append", key, paddingBytes)];
     // Calls made in the same tick are sent as one batch.

@@ -1,6 +1,8 @@
 /**
- * A scenario with high-latency links. Most elections between nodes that are equally far apart take one term; a former leader wins with a
- * distant vote after its neighbour is gone; and a leader keeps its term while large values cross slow links.
+ * A scenario with high-latency links. It checks that:
+ * - most elections between nodes that are equally far apart take one term;
+ * - a former leader wins with the vote of a distant node after the nearby leader has failed;
+ * - a leader keeps its term while large values cross slow links.
  *
  * @module
  */
@@ -17,10 +19,16 @@ import { Violation } from "../violation.ts";
 import { repeatFailovers } from "./election_times.ts";
 import { Voters } from "./voters.ts";
 
-/** Under 1 % of elections take a second term, so a correct core exceeds this limit in fewer than one of a million runs. */
+/**
+ * The number of elections in a series, and how many of them may take more than one term. Under 1 % of elections take a
+ * second term, so a correct core exceeds the limit in fewer than one in a million runs.
+ */
 const series = { elections: 8, maxRepeated: 3 };
 
-/** The one-way delay of the distant voters, in milliseconds: a round trip just within the 600 ms that the defaults allow. */
+/**
+ * One-way delay to the distant voters, in milliseconds. The round trip is just within the 600 ms that the defaults
+ * allow.
+ */
 const farMs = 296;
 
 /** Elections among three voters that are equally far apart. */
@@ -34,8 +42,9 @@ async function electAtEqualDistances(simulation: Simulation, voters: Voters): Pr
 }
 
 /**
- * A bare majority is in one place, and the others are far away. n1 wins an election with the near votes. Then n2 leads, commits a
- * write that the distant voters miss, and loses power: only a near node can win, and it needs a distant vote.
+ * A bare majority of the voters is in one place, and the other voters are far away. n1 wins an election with the votes
+ * of the nearby nodes. Then n2 becomes leader, commits a write that the distant voters miss, and loses power. Now only
+ * a nearby node can win, and it needs the vote of a distant node.
  */
 export async function electWithDistantVote(simulation: Simulation, voters: Voters): Promise<void> {
   const near = voters.names.slice(0, (voters.names.length + 1) / 2);
@@ -59,8 +68,8 @@ export async function electWithDistantVote(simulation: Simulation, voters: Voter
 }
 
 /**
- * Large values cross long, slow links with a pause between them, while the leader is asked for reads by lease. The heartbeats
- * overtake the values, so the leader stays.
+ * Sends large values over slow, high-latency links, with a pause between the values, while the leader also receives
+ * lease reads. The heartbeats overtake the values, so the leader keeps its term.
  */
 export async function leadOverSlowLinks(simulation: Simulation, voters: Voters): Promise<void> {
   const delayMs = simulation.random.stream("delay").between(200, 290);

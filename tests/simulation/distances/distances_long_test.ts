@@ -5,7 +5,7 @@ import { measureElections } from "./election_times.ts";
 import { electWithDistantVote, leadOverSlowLinks } from "./distances.ts";
 import { Voters } from "./voters.ts";
 
-Deno.test("of elections among three voters 20 ms apart, 98 % take one term and 99 % at most 0.8 s", async () => {
+Deno.test("with three voters 20 ms apart, 98 % of elections take one term and 99 % take at most 0.8 s", async () => {
   const { repeatedShare, p99Ms } = await measureElections(1, 3, 20, 200);
   assertLessOrEqual(repeatedShare, 0.02);
   assertLessOrEqual(p99Ms, 800);
@@ -20,7 +20,7 @@ for (const count of [3, 5]) {
   });
 }
 
-Deno.test("after a pause, a window that has grown on a long link does not hold up the heartbeats", async () => {
+Deno.test("on a high-latency link, a send window that grew before a pause does not delay heartbeats after the pause", async () => {
   for (let seed = 1; seed <= 3; seed++) {
     using simulation = new Simulation({ seed });
     await simulation.run(() => leadOverSlowLinks(simulation, new Voters(simulation, 3)));

@@ -6,9 +6,9 @@
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { type Election, Voters } from "./voters.ts";
 
-/** The distribution of a series of elections; times in milliseconds. */
+/** The distribution of a series of elections. Times are in milliseconds. */
 export interface ElectionTimes {
-  /** The share that took more than one term, from 0 to 1. */
+  /** The fraction of elections that took more than one term, from 0 to 1. */
   readonly repeatedShare: number;
   readonly medianMs: number;
   readonly p99Ms: number;
@@ -16,8 +16,8 @@ export interface ElectionTimes {
 }
 
 /**
- * Runs `count` elections among voters that are all `delayMs` ± 10 % apart, one way. Before each, all nodes run and have equal
- * logs; then the leader loses power.
+ * Runs `count` elections among voters whose one-way delays are all `delayMs` ± 10 %. Before each election, all nodes
+ * are running and have equal logs. Then the leader loses power.
  */
 export async function repeatFailovers(
   simulation: Simulation,

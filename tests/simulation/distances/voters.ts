@@ -9,14 +9,14 @@ import { Violation } from "../violation.ts";
 
 /** Resolution of the measured times, in milliseconds. */
 const pollMs = 5;
-/** Time limit of anything that a connected majority must achieve, in milliseconds. */
+/** Timeout in milliseconds for any step that a connected majority must complete. */
 const timeoutMs = 60_000;
 
 /** One election. */
 export interface Election {
-  /** Terms that it took; 1 if the first candidate won. */
+  /** Number of terms that the election took. It is 1 if the first candidate won. */
   readonly terms: number;
-  /** From the loss of the old leader to the victory of the new one, in milliseconds. */
+  /** Time in milliseconds from the loss of the old leader to the election of the new leader. */
   readonly tookMs: number;
 }
 
@@ -33,7 +33,7 @@ export class Voters {
     this.peers = Object.fromEntries(this.names.map((name, index) => [name, `127.0.0.1:${7001 + index}`]));
   }
 
-  /** The running node that leads; "" for none. */
+  /** The running node that is leader, or "" if there is no leader. */
   get leader(): string {
     return [...this.#servers].find(([, { service }]) => service.node.status().role === "leader")?.[0] ?? "";
   }
@@ -43,7 +43,7 @@ export class Voters {
     return Math.max(...[...this.#servers.values()].map(({ service }) => service.node.status().currentTerm));
   }
 
-  /** Sets the one-way delay between two nodes, in both directions. `jitter` is a share of the delay. */
+  /** Sets the one-way delay between two nodes, in both directions. `jitter` is a fraction of the delay. */
   setDelay(one: string, other: string, delayMs: number, jitter: number): void {
     const latency = { minMs: (1 - jitter) * delayMs, maxMs: (1 + jitter) * delayMs };
     this.#simulation.network.setLinkLatency(one, other, latency);

@@ -31,9 +31,9 @@ export interface FeatureContext {
 
 /** One client of a feature workload. It lives as long as its process. */
 export interface FeatureClient {
-  /** Its name, including the life number. */
+  /** The client's name, including the incarnation number. */
   readonly name: string;
-  /** Its number among the clients of its feature, from 0. */
+  /** The client's number among the clients of its feature, starting at 0. */
   readonly number: number;
   readonly clerk: Clerk;
   /** A Clerk without sessions. */
@@ -45,9 +45,9 @@ export interface FeatureClient {
 
 /** The workload of one feature, shared by all its clients. */
 export interface FeatureWorkload {
-  /** One call, or a few that belong together. Rejects with a {@link ClerkError} when one fails. */
+  /** Makes one call, or a few related calls. Rejects with a {@link ClerkError} if a call fails. */
   turn(client: FeatureClient): Promise<void>;
-  /** Creates a Clerk that also records calls hidden from its caller. The default is an ordinary Clerk. */
+  /** Creates a Clerk that also records the calls that are made in the background. The default is an ordinary Clerk. */
   readonly makeClerk?: (addresses: readonly string[], options: ClerkOptions) => Clerk;
   /** Makes the final reads after healing, which pin down the final state. */
   audit(client: FeatureClient): Promise<void>;
@@ -93,7 +93,7 @@ export class FeatureHistory {
     }
   }
 
-  /** Why the calls are not linearizable; null if they are. */
+  /** Explains why the calls are not linearizable, or returns null if they are linearizable. */
   problem(specification?: Specification): string | null {
     const verdict = checkLinearizability(
       this.#recorder.history(),
@@ -109,7 +109,7 @@ export class FeatureHistory {
   }
 }
 
-/** A name that changes with time, so that histories of one key stay short. */
+/** Returns a key name that changes every `epochMs`, so that the history of each key stays short. */
 export function nameNow({ simulation }: FeatureContext, prefix: string, epochMs: number): string {
   return `${prefix}${Math.floor(simulation.nowMs / epochMs)}`;
 }

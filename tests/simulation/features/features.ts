@@ -1,6 +1,6 @@
 /**
- * Workloads for individual features of the store, which run alongside the put and append workload in some runs. Each
- * has its own clients, which are killed and paused like nodes.
+ * Workloads for individual features of the store. In some runs, they run alongside the put and append workload. Each
+ * workload has its own clients, which are killed and paused like nodes.
  *
  * @module
  */

@@ -14,7 +14,7 @@ interface TrueLease {
   readonly ttlMs: number;
   /** Cluster time at which the lease expires. */
   endMs: number;
-  /** Whether keys outside the tracked prefix are attached too, in which case the key count is unknown. */
+  /** Whether keys outside the tracked prefix are also attached to the lease. If so, the key count is unknown. */
   isShared: boolean;
 }
 
@@ -29,7 +29,7 @@ type Expected = Outcome | null;
 
 const unknownLease: Outcome = { kind: "failed", reason: "unknownLease" };
 
-/** Each command is checked on the first replica that executes it. */
+/** The reference model. It checks each command on the first replica that executes the command. */
 export class LeaseTruth {
   readonly #prefix: string;
   readonly #leases = new Map<number, TrueLease>();
@@ -92,7 +92,7 @@ export class LeaseTruth {
     }
   }
 
-  /** A write to an untracked key. */
+  /** Handles a write to an untracked key. */
   #shared(write: KeyWrite): undefined {
     const lease = write.kind === "putWithLease" ? this.#leases.get(write.lease) : undefined;
     if (lease !== undefined) lease.isShared = true;

@@ -22,7 +22,7 @@ class Scene {
 
 const expire = { kind: "expireLeases" } as const;
 
-/** A lease of 100 ms from time 0 on, with the key "lease/a" and, if asked for, "lease/b". */
+/** Creates a lease of 100 ms that starts at time 0. The key "lease/a" is attached to it, and optionally "lease/b". */
 function scene(...more: readonly "b"[]): Scene {
   const scene = new Scene();
   assertEquals(scene.write(0, { kind: "grantLease", ttlMs: 100 }), null);

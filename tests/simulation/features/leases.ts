@@ -1,10 +1,10 @@
 /**
- * Long and short leases, kept alive or not, with keys attached by clients that are killed, paused and cut off. Four
- * properties are checked:
+ * A workload of long and short leases, only some of which are kept alive. The clients that attach keys to the leases
+ * are killed, paused and cut off. Four properties are checked:
  *
  * - Replicas handle leases and keys as the model in `lease_truth.ts` does.
- * - A lease that was seen expired never comes back, and a key attached to a revoked lease is never read again.
- * - With accurate clocks, a lease does not expire early by its holder's clock.
+ * - A lease never comes back once a client has seen it expire. A key attached to a revoked lease is never read again.
+ * - With accurate clocks, a lease does not expire early according to its holder's clock.
  * - With accurate clocks, keys are deleted soon after their lease expires, without any request.
  *
  * @module
@@ -21,27 +21,27 @@ const keys = ["a", "b", "c", "d"].map((name) => prefix + name);
 /** Lease TTLs, in milliseconds. */
 const ttlsMs = [300, 1_000, 3_000];
 
-/** Most calls use one of this many most recent leases. */
+/** Number of recent leases from which most calls pick their lease. */
 const knownLeases = 4;
 
-/** After healing, all keys with a lease must be gone within this time, in milliseconds. */
+/** Time in milliseconds after healing within which all keys attached to a lease must be gone. */
 const auditMs = 20_000;
 
 /** A lease as clients know it. */
 interface KnownLease {
   readonly id: number;
   readonly ttlMs: number;
-  /** The lease must last until this true time, unless it is revoked. */
+  /** The simulation time until which the lease must last, unless it is revoked. */
   lastsUntilMs: number;
-  /** Whether a client has seen it expired or revoked. */
+  /** Whether a client has observed that the lease is expired or revoked. */
   isOver: boolean;
-  /** Whether its revocation was requested. */
+  /** Whether a client has asked to revoke the lease. */
   isRevokeRequested: boolean;
-  /** Whether its keys are known to be gone. */
+  /** Whether the lease's keys are known to be gone. */
   isRevoked: boolean;
 }
 
-/** A value begins with the lease that it was put with, 0 for none: `12:3;`. */
+/** The lease workload. Each value begins with the id of its lease, or with 0 if it has no lease. Example: `12:3;`. */
 export class LeasesWorkload implements FeatureWorkload {
   readonly #context: FeatureContext;
   readonly #truth = new LeaseTruth(prefix);
@@ -103,13 +103,16 @@ export class LeasesWorkload implements FeatureWorkload {
     this.#leases.push(knownLease(await clerk.grantLease(ttlMs), ttlMs, sentAtMs));
   }
 
-  /** The typical use of a lease: kept alive in the background and finally released. No other client uses the key. */
+  /**
+   * Uses a lease in the typical way: keeps it alive in the background and finally releases it. No other client uses the
+   * key.
+   */
   async #hold(client: FeatureClient): Promise<void> {
     const { clerk, random, number } = client;
     const ttlMs = random.pick(ttlsMs);
     const sentAtMs = this.#nowMs;
     const held = await clerk.lease({ ttlMs });
-    // Unknown to other clients, so that none of them revokes it.
+    // The lease is hidden from the other clients, so that none of them revokes it.
     const lease = knownLease(held.id, ttlMs, sentAtMs);
     const key = `${prefix}held${number}`;
     const value = this.#value(held.id);
@@ -178,7 +181,7 @@ export class LeasesWorkload implements FeatureWorkload {
     }
   }
 
-  /** Checks that a lease that was found expired has not expired early. */
+  /** Checks that an expired lease did not expire too early. */
   #checkExpiry(lease: KnownLease): void {
     if (!this.#context.hasAccurateClocks || lease.isRevokeRequested || this.#nowMs >= lease.lastsUntilMs) return;
     this.#violated(`lease ${lease.id} is over at ${this.#nowMs} ms, and should last until ${lease.lastsUntilMs} ms`);
@@ -199,7 +202,7 @@ export class LeasesWorkload implements FeatureWorkload {
     return `${lease}:${this.#nextValue++};`;
   }
 
-  /** True time, in whole milliseconds like the clocks. */
+  /** The simulation time, rounded down to whole milliseconds like the nodes' clocks. */
   get #nowMs(): number {
     return Math.floor(this.#context.simulation.nowMs);
   }
@@ -209,12 +212,12 @@ export class LeasesWorkload implements FeatureWorkload {
   }
 }
 
-/** A lease that was requested at `sentAtMs` and granted. */
+/** Describes a granted lease that was requested at `sentAtMs`. */
 function knownLease(id: number, ttlMs: number, sentAtMs: number): KnownLease {
   return { id, ttlMs, lastsUntilMs: sentAtMs + ttlMs, isOver: false, isRevokeRequested: false, isRevoked: false };
 }
 
-/** The lease that a value was put with; 0 for none. */
+/** Returns the id of the lease that a value was put with, or 0 if it was put without a lease. */
 function leaseOf(value: string | Uint8Array): number {
   return Number.parseInt(String(value), 10);
 }

@@ -1,6 +1,6 @@
 /**
  * Locks with short leases, whose holders are killed, paused and cut off. Each lock protects a resource outside the
- * cluster that honours fencing tokens: it remembers the largest token and rejects smaller ones. Three properties are
+ * cluster. The resource remembers the largest fencing token and rejects smaller tokens. Three properties are
  * checked:
  *
  * - The calls are linearizable with respect to a lock whose fencing tokens only increase.
@@ -17,7 +17,7 @@ import { lockSpecification } from "../../../raft/testing/mod.ts";
 import { type FeatureClient, type FeatureContext, FeatureHistory, type FeatureWorkload } from "./feature_context.ts";
 import { Violation } from "../violation.ts";
 
-/** Few locks, so that clients contend. */
+/** The lock names. There are only a few, so that clients contend for them. */
 const names = ["l1", "l2"];
 
 /** Timeout for acquiring a lock, in milliseconds. */
@@ -29,7 +29,7 @@ class FencedCounter {
   /** The largest token that was seen. */
   #token = 0;
 
-  /** The value; null if a greater token was seen before. */
+  /** Returns the value, or null if a greater token was seen before. */
   read(token: number): number | null {
     if (token < this.#token) return null;
     this.#token = token;
@@ -45,8 +45,8 @@ class FencedCounter {
 }
 
 /**
- * Records the requests that a lock sends to the cluster. The lock's user does not see all of them: if a grant arrives
- * too late, the lock releases it in the background.
+ * Records the requests that a lock sends to the cluster. The lock's user does not see all of these requests. For
+ * example, if a grant arrives too late, the lock is released in the background.
  */
 class RecordingClerk extends Clerk {
   readonly #history: FeatureHistory;
@@ -131,7 +131,9 @@ export class LocksWorkload implements FeatureWorkload {
     return held;
   }
 
-  /** Increments the counter, with a pause between the read and the write in which the lock can be lost unnoticed. */
+  /**
+   * Increments the counter. It pauses between the read and the write, so the client can lose the lock without noticing.
+   */
   async #update({ name, random, sleep }: FeatureClient, held: HeldLock): Promise<void> {
     const counter = this.#counters.get(held.name);
     const value = counter?.read(held.token) ?? null;

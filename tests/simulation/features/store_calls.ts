@@ -18,11 +18,11 @@ import {
 
 const epochMs = 10_000;
 
-/** The keys of one store: string values, which are also deleted, and numbers. */
+/** The keys of one store. Text keys hold strings and are sometimes deleted. Number keys are incremented. */
 const textKeys = ["a", "aa", "ab", "b"];
 const numberKeys = ["n1", "n2"];
 
-/** A comparison as the Clerk and the model both take it. */
+/** A comparison in a form that both the Clerk and the model accept. */
 type PlainComparison = { readonly key: string; readonly version: number } | {
   readonly key: string;
   readonly value: string;

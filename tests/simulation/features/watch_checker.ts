@@ -8,7 +8,7 @@ import type { WatchEvent } from "../../../kv/client/watch.ts";
 import type { TrueChange, WatchTruth } from "./watch_truth.ts";
 
 export class WatchChecker {
-  /** All changes below this index were delivered. Null before the watch has started. */
+  /** All changes below this index were delivered. It is null until the watch has started. */
   position: number | null = null;
   readonly #truth: WatchTruth;
   readonly #isWatched: (key: string) => boolean;
@@ -20,7 +20,7 @@ export class WatchChecker {
     this.#isWatched = isWatched;
   }
 
-  /** A watch starts or resumes at this position. */
+  /** Records that a watch starts or resumes at this position. */
   begin(position: number): void {
     this.position = position;
     // A partially delivered entry is delivered again in full.

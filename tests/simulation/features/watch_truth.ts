@@ -8,16 +8,16 @@ import type { KvMachine } from "../../../kv/machine/machine.ts";
 /** The state of a key after a command. */
 export interface TrueChange {
   readonly key: string;
-  /** Its value; "" if it was deleted. */
+  /** The key's value, or "" if the key was deleted. */
   readonly value: string;
-  /** Its version; 0 if it was deleted. */
+  /** The key's version, or 0 if the key was deleted. */
   readonly version: number;
 }
 
-/** Each command is recorded on the first replica that executes it. */
+/** Records the changes of each command on the first replica that executes the command. */
 export class WatchTruth {
   readonly #prefix: string;
-  /** By index, ascending; only commands that have changed something. */
+  /** The changes of each command, by ascending index. Commands that changed nothing are omitted. */
   readonly #changes = new Map<number, readonly TrueChange[]>();
   #state = new Map<string, TrueChange>();
   #lastIndex = 0;
@@ -32,7 +32,7 @@ export class WatchTruth {
     return [...this.#changes].findLast(([, changes]) => changes.some(({ key }) => isWatched(key)))?.[0] ?? 0;
   }
 
-  /** A store has just executed the command `index`. */
+  /** Records that a store has just executed the command at `index`. */
   executed(machine: KvMachine, index: number): void {
     if (index <= this.#lastIndex) return;
     this.#lastIndex = index;

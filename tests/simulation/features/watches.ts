@@ -16,7 +16,7 @@ import { Violation } from "../violation.ts";
 const prefix = "watch/";
 const keys = ["a", "ab", "b", "c"].map((name) => prefix + name);
 
-/** After healing, a watcher must have received all changes within this time, in milliseconds. */
+/** Time in milliseconds after healing within which a watcher must have received all changes. */
 const auditMs = 20_000;
 
 /** The watchers' targets. Client 0 writes and has no target. */

@@ -30,7 +30,7 @@ import { versions } from "./versions.ts";
 /** The dependencies of the invariants. */
 export interface InvariantContext {
   readonly committed: CommittedLog;
-  /** The latest life of a node. */
+  /** The latest incarnation of a node. */
   readonly viewOf: (id: string) => NodeView | undefined;
   /** Whether a node holds a lease at this moment. */
   readonly holdsLease: (node: NodeView) => boolean;
@@ -40,13 +40,16 @@ export interface InvariantContext {
   readonly onRepeat: () => void;
   /** See `MachineOptions`. */
   readonly maxRaftState: number;
-  /** The version that one life of a node supports, given its label. */
+  /** The version that an incarnation of a node supports, given its label. */
   readonly versionOf: (label: string) => number;
   /** Whether nodes may be downgraded to an older release. */
   readonly allowsDowngrades: boolean;
 }
 
-/** Fresh invariants for one run. The specific ones come first, so that a report names the most precise violation. */
+/**
+ * Creates the invariants for one run. The more specific invariants come first, so that a report names the most precise
+ * violation.
+ */
 export function allInvariants(context: InvariantContext): Invariant[] {
   const { committed, viewOf, onRepeat, maxRaftState, versionOf, allowsDowngrades } = context;
   return [

@@ -8,7 +8,7 @@ import type { CommittedLog } from "../committed_log.ts";
 import type { NodeView } from "../node_view.ts";
 import type { Invariant } from "./invariant.ts";
 
-/** `viewOf` finds the latest life of a node. */
+/** `viewOf` finds the latest incarnation of a node. */
 export function commitRule(committed: CommittedLog, viewOf: (id: string) => NodeView | undefined): Invariant {
   return {
     name: "commit-rule",
@@ -19,7 +19,7 @@ export function commitRule(committed: CommittedLog, viewOf: (id: string) => Node
       const term = log.termAt(index) ?? 0;
       if (committed.at(index) !== undefined) return null;
       if (term !== currentTerm) return `${label} leads term ${currentTerm} and commits entry ${index} of term ${term}`;
-      // The configuration that was active when the step began: the step may have appended the next one.
+      // Use the configuration that was active when the step began, because the step may have appended a new one.
       const configuration = log.configurationAt(before.last.index);
       const holds = (member: string): boolean => viewOf(member)?.holdsDurably({ index, term }) === true;
       if (isMajority(configuration.voters, holds) && isMajority(configuration.outgoing, holds)) return null;
@@ -29,7 +29,7 @@ export function commitRule(committed: CommittedLog, viewOf: (id: string) => Node
   };
 }
 
-/** Counted here, not by the core under test. An empty set needs no majority. */
+/** Counts the majority independently of the core under test. An empty set needs no majority. */
 function isMajority(members: readonly string[], holds: (member: string) => boolean): boolean {
   return members.length === 0 || 2 * members.filter(holds).length > members.length;
 }

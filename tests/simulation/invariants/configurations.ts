@@ -54,7 +54,10 @@ export function configurationMatchesLog(committed: CommittedLog): Invariant {
   };
 }
 
-/** A node that starts to campaign or to lead is a voter, or was one before a change that is not committed. */
+/**
+ * A node that starts to campaign or to lead is a voter, or was a voter before a membership change that is not yet
+ * committed.
+ */
 export function candidateIsVoter(): Invariant {
   return {
     name: "candidate-is-voter",
@@ -68,7 +71,7 @@ export function candidateIsVoter(): Invariant {
   };
 }
 
-/** The configuration at `index`, and those after it, oldest first. */
+/** Returns the configuration in effect at `index` and all later configurations, oldest first. */
 function configurationsOf({ log }: RaftState, index: LogIndex): Configuration[] {
   let configurations = [log.snapshot.configuration];
   for (const entry of log.slice(log.firstIndex, Infinity, Infinity)) {

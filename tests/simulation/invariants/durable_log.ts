@@ -20,8 +20,8 @@ export function durableLog(): Invariant {
     },
     logChanged({ label, state, promises, wasShortened }, removed) {
       const first = removed[0];
-      // If the log contains a snapshot's last entry, the entries after it must be retained (paper, Figure 13, receiver
-      // 6).
+      // If the log contains a snapshot's last entry, the entries after that entry must be retained (paper, Figure 13,
+      // receiver step 6).
       if (first !== undefined && wasShortened) {
         return `${label} deletes entry ${first.index}, with which nothing conflicts`;
       }

@@ -13,24 +13,27 @@ import type { KvCommand, KvResult } from "../observation.ts";
 
 /** One command as a replica has just executed it. */
 export interface Execution {
-  /** The replica's label, including the life number: `n2#3`. */
+  /** The replica's label, including the incarnation number. Example: `n2#3`. */
   readonly replica: string;
-  /** Index of the command before it on the same replica; null after a start or a restored snapshot. */
+  /** Index of the previous command on the same replica. It is null after a start or after a snapshot was restored. */
   readonly previousIndex: number | null;
   readonly command: KvCommand;
   /** The entry's index, term and cluster time. */
   readonly context: ApplyContext;
   /** The operation's result. */
   readonly result: KvResult;
-  /** Hash of the state before it; null for the first command after a start or a restored snapshot. */
+  /**
+   * Hash of the state before the command. It is null for the first command after a start or after a snapshot was
+   * restored.
+   */
   readonly hashBefore: string | null;
-  /** Hash of the state after it. */
+  /** Hash of the state after the command. */
   readonly hashAfter: string;
 }
 
 /** One property that must never be violated. Each hook returns what is wrong, or null. */
 export interface Invariant {
-  /** Its name, for reports. */
+  /** The name used in reports. */
   readonly name: string;
   /** A node has started, and its core was restored from disk. */
   started?(node: NodeView): string | null;
@@ -42,7 +45,7 @@ export interface Invariant {
   sent?(node: NodeView, message: Message): string | null;
   /** A core has handled a message. */
   received?(node: NodeView, message: Message): string | null;
-  /** A node has answered a read by lease. */
+  /** A node has answered a lease read. */
   readByLease?(node: NodeView): string | null;
   /** A replica has executed a command. */
   executed?(execution: Execution): string | null;

@@ -1,5 +1,5 @@
 /**
- * No key has the same version twice, even if it was deleted in between. This holds from the `keepVersions` entry on,
+ * No key has the same version twice, even if it was deleted in between. This holds after the `keepVersions` entry,
  * which enables monotonic key versions.
  *
  * @module
@@ -32,7 +32,7 @@ export function keyVersions(): Invariant {
   return {
     name: "key-versions",
     executed({ replica, command, result, context: { index } }: Execution) {
-      // All replicas execute the same commands, so checking the first one is enough.
+      // All replicas execute the same commands, so checking the first replica is enough.
       if (index <= lastIndex || (command.kind !== "batch" && command.kind !== "plain")) return null;
       lastIndex = index;
       if (result.kind !== "results") return null;

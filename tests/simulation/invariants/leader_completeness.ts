@@ -1,6 +1,6 @@
 /**
- * Leader Completeness (paper, Figure 3): "if a log entry is committed in a given term, then that entry will be present in the
- * logs of the leaders for all higher-numbered terms".
+ * Leader Completeness (paper, Figure 3): "if a log entry is committed in a given term, then that entry will be present
+ * in the logs of the leaders for all higher-numbered terms".
  *
  * @module
  */
@@ -12,7 +12,7 @@ export function leaderCompleteness(committed: CommittedLog): Invariant {
     name: "leader-completeness",
     stepped({ label, state }, before) {
       if (state.role !== "leader" || before.role === "leader") return null;
-      // The highest slot committed in an earlier term implies all earlier ones, by Log Matching.
+      // By Log Matching, a log that has the highest entry committed in an earlier term also has all entries before it.
       for (let index = committed.lastIndex; index > state.log.snapshot.last.index; index--) {
         const slot = committed.at(index);
         if (slot === undefined || slot.committedInTerm >= state.currentTerm) continue;

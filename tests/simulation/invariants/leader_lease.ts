@@ -1,7 +1,7 @@
 /**
  * Leader Lease (thesis section 6.4.1): when a leader is elected, no node holds a lease of an earlier term. A node with
- * a lease has every entry that any node has committed, and has applied it when it answers a read. This holds as long as
- * clock drift stays within its bound.
+ * a lease has every entry that any node has committed, and has applied all these entries when it answers a read. This
+ * holds as long as clock drift stays within its bound.
  *
  * @module
  */

@@ -1,7 +1,7 @@
 /**
- * Lease Promise: a leader counts the replies to every round after the start of its lease. A follower that receives a
- * message of such a round must therefore promise not to vote or campaign, even if the transport has rewritten the
- * message.
+ * Lease Promise: once a leader has started its lease, the replies to every later heartbeat round count toward the
+ * lease. A follower that receives a message of such a round must therefore promise not to vote or campaign, even if the
+ * transport has rewritten the message.
  *
  * @module
  */

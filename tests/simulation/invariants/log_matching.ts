@@ -1,7 +1,7 @@
 /**
- * Log Matching (paper, Figure 3): "if two logs contain an entry with the same index and term, then the logs are identical in
- * all entries up through the given index". By induction it is enough that two such entries are equal themselves, and have
- * predecessors of equal term.
+ * Log Matching (paper, Figure 3): "if two logs contain an entry with the same index and term, then the logs are
+ * identical in all entries up through the given index". By induction, it is enough to check that two such entries are
+ * equal and have predecessors of equal term.
  *
  * @module
  */
@@ -13,7 +13,7 @@ interface Known {
   readonly previousTerm: Term | undefined;
 }
 
-/** Packs a term and an index into one number. Simulated indexes stay far below this bound. */
+/** The multiplier used to pack a term and an index into one number. Simulated indexes stay far below this bound. */
 const indexBound = 2 ** 24;
 
 export function logMatching(): Invariant {

@@ -6,12 +6,12 @@
 import { checkBasic, checkDelta } from "../core_invariants.ts";
 import type { Invariant } from "./invariant.ts";
 
-/** Every state is sound. */
+/** Every state is internally consistent. */
 export function nodeState(): Invariant {
   return { name: "node-state", stepped: ({ state }) => checkBasic(state)[0] ?? null };
 }
 
-/** Every step is sound. */
+/** Every step is a valid transition. */
 export function nodeStep(): Invariant {
   return { name: "node-step", stepped: ({ state }, before) => checkDelta(before, state)[0] ?? null };
 }

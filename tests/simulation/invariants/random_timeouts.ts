@@ -1,6 +1,7 @@
 /**
- * Election timeouts are random (paper section 5.2). The tie-break between pre-candidates resolves most collisions, so equal
- * timeouts would rarely show as a missing leader. But a node yields only once per term, and then only chance separates candidates.
+ * Election timeouts are random (paper section 5.2). This needs its own check: the tie-break between pre-candidates
+ * resolves most collisions, so equal timeouts would rarely leave the cluster without a leader. But a node yields only
+ * once per term, and after that only the random timeouts separate the candidates.
  *
  * @module
  */

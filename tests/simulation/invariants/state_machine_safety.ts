@@ -1,6 +1,7 @@
 /**
- * State Machine Safety (paper, Figure 3): "if a server has applied a log entry at a given index to its state machine, no other
- * server will ever apply a different log entry for the same index"; and no replica applies out of order or twice.
+ * State Machine Safety (paper, Figure 3): "if a server has applied a log entry at a given index to its state machine,
+ * no other server will ever apply a different log entry for the same index". In addition, no replica applies an entry
+ * out of order or twice.
  *
  * @module
  */

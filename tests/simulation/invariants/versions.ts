@@ -8,8 +8,8 @@ import { isNewest, releases } from "../upgrades.ts";
 import type { Invariant } from "./invariant.ts";
 
 /**
- * `versionOf` returns the version that one life of a node supports, given its label. `allowsDowngrades` is true if nodes may be
- * downgraded.
+ * `versionOf` returns the version that an incarnation of a node supports, given its label. `allowsDowngrades` is true
+ * if nodes may be downgraded.
  */
 export function versions(versionOf: (label: string) => number, allowsDowngrades: boolean): Invariant {
   return {

@@ -23,7 +23,10 @@ import { expectSame } from "./model.ts";
 import { checkTable } from "./open_kv.ts";
 import { drawRange } from "./reads.ts";
 
-/** Adds a token and returns its text. `TokensClient.add` draws a real secret, which would make two runs of a seed differ. */
+/**
+ * Adds a token with a fixed secret and returns the token string. `TokensClient.add` is not used, because it generates a
+ * random secret, which would make two runs of a seed differ.
+ */
 export async function addToken(addresses: readonly string[], connection: Connection, token: Token): Promise<string> {
   const text = `${token.name}.secret`;
   await using client = new ServiceClient(addresses, tokensProtocol, {
@@ -36,7 +39,7 @@ export async function addToken(addresses: readonly string[], connection: Connect
   return text;
 }
 
-/** `Clerk.snapshot`. */
+/** Tests `Clerk.snapshot`. */
 export function snapshot(client: Client): Promise<void> {
   const { args, model, random } = client;
   const prefix = !client.isRestricted && random.chance(0.5) ? "" : args.prefix();
@@ -49,7 +52,7 @@ export function snapshot(client: Client): Promise<void> {
   }, ["timeout"]);
 }
 
-/** The request behind `Clerk.snapshot`, with any bounds and without the Clerk's filter. */
+/** Tests the request that `Clerk.snapshot` sends, with arbitrary bounds and without the Clerk's filter. */
 export function excerpt(client: Client): Promise<void> {
   const query = drawRange(client);
   const fetchAll = async (): Promise<RangeEntry[]> => {
@@ -66,7 +69,7 @@ export function excerpt(client: Client): Promise<void> {
   }, ["timeout"]);
 }
 
-/** Takes a backup, restores it into a machine, and compares that with what was acknowledged. */
+/** Takes a backup, restores it into a state machine, and compares that machine with the acknowledged writes. */
 export function backup(client: Client): Promise<void> {
   const { model, world } = client;
   const { acknowledged } = world.impatient;
@@ -90,7 +93,7 @@ export function backup(client: Client): Promise<void> {
   }, ["timeout"]);
 }
 
-/** `Clerk.status`, from a Clerk that is closed afterwards. */
+/** Tests `Clerk.status` on a new Clerk, and then closes that Clerk. */
 export async function status(client: Client): Promise<void> {
   const { addresses } = client.world;
   await using clerk = new Clerk(addresses, client.connection);
@@ -102,7 +105,7 @@ export async function status(client: Client): Promise<void> {
   expectSame(await clerk.put(client.prefix, "closed").catch(codeOf), "closed", "the failure of a closed Clerk");
 }
 
-/** `TokensClient`: a token that may only read is added, used and removed. */
+/** Tests `TokensClient`: adds a read-only token, uses it and removes it. */
 export async function tokens(client: Client): Promise<void> {
   const { args, connection, prefix, world: { addresses, adminToken } } = client;
   await using tokens = new TokensClient(addresses, connection);

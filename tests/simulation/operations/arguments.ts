@@ -1,6 +1,7 @@
 /**
- * Random arguments for one client's calls. Most are its own keys, including empty, maximal and non-BMP strings. A few
- * are invalid strings or keys that its token does not cover.
+ * Random arguments for one client's calls. Most arguments are the client's own keys, including empty strings, strings
+ * of the maximum size and strings with characters outside the BMP. A few are invalid strings, or keys that the client's
+ * token does not cover.
  *
  * @module
  */
@@ -9,7 +10,7 @@ import type { Value } from "../../../kv/values.ts";
 import { utf8Bytes } from "../../../raft/encoding/fields.ts";
 import type { SeededRandom } from "../../../raft/testing/mod.ts";
 
-/** The clients' prefixes. None is a prefix of another, and they are adjacent in key order. */
+/** The clients' prefixes. No prefix starts with another one, and they are adjacent in key order. */
 export const prefixes: readonly string[] = ["app/", "app0", "team📁", "team📂", "z\ud7ff", "z\uffff"];
 
 const names = [
@@ -43,7 +44,7 @@ export class Arguments {
   /** How many more values may have the maximum size. Such values are slow to simulate. */
   #largestValues: number;
 
-  /** `isRestricted`: the client's token covers only `prefix`. */
+  /** `isRestricted` is true if the client's token covers only `prefix`. */
   constructor(random: SeededRandom, prefix: string, isRestricted: boolean) {
     this.#random = random;
     this.#prefix = prefix;
@@ -52,7 +53,10 @@ export class Arguments {
     this.#largestValues = random.chance(0.05) ? 1 : 0;
   }
 
-  /** Returns why the call with the arguments drawn since the last call must be refused, or null if it must succeed. */
+  /**
+   * Returns why the next call must be refused, or null if it must succeed. Considers the arguments drawn since this
+   * method was last called.
+   */
   takeRefusal(): Refusal | null {
     const refusal = this.#refusal;
     this.#refusal = null;
@@ -88,7 +92,7 @@ export class Arguments {
     return this.ownKey();
   }
 
-  /** Returns a prefix that selects only keys of this client, unless it is refused. */
+  /** Returns a prefix that selects only this client's keys, or occasionally a prefix that must be refused. */
   prefix(): string {
     const random = this.#random;
     if (random.chance(0.03)) return this.#invalidKey();

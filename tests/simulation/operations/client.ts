@@ -1,6 +1,7 @@
 /**
- * A client of the operations scenario: a Clerk, a client of the published protocol, and the model of its keys. Its calls have no
- * timeout, so each has a known outcome; `impatient_client.ts` makes the calls that can time out.
+ * A client of the operations scenario. It consists of a Clerk, a client of the published protocol, and the model of the
+ * client's keys. Its calls have no timeout, so each call has a known outcome. `impatient_client.ts` makes the calls
+ * that can time out.
  *
  * @module
  */
@@ -26,7 +27,7 @@ export interface World {
   readonly simulation: Simulation;
   readonly counters: Counters;
   readonly addresses: readonly string[];
-  /** Has all rights; undefined in a cluster without tokens. */
+  /** A token with all rights, or undefined in a cluster without tokens. */
   readonly adminToken: string | undefined;
   readonly impatient: ImpatientClient;
 }
@@ -42,9 +43,9 @@ export interface Connection extends Pick<Platform, "network" | "clock" | "random
 
 export class Client {
   readonly world: World;
-  /** The prefix of all its keys. */
+  /** The prefix of all keys of this client. */
   readonly prefix: string;
-  /** Whether its token covers only {@link prefix}. */
+  /** Whether the client's token covers only {@link prefix}. */
   readonly isRestricted: boolean;
   readonly random: SeededRandom;
   readonly args: Arguments;
@@ -57,7 +58,10 @@ export class Client {
   answered = 0;
   #unique = 0;
 
-  /** `name` names its machine. `prefixToken` covers only `prefix`; without it the client has all rights. */
+  /**
+   * `name` is the name of the client's machine. `prefixToken` is a token that covers only `prefix`. If it is undefined,
+   * the client has all rights.
+   */
   constructor(world: World, name: string, prefix: string, prefixToken: string | undefined) {
     const { network, clock, random } = world.simulation.process(name).start();
     this.world = world;
@@ -81,8 +85,8 @@ export class Client {
   }
 
   /**
-   * Makes a call with the arguments drawn since the last one. Unless they must be refused, passes its result to `check`. The call
-   * may also fail with one of the `tolerated` codes.
+   * Makes a call with the arguments drawn since the previous call. If those arguments must be refused, expects the
+   * refusal. Otherwise passes the result to `check`. The call may also fail with one of the `tolerated` codes.
    */
   async call<Found>(
     run: () => Promise<Found>,
@@ -107,8 +111,8 @@ export class Client {
   }
 
   /**
-   * Executes an operation with `run` and on the model, and compares the results. `run` returns undefined if the call
-   * succeeds without exposing its result.
+   * Executes an operation both on the cluster, by calling `run`, and on the model, and compares the results. `run`
+   * returns undefined if the call succeeds without exposing its result.
    */
   async write(operation: KeyOperation, run: () => Promise<Result | void>): Promise<void> {
     const refusal = this.args.takeRefusal();
@@ -126,7 +130,7 @@ export class Client {
     });
   }
 
-  /** Returns the exact version of a key in the model, and reads it if necessary. */
+  /** Returns the exact version of a key in the model. Reads it from the store if the model has only a lower bound. */
   async versionOf(key: string): Promise<number> {
     if (this.model.entry(key)?.isExact === false) {
       this.model.observeVersion(key, (await this.clerk.getValue(key)).version);
@@ -134,7 +138,7 @@ export class Client {
     return this.model.entry(key)?.version ?? 0;
   }
 
-  /** Throws unless the client's token covers all these keys or prefixes, which a server has sent. */
+  /** Throws unless the client's token covers all of these keys or prefixes. Use it on keys that a server has sent. */
   expectVisible(keys: readonly string[]): void {
     const foreign = this.isRestricted ? keys.find((key) => !key.startsWith(this.prefix)) : undefined;
     if (foreign === undefined) return;

@@ -1,6 +1,6 @@
 /**
- * The cluster of the operations scenario and its faults. Whatever clients send, no node may stop, fail to start, fail a request
- * with an internal error, or send a reply that is not one CBOR value.
+ * The cluster of the operations scenario and its faults. Whatever clients send, no node may stop, fail to start, fail a
+ * request with an internal error, or send a reply that is not one CBOR value.
  *
  * @module
  */
@@ -19,7 +19,7 @@ export class Cluster {
   readonly #maxRaftState: number;
   readonly #servers = new Map<string, KvServer>();
 
-  /** Starts no nodes. */
+  /** Creates the cluster without starting any node. */
   constructor(simulation: Simulation, counters: Counters) {
     this.#simulation = simulation;
     this.#counters = counters;

@@ -1,6 +1,6 @@
 /**
- * Generators for leases, locks, elections and barriers. Names are private to a client, and only {@link expiry} lets anything
- * expire, so all results are known. Contention is the subject of `features/`.
+ * Generators for leases, locks, elections and barriers. Names are private to a client, and only {@link expiry} lets
+ * anything expire, so all results are known. The workloads in `features/` test contention.
  *
  * @module
  */
@@ -15,10 +15,10 @@ import { codeOf } from "./error_code.ts";
 import { expectSame } from "./model.ts";
 import { drawLease, execute, resultOf } from "./writes.ts";
 
-/** Longer than a run. */
+/** A lease duration that is longer than any run. */
 const longMs = maxLeaseMs;
 
-/** Grants a lease that stays until {@link revokeLease}. */
+/** Grants a lease that lasts until {@link revokeLease} revokes it. */
 export function grantLease(client: Client): Promise<void> {
   const ttlMs = client.args.integer([longMs, maxTtlMs]);
   client.args.needsAllKeys();
@@ -60,7 +60,7 @@ export function leases(client: Client): Promise<void> {
   return client.call(() => Array.fromAsync(client.clerk.leases()), (found) => checkLeases(client, found, () => true));
 }
 
-/** The query `leases`, from any id and in pages of any size. */
+/** Tests the query `leases`, starting at a random id and with a random page size. */
 export function leasesQuery(client: Client): Promise<void> {
   const [after, limit] = [client.random.pick([0, drawLease(client)]), client.args.integer([1, 2, maxPageLeases])];
   client.args.needsAllKeys();
@@ -71,7 +71,7 @@ export function leasesQuery(client: Client): Promise<void> {
   });
 }
 
-/** `Clerk.lease` and `HeldLease`. */
+/** Tests `Clerk.lease` and `HeldLease`. */
 export function heldLease(client: Client): Promise<void> {
   client.args.needsAllKeys();
   return client.call(() => client.clerk.lease({ ttlMs: longMs }), async (granted) => {
@@ -102,7 +102,7 @@ export async function expiry(client: Client): Promise<void> {
   });
 }
 
-/** The Clerk's low-level lock methods. */
+/** Tests the Clerk's low-level lock methods. */
 export function lockCalls(client: Client): Promise<void> {
   const { args, clerk } = client;
   const [name, leaseMs] = [args.key(), args.integer([longMs])];
@@ -122,7 +122,7 @@ export function lockCalls(client: Client): Promise<void> {
   });
 }
 
-/** The operations and the query for locks, with names that are not held. */
+/** Tests the lock operations and the lock query on locks that nobody holds. */
 export function freeLock(client: Client): Promise<void> {
   const { args, random, service } = client;
   const name = args.key();
@@ -141,7 +141,7 @@ export function freeLock(client: Client): Promise<void> {
   });
 }
 
-/** `Lock` and `HeldLock`. */
+/** Tests `Lock` and `HeldLock`. */
 export function lock(client: Client): Promise<void> {
   const lock = new Lock(client.clerk, client.args.key(), { leaseMs: longMs });
   return client.call(() => lock.acquire(), async (acquired) => {
@@ -153,7 +153,7 @@ export function lock(client: Client): Promise<void> {
   });
 }
 
-/** `Election` and `Leadership`. */
+/** Tests `Election` and `Leadership`. */
 export function election(client: Client): Promise<void> {
   const { args, clerk, random } = client;
   const election = new Election(clerk, client.prefix + random.pick(["", "📁\0"]), { leaseMs: longMs });
@@ -175,7 +175,7 @@ export function election(client: Client): Promise<void> {
   });
 }
 
-/** `Barrier`. */
+/** Tests `Barrier`. */
 export function barrier(client: Client): Promise<void> {
   const barriers = [1, 2].map(() => new Barrier(client.clerk, client.prefix, 2));
   client.args.needsAllKeys();

@@ -1,5 +1,6 @@
 /**
- * The generator for each method, operation and query. `generators_test.ts` fails if a public method, an operation or a query is missing here.
+ * The generator for each method, operation and query. `generators_test.ts` fails if a public method, an operation or a
+ * query is missing here.
  *
  * @module
  */
@@ -15,7 +16,7 @@ import { clerkWrites, protocolWrites } from "./writes.ts";
 
 const { barrier, election, expiry, freeLock, heldLease, lock, lockCalls } = coordination;
 
-/** By class and method. A symbol key is listed by its description. */
+/** The generators of methods, by class and method name. A symbol key is listed by its description. */
 export const methodGenerators: Readonly<Record<string, Readonly<Record<string, Generator>>>> = {
   Clerk: {
     ...clerkWrites,
@@ -48,7 +49,10 @@ export const methodGenerators: Readonly<Record<string, Readonly<Record<string, G
   TokensClient: { add: tokens, remove: tokens, list: tokens, "Symbol.asyncDispose": tokens },
 };
 
-/** By kind. Where a Clerk can send every valid form, the Clerk's generator is used. */
+/**
+ * The generators of operations, by kind. If a Clerk can send every valid form of an operation, the Clerk's generator is
+ * used.
+ */
 export const operationGenerators: Readonly<Record<Operation["kind"], Generator>> = {
   ...protocolWrites,
   acquireLock: lockCalls,
@@ -63,7 +67,7 @@ export const operationGenerators: Readonly<Record<Operation["kind"], Generator>>
   keepVersions: leadersOnly({ kind: "keepVersions", above: 0 }),
 };
 
-/** By kind. */
+/** The generators of queries, by kind. */
 export const queryGenerators: Readonly<Record<KvQuery["kind"], Generator>> = {
   ...protocolReads,
   lock: freeLock,
@@ -80,7 +84,9 @@ const tables = {
   view: { backup, excerpt },
 };
 
-/** Each generator once, with its first name for the trace. */
+/**
+ * All generators, without duplicates. Each is paired with the first name that it is listed under, for use in the trace.
+ */
 export const generators: readonly (readonly [generator: Generator, name: string])[] = Object.entries(tables)
   .flatMap(([owner, table]) =>
     Object.entries<Generator>(table).map(([name, one]) => [one, `${owner}.${name}`] as const)

@@ -1,4 +1,7 @@
-/** The generators do what their tables claim: the first seeds call every method, and servers receive every operation and query. */
+/**
+ * The generators do what their tables claim: the first seeds call every method, and servers receive every operation and
+ * query.
+ */
 import { assertEquals } from "@std/assert";
 import { operations } from "../../../kv/operations/mod.ts";
 import { queries } from "../../../kv/operations/queries.ts";

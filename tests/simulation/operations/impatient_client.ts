@@ -11,7 +11,7 @@ import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { Violation } from "../violation.ts";
 import { codeOf } from "./error_code.ts";
 
-/** The prefix of its token. */
+/** The prefix that the impatient client's token covers. */
 export const impatientPrefix = "impatient/";
 /** The prefix of the writes that this token does not cover. */
 const outsidePrefix = "impatient?";
@@ -27,7 +27,10 @@ const writes: readonly ((clerk: Clerk, key: string, options: CallOptions) => Pro
 export class ImpatientClient {
   readonly #simulation: Simulation;
   readonly #random: SeededRandom;
-  /** By key: "done", "unknown" (also while in flight), or the code of an error that means not done. */
+  /**
+   * The outcome of each write, by key: "done", "unknown" (also used while the write is in flight), or the code of an
+   * error that means that the write was not applied.
+   */
   readonly #outcomes = new Map<string, string>();
 
   constructor(simulation: Simulation) {
@@ -40,7 +43,7 @@ export class ImpatientClient {
     return [...this.#outcomes].filter(([, outcome]) => outcome === "done").map(([key]) => key);
   }
 
-  /** Writes in bursts, each of which is one batch, until `isOver`. */
+  /** Writes in bursts until `isOver` returns true. Each burst is sent as one batch. */
   async run(addresses: readonly string[], token: string | undefined, isOver: () => boolean): Promise<void> {
     const [simulation, random] = [this.#simulation, this.#random];
     const { network, clock, random: ownRandom } = simulation.process("impatient").start();
@@ -54,7 +57,7 @@ export class ImpatientClient {
     }
   }
 
-  /** Checks the keys of a state that is newer than the writes to `acknowledged`. */
+  /** Checks the entries of a state that was read after the writes to the `acknowledged` keys had completed. */
   check(entries: readonly RangeEntry[], acknowledged: readonly string[]): void {
     const values = new Map(entries.map(({ key, value }) => [key, value]));
     const fail = (message: string): never => {

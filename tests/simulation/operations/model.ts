@@ -1,6 +1,6 @@
 /**
- * What the store must hold under one client's prefix. Only that client writes there, one call at a time, so the model predicts
- * every answer. It shares no code with the store.
+ * What the store must hold under one client's prefix. Only that client writes there, one call at a time, so the model
+ * predicts every answer. It shares no code with the store.
  *
  * @module
  */
@@ -24,14 +24,17 @@ export type Result = number | string | { readonly value: Value };
 
 interface Entry {
   readonly value: Value;
-  /** 0 for none. */
+  /** The id of the key's lease, or 0 if it has no lease. */
   readonly lease: number;
-  /** A lower bound until it was read: a new key's version depends on what other clients have deleted. */
+  /**
+   * The key's version. Until it has been read, this is only a lower bound, because a new key's version depends on what
+   * other clients have deleted.
+   */
   version: number;
   isExact: boolean;
 }
 
-/** A key's value after a write; null if it was deleted. */
+/** A key and its value after a write. The value is null if the key was deleted. */
 export type Change = readonly [key: string, value: Value | null];
 
 /** Selects keys as a range does. */
@@ -61,7 +64,7 @@ export class Model {
   /** All changes so far. An operation changes a key at most once. */
   readonly changes: Change[] = [];
   #entries = new Map<string, Entry>();
-  /** The last version of each key that was deleted; a lower bound. */
+  /** A lower bound on the last version of each deleted key. */
   #deletedVersions = new Map<string, number>();
 
   /** Returns a key's entry; undefined if it is missing. */
@@ -111,7 +114,10 @@ export class Model {
     for (const { key, version } of entries) this.observeVersion(key, version);
   }
 
-  /** Executes an operation. A version in the result is a lower bound; versions in the operation must have been observed. */
+  /**
+   * Executes an operation. A version in the result is only a lower bound. Any version that the operation compares must
+   * have been observed before.
+   */
   apply(operation: KeyOperation): Result {
     const [entries, deletedVersions] = [new Map(this.#entries), new Map(this.#deletedVersions)];
     const result = this.#execute(operation);

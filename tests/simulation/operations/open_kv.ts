@@ -12,15 +12,18 @@ import type { Client } from "./client.ts";
 import { expectSame } from "./model.ts";
 import { resultOf } from "./writes.ts";
 
-/** Bytes of the longest key that the protocol accepts. */
+/** Length in bytes of the longest key that the protocol accepts. */
 const longestKeyBytes = 2_049;
 
-/** Returns the prefix of the client's keys, one character per byte. Keys tracked by the model continue with "m". */
+/**
+ * Returns the prefix of the client's keys, one character per byte. In the keys that the model tracks, "m" follows this
+ * prefix.
+ */
 function prefixOf({ prefix }: Client): string {
   return Buffer.from(prefix).toString("latin1");
 }
 
-/** Returns the range of the client's keys that continue with `part`. */
+/** Returns the range of the client's keys in which `part` follows the client's prefix. */
 function rangeOf(client: Client, part: string, limit: number): ReadRange {
   return { start: prefixOf(client) + part, end: `${prefixOf(client)}${part}\xff\xff`, limit, reverse: false };
 }
@@ -31,7 +34,7 @@ export function checkTable(client: Client, entries: readonly Pick<OpenKvEntry, "
   expectSame(own, [...client.model.table].sort(([left], [right]) => left < right ? -1 : 1), "the table");
 }
 
-/** `Clerk.putOpenKvEntries`, with some keys that expire immediately. */
+/** Tests `Clerk.putOpenKvEntries`, with some keys that expire immediately. */
 export function putOpenKvEntries(client: Client): Promise<void> {
   const { args, random } = client;
   const entries = Array.from({ length: random.pick([0, 1, 12]) }, (): OpenKvEntry => {
@@ -50,7 +53,7 @@ export function putOpenKvEntries(client: Client): Promise<void> {
   });
 }
 
-/** The operation `connectWrite`, including forms that the gateway never sends. */
+/** Tests the operation `connectWrite`, including forms that the gateway never sends. */
 export function connectWrite(client: Client): Promise<void> {
   const { args, random, service } = client;
   const key = `${prefixOf(client)}x`.padEnd(random.pick([0, longestKeyBytes]), "x");
@@ -67,7 +70,10 @@ export function connectWrite(client: Client): Promise<void> {
   });
 }
 
-/** The query `connect`: directly, and through the gateway, which reads the values that an answer leaves out. */
+/**
+ * Tests the query `connect`, both directly and through the gateway. The gateway also reads the values that an answer
+ * leaves out.
+ */
 export function connectQuery(client: Client): Promise<void> {
   const { args, random, service } = client;
   const ranges = Array.from({ length: random.pick([1, 1, 2, 32]) }, () => rangeOf(client, "m", 1_000));

@@ -1,10 +1,10 @@
 /**
- * The operations scenario: clients call every public operation of the store, with and without prefix tokens, while nodes are
- * killed, lose power and are partitioned. In most seeds internal thresholds are tiny.
+ * The operations scenario: clients call every public operation of the store, with and without prefix tokens, while
+ * nodes are killed, lose power and are partitioned. Most seeds also use very small internal thresholds.
  *
  * | what must hold | checked in |
  * |---|---|
- * | no node stops or fails a request, each restarts from its disk, every reply is one CBOR value | `cluster.ts` |
+ * | no node stops or fails a request, all can restart from disk, every reply is one CBOR value | `cluster.ts` |
  * | answers, exports and backups agree with a model; no key has the same version twice | `model.ts` |
  * | invalid calls are refused; no token reaches or sees a key outside its prefix | `client.ts` |
  * | a write that failed with any code but "unknown" was not done | `model.ts`, `impatient_client.ts` |
@@ -28,7 +28,8 @@ import { largestReplies } from "./watches.ts";
 import { writeAny } from "./writes.ts";
 
 /**
- * Duration of the fault phase, and the time limit of each step on a healed cluster, in milliseconds of virtual time.
+ * Duration of the fault phase, and the time limit for each step on a healed cluster. Both are in milliseconds of
+ * virtual time.
  */
 const faultsMs = 8_000;
 const settleMs = 120_000;

@@ -8,10 +8,10 @@ import { TokensClient } from "../../../raft/mod.ts";
 
 const classes = [Clerk, Watch, HeldLease, Lock, HeldLock, Election, Leadership, Barrier, TokensClient];
 
-/** Reflection cannot see that these are protected. */
+/** Methods that are not public. They are listed because reflection cannot tell that a method is protected. */
 const hidden = new Set(["constructor", "execute", "ask", "watchSource"]);
 
-/** A method, which `prototype` has or inherits. */
+/** A method that `prototype` has or inherits. */
 export interface PublicMethod {
   /** For example `Clerk.put`. */
   readonly name: string;

@@ -1,5 +1,5 @@
 /**
- * Generators of reads of keys, through the Clerk and through the protocol.
+ * Generators that read keys, through the Clerk and through the protocol.
  *
  * @module
  */
@@ -33,7 +33,7 @@ function optionsOf(client: Client, { to, ...range }: RangeQuery): Omit<RangeQuer
   return { ...range, ...client.readOptions(), ...to === null ? {} : { to } };
 }
 
-/** A page is a prefix of the range, and has a cursor unless it covers the whole range. */
+/** Checks that a page holds the first keys of the range, and that it has a cursor unless it covers the whole range. */
 function checkPage(client: Client, query: RangeQuery, { entries, cursor }: Page<RangeEntry>): void {
   client.expectVisible(entries.map(({ key }) => key));
   const all = client.model.keys(query);
@@ -52,7 +52,9 @@ function get(client: Client, read: (key: string) => Promise<ReadResult>): Promis
   return client.call(() => read(key), (found) => client.model.observe([{ key, ...found }], [key]));
 }
 
-/** Reads a key as one type. `convert` returns what the call must return, or undefined if it must fail with "wrongType". */
+/**
+ * Reads a key as one type. `convert` returns what the call must return, or undefined if it must fail with "wrongType".
+ */
 function getAs(
   client: Client,
   read: (key: string) => Promise<unknown>,
@@ -74,7 +76,7 @@ function parseJson(value: Value | undefined): unknown {
   }
 }
 
-/** By method of the Clerk. */
+/** The read generators, by Clerk method. */
 export const clerkReads = {
   getValue: (client) => get(client, (key) => client.clerk.getValue(key, client.readOptions())),
   getWithVersion: (client) => get(client, (key) => client.clerk.getWithVersion(key)),
@@ -117,7 +119,7 @@ export const clerkReads = {
   },
 } satisfies Record<string, Generator>;
 
-/** By kind of query. */
+/** The read generators, by kind of query. */
 export const protocolReads = {
   get: (client) => get(client, async (key) => await client.service.read({ kind: "get", key }) as ReadResult),
   range(client) {

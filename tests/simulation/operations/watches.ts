@@ -1,5 +1,6 @@
 /**
- * Generators that watch keys while their client writes them, and one that provokes the largest possible replies.
+ * Generators that watch keys while their client writes to those keys, and a generator that provokes the largest
+ * possible replies.
  *
  * @module
  */
@@ -23,14 +24,17 @@ function isSelected({ isPrefix, key: watched }: WatchSelection, key: string): bo
   return isPrefix ? key.startsWith(watched) : key === watched;
 }
 
-/** Orders changes by key and keeps the order of each key's changes, since the model has no order within an operation. */
+/**
+ * Sorts changes by key, because the model does not order the changes within an operation. The changes of each key keep
+ * their order.
+ */
 function byKey(changes: readonly Change[]): Change[] {
   return changes.toSorted(([left], [right]) => left < right ? -1 : left > right ? 1 : 0);
 }
 
-/** Makes some writes, and last of all puts `sentinel` into `key`. */
+/** Makes some writes, and finally puts `sentinel` into `key`. */
 async function writeUntil(client: Client, key: string, sentinel: string): Promise<void> {
-  // The watch should be waiting at a server by then.
+  // Give the watch time to reach a server and wait there.
   await client.world.simulation.sleep(20);
   for (let count = client.random.integer(6); count > 0; count--) await writeAny(client);
   await execute(client, { kind: "put", key, value: sentinel });
@@ -71,14 +75,17 @@ async function consume(client: Client, watch: Watch, selection: WatchSelection, 
   expectSame(byKey(changes), byKey(expected), "the list of changes", "watch");
 }
 
-/** Rethrows an error unless it has this code, which ends a watch when the servers' history is too short. */
+/**
+ * Returns a handler that ignores errors with this code and reports all other errors. A watch ends with this code when
+ * the servers' history is too short.
+ */
 function tolerate(code: string): (error: unknown) => void {
   return (error) => {
     if (codeOf(error) !== code) throw new Violation("watch", `a watch has failed: ${error}`);
   };
 }
 
-/** `Clerk.watch`. */
+/** Tests `Clerk.watch`. */
 export function watch(client: Client): Promise<void> {
   const selection = drawSelection(client);
   const { isPrefix, key } = selection;
@@ -98,7 +105,7 @@ export function watch(client: Client): Promise<void> {
   }, ["timeout"]);
 }
 
-/** `Clerk.follow`. */
+/** Tests `Clerk.follow`. */
 export function follow(client: Client): Promise<void> {
   const key = client.args.key();
   const values = client.clerk.follow(key);
@@ -119,14 +126,17 @@ export function follow(client: Client): Promise<void> {
   });
 }
 
-/** Returns the position for changes from now on. */
+/** Returns the watch position from which only future changes are reported. */
 async function positionNow({ service, prefix }: Client): Promise<WatchPosition> {
   const query = { kind: "watch", isPrefix: true, key: prefix, index: 0, offset: 0, maxBytes: 1 } as const;
   const { index, offset } = expectAnswer("changes", await service.read(query));
   return { index, offset };
 }
 
-/** Reads the changes from a position on, in answers of `maxBytes`; null if the server has compacted some. */
+/**
+ * Reads all changes from a position, in answers of at most `maxBytes`. Returns null if the server has compacted some of
+ * the changes.
+ */
 async function readChanges(
   client: Client,
   selection: WatchSelection,
@@ -149,7 +159,7 @@ async function readChanges(
   }
 }
 
-/** The query `watch`: reads past changes, in answers of any size and from any offset. */
+/** Tests the query `watch`: reads past changes, in answers of any size and from any offset. */
 export async function watchQuery(client: Client): Promise<void> {
   const { args, model, random } = client;
   const [position, firstChange] = [await positionNow(client), model.changes.length];
@@ -166,7 +176,10 @@ export async function watchQuery(client: Client): Promise<void> {
   });
 }
 
-/** Requests more changes, and more pages in one batch, than fit within a reply's CBOR item limit. `Cluster` checks the replies. */
+/**
+ * Requests more changes than the CBOR item limit of a reply allows, and then too many pages in one batch. `Cluster`
+ * checks the replies.
+ */
 export async function largestReplies(client: Client): Promise<void> {
   const { model, clerk } = client;
   const prefix = `${client.prefix}n`;

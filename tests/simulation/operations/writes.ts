@@ -1,5 +1,5 @@
 /**
- * Generators of writes to keys, through the Clerk and through the protocol.
+ * Generators that write keys, through the Clerk and through the protocol.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import type { Comparison, KeyWrite, Transaction } from "../../../kv/operations/t
 import type { Client, Generator } from "./client.ts";
 import type { KeyOperation, Result } from "./model.ts";
 
-/** Returns the number of an outcome, or the name of its failure. */
+/** Returns the number or value that an outcome carries, or the name of its failure. */
 export function resultOf(outcome: Outcome): Result {
   if (typeof outcome === "number") return outcome;
   return outcome.kind === "value" ? { value: outcome.value } : "reason" in outcome ? outcome.reason : outcome.kind;
@@ -21,7 +21,7 @@ export function execute(client: Client, operation: KeyOperation): Promise<void> 
   return client.write(operation, () => client.service.execute(operation).then(resultOf));
 }
 
-/** Returns one of the client's leases, or one that never existed: no cluster reaches the largest id. */
+/** Returns the id of one of the client's leases, or the largest possible id, which no cluster ever issues. */
 export function drawLease({ model, random }: Client): number {
   return random.pick([...model.leases, largestNumber]);
 }
@@ -69,7 +69,7 @@ async function drawTransaction(client: Client): Promise<Transaction> {
   return { kind: "transaction", comparisons, then, else: otherwise };
 }
 
-/** By method of the Clerk. */
+/** The write generators, by Clerk method. */
 export const clerkWrites = {
   put(client) {
     const put = client.random.chance(0.3) ? draw.putWithLease(client) : draw.put(client);
@@ -134,7 +134,7 @@ export const clerkWrites = {
   },
 } satisfies Record<string, Generator>;
 
-/** By kind of operation. */
+/** The write generators, by kind of operation. */
 export const protocolWrites = {
   put: (client) => execute(client, draw.put(client)),
   append: (client) => execute(client, draw.append(client)),

@@ -1,5 +1,6 @@
 /**
- * Programs that keep running while their cluster is replaced. Each writes, follows a key, and may hold a lock and a lease.
+ * Programs that keep running while their cluster is replaced. Each writes, follows a key, and may hold a lock and a
+ * lease.
  *
  * @module
  */
@@ -9,14 +10,19 @@ import type { Simulation } from "../../../raft/testing/mod.ts";
 import { RpcClient } from "../../../raft/wire/rpc_client.ts";
 import { Violation } from "../violation.ts";
 
-/** The length of leases, in milliseconds. They are renewed after a third of it, and outlast a replacement. */
+/**
+ * Lease duration in milliseconds. A lease is renewed after a third of this time, and lasts longer than it takes to
+ * replace the cluster.
+ */
 export const leaseMs = 9_000;
 
 /** A program with a Clerk. */
 export class Program {
   readonly name: string;
   readonly clerk: Clerk;
-  /** Whether it ignores cluster ids, as the clients of release 13b5482 do once all their servers are replaced. */
+  /**
+   * Whether the program ignores cluster ids, as the clients of release 13b5482 do once all their servers are replaced.
+   */
   readonly isLegacy: boolean;
   lock: HeldLock | null = null;
   lease: HeldLease | null = null;
@@ -44,7 +50,7 @@ export class Program {
     this.#simulation = simulation;
   }
 
-  /** Takes the lock if it is free, and a lease; starts to follow and to watch `key`. */
+  /** Acquires the lock if it is free, and acquires a lease. Then starts to follow and to watch `key`. */
   async start(key: string): Promise<void> {
     this.lock = await new Lock(this.clerk, "lock", { leaseMs }).tryAcquire();
     this.lease = await this.clerk.lease({ ttlMs: leaseMs });

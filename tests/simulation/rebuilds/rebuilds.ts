@@ -19,7 +19,10 @@ import { shrinkThresholds } from "../../support/thresholds.ts";
 import { Violation } from "../violation.ts";
 import { leaseMs, Program } from "./clients.ts";
 
-/** "older release": rebuilt with nodes that count their ids from 1, so only the clients can tell the clusters apart. */
+/**
+ * The ways to replace the cluster. With "older release", the cluster is rebuilt with nodes that count their ids from 1,
+ * so only the clients can tell the clusters apart.
+ */
 const kinds = ["rebuilt", "older release", "restored", "recovered"] as const;
 
 const followedKey = "setting";
@@ -34,7 +37,7 @@ class Rebuilds implements Scenario {
   readonly #programs: Program[] = [];
   /** Fencing tokens and lease ids of all clusters so far. */
   readonly #issued = new Set<number>();
-  /** The puts that the last cluster has executed, and whose replies were lost. */
+  /** The puts that the previous cluster executed but whose replies were lost. */
   #inFlight: { readonly key: string; readonly outcome: Promise<string> }[] = [];
 
   constructor(seed: number, { record = false }: RunOptions) {
@@ -87,7 +90,7 @@ class Rebuilds implements Scenario {
     };
   }
 
-  /** A new program starts, then all of them write. */
+  /** Starts a new program, and then lets all programs write. */
   async #useCluster(generation: number): Promise<void> {
     const isLegacy = this.#kind !== "older release" && this.#random.chance(0.6);
     const newcomer = new Program(this.simulation, `program${generation}`, this.#machines.addresses, isLegacy);
@@ -164,7 +167,10 @@ class Rebuilds implements Scenario {
     for (const [node, name] of links) network.unblock(node, name);
   }
 
-  /** Another cluster cannot know whether a call has run, so it must neither run it again nor claim that it has not run. */
+  /**
+   * Checks the calls that were in flight during the replacement. The new cluster cannot know whether such a call has
+   * run, so it must neither run the call again nor claim that the call has not run.
+   */
   async #checkCallsInFlight(): Promise<void> {
     for (const { key, outcome } of this.#inFlight.splice(0)) {
       const found = await outcome;
@@ -172,7 +178,10 @@ class Rebuilds implements Scenario {
     }
   }
 
-  /** One machine starts on the directory of another cluster, which consists of that node alone. */
+  /**
+   * Starts one machine with the data directory of an unrelated single-node cluster, and checks that new clients do not
+   * read from it.
+   */
   async #checkForeignNode(): Promise<void> {
     const machines = this.#machines;
     machines.stop("n2");

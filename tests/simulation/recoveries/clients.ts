@@ -43,7 +43,7 @@ export interface ClientsOptions {
   readonly clusters: Clusters;
   /** Returns the addresses that clients are configured with. */
   readonly addresses: () => readonly string[];
-  /** Returns a node's current cluster id, given its member id; "" if unknown. */
+  /** Returns a node's current cluster id, given its member id. Returns "" if the cluster id is unknown. */
   readonly clusterOf: (nodeId: string) => string;
 }
 

@@ -16,11 +16,14 @@ interface Cluster {
   readonly id: string;
   /** The predecessor; null for the first cluster. */
   readonly former: Cluster | null;
-  /** Must contain the writes of its predecessors up to this position in completion order; see `Clients.ended`. */
+  /** The cluster must contain its predecessors' writes up to this position in completion order. See `Clients.ended`. */
   readonly keeps: number;
-  /** The time since which it has continuously had a leader, in milliseconds; Infinity while it has none. */
+  /**
+   * The time in milliseconds since which the cluster has continuously had a leader. It is Infinity while the cluster
+   * has no leader.
+   */
   ledSinceMs: number;
-  /** Whether it has served a client. */
+  /** Whether the cluster has served a client. */
   hasServed: boolean;
 }
 
@@ -51,7 +54,9 @@ export class Clusters {
     for (const cluster of this.#known.values()) cluster.ledSinceMs = Infinity;
   }
 
-  /** Records which clusters have a leader. Throws a {@link Violation} if the operator did not create one of them. */
+  /**
+   * Records which clusters have a leader. Throws a {@link Violation} if one of them was not created by the operator.
+   */
   led(ids: ReadonlySet<string>): void {
     for (const id of ids) this.#get(id);
     for (const cluster of this.#known.values()) {
@@ -102,7 +107,7 @@ export class Clusters {
   }
 }
 
-/** Returns whether `cluster` has the given id or descends from the cluster that does. */
+/** Returns whether `cluster` has the given id or descends from the cluster with that id. */
 function isPartOf(cluster: Cluster, id: string): boolean {
   for (let one: Cluster | null = cluster; one !== null; one = one.former) if (one.id === id) return true;
   return false;

@@ -1,5 +1,6 @@
 /**
- * The machines of the disaster recovery scenario, and the operator's commands: production code on simulated disks.
+ * The machines of the disaster recovery scenario, and the operator's commands. Both run production code on simulated
+ * disks.
  *
  * @module
  */
@@ -22,9 +23,9 @@ export const dataDir = "data";
 export class Machines {
   /** Names of all nodes. */
   readonly names: readonly string[];
-  /** The original `--peers` value, which every unit file still contains. */
+  /** The original `--peers` value, which every systemd unit file still contains. */
   readonly peers: Readonly<Record<string, string>>;
-  /** The version that nodes support from their next start on. */
+  /** The version that nodes support after their next start. */
   version: number = currentVersion;
   readonly #simulation: Simulation;
   readonly #options: { readonly timing: Timing; readonly maxRaftState: number };
@@ -44,7 +45,7 @@ export class Machines {
     this.peers = Object.fromEntries(this.#addresses);
   }
 
-  /** How long a follower waits for its leader, in milliseconds. */
+  /** The election timeout, in milliseconds. */
   get electionTimeoutMs(): number {
     return electionTimeoutMs(this.#options.timing);
   }
@@ -140,7 +141,7 @@ export class Machines {
     }
   }
 
-  /** `balsa snapshot save`, into memory. */
+  /** Takes a backup as `balsa snapshot save` does, but keeps it in memory. */
   async backup(): Promise<Backup> {
     const process = this.#simulation.process("backups");
     const { network, clock } = process.start();

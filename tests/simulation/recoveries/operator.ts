@@ -2,7 +2,7 @@
  * A simulated operator who handles disasters: most machines go down, a backup must be restored, or a disk is lost after
  * all other nodes have moved. The operator uses the documented commands and follows the advice that nodes print. But
  * the operator also forgets machines that come back with old directories, recovers the same cluster twice, and never
- * updates a unit file.
+ * updates a systemd unit file.
  *
  * @module
  */
@@ -36,9 +36,12 @@ export class RecoveryOperator {
   readonly #random: SeededRandom;
   /** Whether the operator looks up the current addresses, or relies only on the nodes' advice. */
   #looksUpAddresses = true;
-  /** The corrected addresses that each node was last started with, so that it is restarted only once. */
+  /** The corrected addresses that each node was last started with, so that each node is restarted only once. */
   readonly #corrected = new Map<string, string>();
-  /** The number of completed writes when all nodes were last seen caught up; 0 after a disk was emptied. */
+  /**
+   * The number of writes that had completed when all nodes were last known to be caught up. It is reset to 0 when a
+   * disk is emptied.
+   */
   #fullyReplicated = 0;
 
   constructor(context: OperatorContext) {
@@ -160,7 +163,10 @@ export class RecoveryOperator {
     }
   }
 
-  /** Some machines go down. The operator recovers the cluster from an available one; the others return later. */
+  /**
+   * Some machines go down. The operator recovers the cluster from one machine that is still accessible. The other
+   * machines return later.
+   */
   async #recover(): Promise<void> {
     const { machines, counters } = this.#context;
     const { names } = machines;
@@ -187,7 +193,8 @@ export class RecoveryOperator {
       counters.add("cluster recovered twice");
       await this.#recoverFrom(other, formerId, this.#fullyReplicated);
     }
-    // Two recovered nodes that cannot reach each other both become active, and stay separate clusters (docs/members.md).
+    // Two recovered nodes that cannot reach each other both become active, and stay separate clusters
+    // (docs/members.md).
     await this.#comeBack(names.filter((name) => name !== chosen), chosen, !recoversTwice);
   }
 
@@ -212,7 +219,10 @@ export class RecoveryOperator {
     clusters.add(meta?.clusterId ?? "", formerId, keeps);
   }
 
-  /** Whether the operator has a majority's directories, in which case the newest has every acknowledged write. */
+  /**
+   * Whether the operator has the data directories of a majority. If so, the newest directory has every acknowledged
+   * write.
+   */
   #hasMajority({ state }: DirectoryReport, reports: readonly DirectoryReport[]): boolean {
     const { voters = [], outgoing = [] } = state?.configuration ?? {};
     const ids = reports.flatMap(({ meta }) => meta?.memberId ?? []);
@@ -221,7 +231,10 @@ export class RecoveryOperator {
     );
   }
 
-  /** Starts the chosen node and the others, some with forgotten old directories and some emptied as documented. */
+  /**
+   * Starts the chosen node and the other nodes. Some of the other nodes still have their old directories, which the
+   * operator forgot. The rest are emptied, as the documentation says.
+   */
   async #comeBack(others: readonly string[], chosen: string, mayPartition = true): Promise<void> {
     const { simulation, machines, counters } = this.#context;
     const forgotten = new Set<string>();
@@ -230,7 +243,8 @@ export class RecoveryOperator {
       if (this.#random.chance(0.6)) forgotten.add(name);
       else this.#empty(name);
     }
-    // A switch may have failed, too: clients reach the old nodes before those of the new cluster do.
+    // A network switch may have failed too, so that clients reach the old nodes before the new cluster's nodes reach
+    // them.
     if (this.#random.chance(0.3) && mayPartition) this.#keepApart(chosen, others);
     const order = this.#random.chance(0.7) ? [chosen, ...others] : this.#random.shuffle([chosen, ...others]);
     for (const name of order) {
@@ -276,7 +290,7 @@ export class RecoveryOperator {
     await this.#comeBack(others, first);
   }
 
-  /** Moves all nodes but one, which keeps its old `--peers` and then loses its disk. */
+  /** Moves all nodes except one. The remaining node keeps its old `--peers` and then loses its disk. */
   async #loseDiskAfterMoves(): Promise<void> {
     const { simulation, machines, counters } = this.#context;
     const unlucky = this.#random.pick(machines.names);

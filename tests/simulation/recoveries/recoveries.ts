@@ -65,7 +65,7 @@ class Recoveries implements Scenario {
     this.#watch();
     let clusterId = "";
     for (let disasters = 1 + this.#random.integer(3); disasters > 0; disasters--) {
-      // Long-running clients with various request rates, plus a steady stream of new ones.
+      // Start long-running clients with various request rates, plus a steady stream of new clients.
       for (const thinkMs of [50, 200, 2_000, 10_000]) clients.start(Infinity, thinkMs);
       const newcomers = this.#random.between(50, 500);
       let isOver = false;

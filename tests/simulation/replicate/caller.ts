@@ -1,5 +1,6 @@
 /**
- * Calls the public methods of a node or a `connect()` client, and checks each outcome as far as that is possible immediately.
+ * Calls the public methods of a node or a `connect()` client, and makes all checks of an outcome that are possible
+ * right away.
  *
  * @module
  */
@@ -14,7 +15,7 @@ import type { History } from "./history.ts";
 import type { Plan } from "./plan.ts";
 import { type Addition, type App, oddStrings, sightingOf } from "./program.ts";
 
-/** The timeout of a call that must succeed, in milliseconds: far longer than all faults together. */
+/** Timeout in milliseconds for a call that must succeed. It is far longer than all faults together. */
 export const patientMs = 60_000;
 
 /** State shared by all callers of a run. */
@@ -31,7 +32,7 @@ export interface Limits {
   readonly signal?: AbortSignal;
 }
 
-/** Limits that no fault reaches. */
+/** Limits so generous that no fault makes a call exceed them. */
 export const patient: Limits = { timeoutMs: patientMs };
 
 /** One user of a node or a client. */
@@ -124,7 +125,10 @@ export class Caller {
     await this.#consume(values, () => false);
   }
 
-  /** Follows until `isDone` accepts a position. Returns false if the cluster was reported lost before that. */
+  /**
+   * Follows the state until `isDone` accepts a position. Returns false if `follow()` reports first that the cluster is
+   * unreachable.
+   */
   followUntil(isDone: (position: number) => boolean): Promise<boolean> {
     return this.#consume(this.#app.follow(sightingOf), isDone);
   }

@@ -1,6 +1,6 @@
 /**
- * Checks the bounds of every answer that a node gives to `connect()` clients. At their production values, only tens of
- * thousands of calls or a state of many megabytes would show a missing bound.
+ * Checks the size limits of every answer that a node gives to `connect()` clients. With the production values of these
+ * limits, a missing limit would show only after tens of thousands of calls or with a state of many megabytes.
  *
  * @module
  */
@@ -10,7 +10,10 @@ import type { Counters } from "../counters.ts";
 import { Violation } from "../violation.ts";
 import type { KnownThresholds } from "./plan.ts";
 
-/** By how much a slice may exceed its threshold: one entry of the program's map, and the framing. */
+/**
+ * Number of bytes by which a slice may exceed its threshold. It allows for one entry of the program's map plus the
+ * framing.
+ */
 const entryBytes = 400;
 
 /** Observes all feeds of the process until it is disposed of. */

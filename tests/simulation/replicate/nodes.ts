@@ -19,11 +19,11 @@ const forbiddenEvents: Readonly<Record<string, string>> = {
   requestFailed: "connect",
 };
 
-/** One life of a node. */
+/** One incarnation of a node. */
 export interface RunningNode {
   readonly id: string;
   readonly app: App;
-  /** Resolves when the process is killed. Its promises stay pending from then on. */
+  /** Resolves when the process is killed. From then on, pending calls to the node never settle. */
   readonly killed: Promise<void>;
 }
 
@@ -33,7 +33,7 @@ export class Nodes {
   readonly peers: Readonly<Record<string, string>>;
   /** The version that a node supports when it is started. */
   release: number;
-  /** Whether each start brings a new edition of the program. */
+  /** Whether each node start uses a newly edited version of the program. */
   isEdited: boolean;
   /** Called after each start. */
   onStart: (node: RunningNode) => void = () => {};

@@ -17,22 +17,25 @@ export type KnownThresholds = Readonly<
 /** The settings of one seed. */
 export interface Plan {
   readonly nodes: number;
-  /** The version that the nodes support initially. All are upgraded to the current one. */
+  /** The version that the nodes support initially. All nodes are later upgraded to the current version. */
   readonly firstRelease: number;
-  /** Whether sizes are those of production. Otherwise sizes and thresholds are scaled down, which costs far less. */
+  /**
+   * Whether the run uses production sizes. If not, sizes and thresholds are scaled down, which makes the run much
+   * faster.
+   */
   readonly isLarge: boolean;
   /** The probability with which each threshold is tiny. */
   readonly shrinking: number;
   readonly thresholds: KnownThresholds & Readonly<Record<string, number>>;
-  /** The maximum length of the string that a call writes, and the length of one that never changes. */
+  /** The maximum length of the string that a call writes, and the length of the padding string, which never changes. */
   readonly maxTextLength: number;
   readonly paddingLength: number;
   readonly maxRaftState: number;
   /** Whether syncs stall, so that snapshots are slow and the log runs out of space. */
   readonly stalls: boolean;
-  /** Whether a leader refuses entries while a few are uncommitted. */
+  /** Whether a leader refuses new entries while a few entries are uncommitted. */
   readonly refusesEntries: boolean;
-  /** Whether the run begins with more calls than slow disks and a short log can take. */
+  /** Whether the run begins with more calls than slow disks and a short log can handle. */
   readonly isOverloaded: boolean;
 }
 
@@ -58,7 +61,7 @@ function drawOrdinaryPlan(random: SeededRandom): Plan {
   const isLarge = random.chance(0.2);
   const shrinking = isLarge ? 0 : random.pick([0, 0, 0.3, 0.7]);
   const maxTextLength = isLarge ? 150_000 : 1_500;
-  // A node that stalls cannot promise a snapshot by the time that its program is edited.
+  // A node whose disk stalls might not finish its snapshot before its program is edited.
   const stalls = firstRelease > firstVersion && random.chance(0.7);
   return {
     nodes: random.pick([1, 3, 3, 3]),

@@ -1,19 +1,23 @@
 /**
- * The replicated program. Its state records every call that took effect, so each earlier state can be computed from the last.
+ * The replicated program. Its state records every call that took effect, so each earlier state can be computed from the
+ * final state.
  *
  * @module
  */
 import { type ReadonlyState, type Replicated, ReplicatedMap } from "../../../raft/replicate/replicate.ts";
 import type { Plan } from "./plan.ts";
 
-/** One execution of a call: its position among all, and a value that only the node which ran it could know. */
+/**
+ * One execution of a call: its position among all executions, and a value that only the node that ran the call could
+ * know.
+ */
 export type Execution = readonly [position: number, tag: string];
 
 /** The state. */
 export interface State {
   /** The number of executions. */
   last: number;
-  /** By the name of the call. */
+  /** The executions of each call, by call name. */
   readonly calls: ReplicatedMap<string, readonly Execution[]>;
   recent: string[];
   places: Record<string, number>;
@@ -23,11 +27,13 @@ export interface State {
 
 /** The argument of `add`. */
 export interface Addition {
-  /** Unique. */
+  /** The unique name of the call. */
   readonly name: string;
   /** Whether the call writes a long string, whose length depends on the state. */
   readonly isLarge: boolean;
-  /** The message that the command throws after it has changed the state; null if it does not throw. */
+  /**
+   * The error message that the command throws after it has changed the state, or null if the command does not throw.
+   */
   readonly error: { readonly unit: string; readonly count: number } | null;
 }
 
@@ -60,8 +66,8 @@ export function execute(state: State, { name, isLarge }: Addition, tag: string, 
 }
 
 /**
- * Returns the commands of one edition of the program. From edition 1 on they are nondeterministic across nodes. Edition
- * 0 must be deterministic, because all nodes run the commands of old log entries.
+ * Returns the commands of one edition of the program. In edition 1 and later, the commands give different results on
+ * different nodes. Edition 0 must be deterministic, because all nodes run the commands of old log entries.
  */
 export function commandsOf(plan: Plan, edition: number, id: string): Commands {
   let count = 0;
@@ -78,7 +84,7 @@ export function commandsOf(plan: Plan, edition: number, id: string): Commands {
 /** A state that a reader has observed. */
 export interface Sighting {
   readonly last: number;
-  /** Differs for different states. */
+  /** A string that differs between different states. */
   readonly fingerprint: string;
 }
 

@@ -1,15 +1,15 @@
 /**
- * The scenario "replicate": a cluster of `replicate()` nodes and its `connect()` clients, under faults, upgrades and edits
- * of the program.
+ * The scenario "replicate": a cluster of `replicate()` nodes and its `connect()` clients, under faults, upgrades and
+ * edits of the program.
  *
  * | invariant | checked in |
  * |---|---|
- * | an acknowledged call ran once, any other at most once; `notDone` means not done | `history.ts` |
- * | each value that was read or followed is a state that existed, and not stale unless that was requested | `history.ts` |
- * | a call or read fails only for its own signal or timeout | `caller.ts` |
+ * | an acknowledged call ran once, any other call at most once, and a `notDone` call never | `history.ts` |
+ * | each value that was read or followed is a state that existed, and is stale only in a stale read | `history.ts` |
+ * | a call or read fails only because of its own signal or timeout | `caller.ts` |
  * | no node stops unexpectedly, no request fails in a node, and each node restarts from its disk | `nodes.ts` |
  * | answers and the history are bounded | `feed_monitor.ts` |
- * | after healing all loads finish, no client reloads, and followers report a lost cluster in time | this file |
+ * | after healing, all loads finish, no client reloads, and `follow()` reports an outage in time | this file |
  *
  * @module
  */
@@ -55,7 +55,7 @@ class ReplicateScenario implements Scenario {
   readonly #nodes: Nodes;
   readonly #random: SeededRandom;
   readonly #instrument: Instrument;
-  /** The machines of the clients that live through the faults. */
+  /** The machines of the clients that keep running during the faults. */
   readonly #clients: string[] = [];
   /** Background tasks that must complete. */
   readonly #tasks: Promise<unknown>[] = [];
@@ -160,7 +160,7 @@ class ReplicateScenario implements Scenario {
       this.#spawn(this.#repeat(this.plan.isLarge ? 3_000 : 600, async () => {
         await using caller = this.#connect();
         if (this.#random.chance(0.5)) this.#slowLinkTo(caller, 30);
-        // These join the first load at different chunks, and some leave it.
+        // These reads join the first load at different chunks, and some of them abandon it.
         const later = (): Promise<void> => this.simulation.sleep(this.#random.between(0, 60));
         const reads = [0, 1, 2].map(() => later().then(() => caller.readRandomly()));
         await Promise.all([caller.readRandomly(), caller.followBriefly(), ...reads]);
@@ -174,7 +174,7 @@ class ReplicateScenario implements Scenario {
     const [{ simulation }, nodes, random] = [this, this.#nodes, this.#random];
     await Promise.all(callers.map((caller) => caller.call(patient)));
     nodes.slowDown();
-    // Only a call that ends between a refusal and the next attempt fails as notDone after it was sent.
+    // A call that was already sent can fail as notDone only if it is aborted between a refusal and the next attempt.
     let impatient = new AbortController();
     using _refusals = onOverloaded(() => {
       const former = impatient;
@@ -229,7 +229,9 @@ class ReplicateScenario implements Scenario {
     await Promise.all(Array.from({ length: 300 }, () => caller.call(patient, { error: { unit: "€", count: 2000 } })));
   }
 
-  /** Starts more clients than a node has transfer slots, each loading a different state, while the state keeps changing. */
+  /**
+   * Starts more clients than a node has transfer slots, each loading a different state, while the state keeps changing.
+   */
   async #loadTogether(): Promise<void> {
     await using writer = this.#connect();
     const loads: Promise<void>[] = [];
@@ -256,13 +258,16 @@ class ReplicateScenario implements Scenario {
     if (this.monitor.dropped > dropped) throw new Violation("connect", "a node dropped a transfer that was in use");
   }
 
-  /** Clients call, read and follow while followers lag. None may load the state again, and each must see the last call. */
+  /**
+   * Clients call, read and follow the state while Raft followers lag. No client may load the state again, and each
+   * client must see the last call.
+   */
   async #followWithoutFaults(callers: readonly Caller[]): Promise<void> {
     const [{ simulation, history }, nodes, monitor] = [this, this.#nodes, this.monitor];
     const terms = (): string => nodes.running.map(({ app }) => app.status().term).join();
     const [leader, termsBefore] = [nodes.leader, terms()];
     const ample = { "feed.historyItems": 65_536, "feed.historyBytes": 4 * 1024 * 1024, "feed.maxWaiting": 10_000 };
-    // Restored with the thresholds of the whole run.
+    // These thresholds are reset together with the thresholds of the whole run.
     setThresholds(ample);
     monitor.thresholds = { ...monitor.thresholds, ...ample };
     await Promise.all(callers.map((caller) => caller.call(patient)));
@@ -291,7 +296,10 @@ class ReplicateScenario implements Scenario {
     }
   }
 
-  /** Disconnects a follower's machine. The follower must fail within its timeout, and not before the fault. */
+  /**
+   * Disconnects a client that follows the state. Its `follow()` must fail within the timeout, but not before the
+   * disconnection.
+   */
   async #loseCluster(): Promise<void> {
     const timeoutMs = 1_000;
     await using caller = this.#connect(timeoutMs);

@@ -1,7 +1,7 @@
 /**
- * The store moves on without a partitioned group that still requests its shards. No shard may have two owners; the
- * numbered rules are in `kv/shards/machine/machine.ts`. All other faults have been healed, and the clients keep
- * running.
+ * Cases in which the store continues without a partitioned group, while that group still requests its shards. No shard
+ * may have two owners. The numbered rules are in `kv/shards/machine/machine.ts`. All other faults have been healed, and
+ * the clients keep running.
  *
  * @module
  */
@@ -19,8 +19,9 @@ interface ForgetfulContext extends ShardHealingContext {
 const fetchMs = 10_000;
 
 /**
- * Gives up a group before it has fetched any shard. The group does not learn of this, and reaches the former owners
- * before its replacements do. It must receive nothing (rule 5), even if the shards had no owner just before (rule 7).
+ * Gives up a group before it has fetched any shard. The group does not learn that it was given up, and reaches the
+ * shards' former owners before the groups that replace it do. The group must receive nothing (rule 5), even if the
+ * shards had no owner just before (rule 7).
  */
 export async function giveUpNewOwner(context: ForgetfulContext, controller: ShardController): Promise<void> {
   const { simulation, world, operators } = context;
@@ -58,9 +59,10 @@ export async function giveUpNewOwner(context: ForgetfulContext, controller: Shar
 }
 
 /**
- * Only one group learns the latest configurations, and is then partitioned. The controller is restored from an older
- * backup, which loses those configurations, and is changed again. The group either joined in a lost configuration or is
- * given up. It must discover this when it reconnects (rules 7 to 9).
+ * Only one group learns the latest configurations, and that group is then partitioned. The controller is restored from
+ * an older backup, which loses those configurations, and then receives new changes. Either the group had joined in one
+ * of the lost configurations, or it is now given up. When it reconnects, it must discover that it no longer owns its
+ * shards (rules 7 to 9).
  */
 export async function forgetGroup(context: ForgetfulContext, controller: ShardController): Promise<void> {
   const { simulation, world, operators } = context;
@@ -88,7 +90,7 @@ export async function forgetGroup(context: ForgetfulContext, controller: ShardCo
   await world.restoreController(backup);
 
   if (isMember) await operators.giveUp(controller, group, had);
-  // The group asks for the same shards at the same number.
+  // The partitioned group asks for the same shards under the same configuration number.
   for (const [shard, owner] of before.shards.entries()) {
     if (owner === group) await inOneStep(simulation, "a move", controller.move(shard, random.pick(others)));
   }

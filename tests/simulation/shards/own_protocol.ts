@@ -19,7 +19,10 @@ const shard = 0;
 /** Sends a request to the group that serves the shard. Resolves to null if there is no reply. */
 type Ask = (request: CborValue) => Promise<CborValue | null>;
 
-/** Sends requests for a shard and then moves it. Rejects with a {@link Violation} if its group breaks the protocol. */
+/**
+ * Sends requests for a shard and then moves the shard. Rejects with a {@link Violation} if the shard's group breaks the
+ * protocol.
+ */
 export async function checkOwnProtocol(
   { simulation, world }: ShardHealingContext,
   { shards, groups }: ShardConfiguration,

@@ -1,7 +1,7 @@
 /**
- * Scenes in which one sharded store is restored or rebuilt while parts of another still run. Each scene checks
- * invariants of `kv/shards/store_identity.ts` in its own small store, and rejects with a {@link Violation} if one is
- * broken.
+ * Scenes in which a sharded store is restored or rebuilt while parts of another store are still running. Each scene
+ * uses its own small store to check invariants of `kv/shards/store_identity.ts`, and rejects with a {@link Violation}
+ * if an invariant is violated.
  *
  * @module
  */
@@ -72,12 +72,12 @@ function expect(holds: boolean, problem: string): void {
   if (!holds) throw new Violation("clusters", problem);
 }
 
-/** Returns the code with which a call fails; "done" if it does not. */
+/** Returns the error code with which a call fails, or "done" if the call succeeds. */
 function outcomeOf(call: Promise<unknown>): Promise<string> {
   return call.then(() => "done", (error) => error instanceof ClerkError ? error.code : Promise.reject(error));
 }
 
-/** A backup is restored with a new controller at the old address, while the old group keeps running: invariant 1. */
+/** A backup is restored with a new controller at the old address, while the old group keeps running (invariant 1). */
 export async function restoreBesideOldGroup(stage: Stage, missesRestore: boolean): Promise<void> {
   const world = stage.start(1);
   await stage.bootstrap(world);
@@ -99,7 +99,7 @@ export async function restoreBesideOldGroup(stage: Stage, missesRestore: boolean
   expect(value === "saved, appended", `the restored store has "${value}"`);
 }
 
-/** A backup is restored twice, on other machines, while the old store keeps running: invariants 3 and 4. */
+/** A backup is restored twice, on other machines, while the old store keeps running (invariants 3 and 4). */
 export async function restoreBesideOldStore(stage: Stage): Promise<void> {
   const [old, first, second] = [stage.start(1), stage.start(1), stage.start(1)];
   await stage.bootstrap(old);
@@ -125,7 +125,7 @@ export async function restoreBesideOldStore(stage: Stage): Promise<void> {
   expect(newest?.store === stores[2]?.store, "an operator's client of all controllers uses a replaced store");
 }
 
-/** A running client switches to a restored store when the old one stops, and never switches back: invariant 3. */
+/** A running client switches to a restored store when the old store stops, and never switches back (invariant 3). */
 export async function returnOfOldStore(stage: Stage): Promise<void> {
   const [old, restored] = [stage.start(1), stage.start(1)];
   await stage.bootstrap(old);
@@ -145,7 +145,7 @@ export async function returnOfOldStore(stage: Stage): Promise<void> {
   expect(await stage.step("a read", running.get("store")) === "restored", "a client has gone back to the old store");
 }
 
-/** A store is rebuilt from scratch at the same addresses, under running clients: invariants 2, 4 and 5. */
+/** A store is rebuilt from scratch at the same addresses while its clients keep running (invariants 2, 4 and 5). */
 export async function rebuildUnderClients(stage: Stage): Promise<void> {
   const world = stage.start(1);
   await stage.bootstrap(world);
@@ -158,7 +158,7 @@ export async function rebuildUnderClients(stage: Stage): Promise<void> {
   const [follower, watch] = [running.follow("key"), running.watch({ prefix: "" })];
   await stage.step("the start of watches", Promise.all([follower.next(), watch.started]));
   const followed = follower.next();
-  // If a check fails first, closing the client rejects this; that must not hide the check.
+  // If a check fails first, closing the client rejects this promise. That rejection must not hide the failed check.
   followed.catch(() => {});
   const watched = watch.next().then(() => null, (error) => error);
   const inFlight = await loseReply(stage, world, running);
@@ -190,7 +190,10 @@ async function loseReply(stage: Stage, world: ShardedWorld, clerk: ShardClerk): 
   return { outcome };
 }
 
-/** An old group still asks for a copy that has the same name in a rebuilt store, at the same address: invariant 2. */
+/**
+ * A group of the old store still requests a shard copy, and a rebuilt store at the same address has a copy with the
+ * same name (invariant 2).
+ */
 export async function rebuildUnderOldGroup(stage: Stage): Promise<void> {
   const world = stage.start(1, 2);
   await stage.bootstrap(world);

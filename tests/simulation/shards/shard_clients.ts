@@ -23,7 +23,7 @@ import { discardedResultError } from "../workload.ts";
 /** Clients switch to new keys after writing this many bytes, which keeps values and histories short. */
 const epochBytes = 24_000;
 
-/** Every other key is only appended to, so that the ledger can account for every write to it. */
+/** Every second key is only appended to, so that the ledger can account for every write to it. */
 function isPutTo(key: string): boolean {
   return Number(key.at(-1)) % 2 === 1;
 }
@@ -36,7 +36,7 @@ export class ShardClients {
   /** Calls that were answered. */
   answered = 0;
   #writtenBytes = 0;
-  /** The number of groups given up so far. Clients switch to new keys after each one. */
+  /** The number of groups given up so far. Clients switch to new keys each time a group is given up. */
   #losses = 0;
   /** For each shard, the number of the latest loss that affected it. */
   readonly #lostShards = new Map<number, number>();
@@ -133,7 +133,10 @@ export class ShardClients {
     return `${this.#losses}e${Math.floor(this.#writtenBytes / epochBytes)}-0`;
   }
 
-  /** Whether writes to a key may have been lost with a group; for null, writes to any key. */
+  /**
+   * Whether writes to a key may have been lost with a group. If `key` is null, whether writes to any key may have been
+   * lost.
+   */
   isForfeited(key: string | null): boolean {
     if (key === null) return this.#lostShards.size > 0;
     return Number.parseInt(key) < (this.#lostShards.get(shardOf(key, this.#plan.shardCount)) ?? 0);
@@ -165,7 +168,7 @@ export class ShardClients {
       this.#note(`${kind} ${key} ${token}: done`);
     } catch (error) {
       const isUnknown = error instanceof ClerkError && error.code === "unknown";
-      // No client here is idle for an hour, so an unknown session means that it did not move with its shard.
+      // No client here is idle for an hour, so an unknown session means that the session did not move with its shard.
       const shard = shardOf(key, this.#plan.shardCount);
       const isKept = !this.#lostShards.has(shard) && !this.#endangered.has(shard);
       const isForgotten = isKept && /its session has expired/.test(String(error));

@@ -21,8 +21,9 @@ import type { ShardedWorld } from "./sharded_world.ts";
 import { Violation } from "../violation.ts";
 
 /**
- * A step may have to wait for a leader, like everything after healing, and then equally long for dead connections to
- * time out: one to each of another group's three servers, with one `askTimeoutMs` to connect and one for the reply.
+ * Time limit for one step, in election timeouts. Like everything after healing, a step may have to wait for a leader.
+ * It may then wait equally long for dead connections to time out. There is one connection to each of another group's
+ * three servers, and each takes one `askTimeoutMs` to connect and another for the reply.
  */
 const maxStepTimeouts = 2 * maxRecoveryTimeouts;
 
@@ -67,7 +68,10 @@ export async function finalConfiguration(
   return await query() ?? found ?? Promise.reject(new Violation("liveness", "there is no configuration"));
 }
 
-/** Kills one group, removes it with a second one, and rejoins the second. Only the dead group's shards may wait. */
+/**
+ * Kills one group, removes that group and a second group from the configuration, and then lets the second group rejoin.
+ * Only the dead group's shards may be delayed.
+ */
 export async function outliveDeadGroup(
   { simulation, world }: ShardHealingContext,
   controller: ShardController,

@@ -22,7 +22,7 @@ import { Violation } from "../violation.ts";
 const changeTimeoutMs = 5_000;
 const settleTimeoutMs = 20_000;
 
-/** Maximum duration of one operator action, excluding waits for the system to make a step. */
+/** Maximum duration of one operator action in milliseconds, excluding waits for the system to make progress. */
 export const longestChangeMs = settleTimeoutMs + 4 * changeTimeoutMs;
 
 /** How long a returning group stays isolated from the controller, in milliseconds. */
@@ -96,8 +96,8 @@ export class ShardOperators {
         this.#note("the controller is restored");
         await this.#world.restoreController(backup);
         this.counts["restored controllers"]++;
-        // Until all groups have replied, the controller's newest configuration may be stale. The backup may contain an
-        // earlier question.
+        // Until all groups have replied to the controller's question, its newest configuration may be stale. The backup
+        // may contain an earlier question, so wait until a new question has been answered.
         for (
           let question: string | null = before;
           question === before || question === null || askingIn(question) !== null;
@@ -182,7 +182,10 @@ export class ShardOperators {
     return null;
   }
 
-  /** Joins a group with wrong addresses: either a majority does not reply, or another group does. */
+  /**
+   * Tries to join a group with wrong addresses. Either a majority of the addresses does not reply, or servers of
+   * another group reply.
+   */
   async #joinWrongAddress(controller: ShardController): Promise<ShardChange> {
     const { controllers, groupsInUse } = this.#world;
     const others = [...controllers, ...Object.values(this.#world.groups(...groupsInUse)).flat(), "127.0.0.1:9"];
@@ -244,8 +247,8 @@ export class ShardOperators {
       // The controller did not reply. The group must still be replaced.
       if (!(error instanceof ClerkError)) throw error;
     }
-    // The number is now unusable. Give the group up, so that groups that lose a shard received from it do not look for
-    // a copy there. The others may have left in the meantime, and one must be present to take over.
+    // The group number is now unusable. Give the group up, so that no group later looks there for a copy of a lost
+    // shard. The other groups may have left in the meantime, and at least one must be present to take over.
     while (!await this.giveUp(controller, group, new Set())) await this.#tryChange(controller);
     this.#world.turnOff(group);
     this.#world.replace(group);
@@ -256,8 +259,8 @@ export class ShardOperators {
     const world = this.#world;
     const witness = await world.witness();
     const others = world.groupsInUse.filter((other) => other !== group);
-    // Its last shards either arrived without being acknowledged, or did not arrive and are not fetched by another group
-    // before it returns.
+    // The shards last assigned to the group may have arrived without being acknowledged. Or they may not have arrived,
+    // and no other group fetches them before the lost group returns.
     const [isUnacknowledged, isUnfetched] = this.#random.pick([[false, false], [true, false], [false, true]]);
     const unite = isUnfetched ? world.separate(others) : () => {};
     const heal = isUnacknowledged
@@ -345,7 +348,10 @@ export class ShardOperators {
     return false;
   }
 
-  /** Returns the shards that a group serves or keeps a copy of; all shards if any of its servers is down. */
+  /**
+   * Returns the shards that a group serves or keeps a copy of. Returns all shards if any of the group's servers is
+   * down.
+   */
   shardsAt(group: GroupId): Set<number> {
     const servers = this.#world.namesOf(group).map((name) => this.#world.server(name));
     if (servers.includes(undefined)) return new Set(Array.from({ length: this.#plan.shardCount }, (_, at) => at));

@@ -23,7 +23,10 @@ export interface ShardPlan {
   readonly pieceBytes: number;
   /** Duration of the fault phase, in milliseconds of virtual time. */
   readonly chaosMs: number;
-  /** Numbers of clients, of read-only clients among them, and of keys in use at a time (fewer than ten). */
+  /**
+   * The number of clients, the number of read-only clients among them, and the number of keys in use at a time (fewer
+   * than ten).
+   */
   readonly clients: number;
   readonly readers: number;
   readonly keys: number;
@@ -41,7 +44,7 @@ export interface ShardPlan {
   readonly forgetsGroup: boolean;
   /** Whether the run ends by giving up a group that has not yet fetched its shards. */
   readonly givesUpNewOwner: boolean;
-  /** Share of the operators' actions that are mistakes. */
+  /** Fraction of the operators' actions that are mistakes. */
   readonly clumsiness: number;
   /** Faults per minute. */
   readonly kills: number;
@@ -74,7 +77,7 @@ export function drawShardPlan(random: SeededRandom, chaosMs: number): ShardPlan 
   }].filter(() => random.chance(0.3));
   const clients = 2 + random.integer(4);
   const { paddingBytes, pieceBytes } = random.pick(sizes);
-  // Needs more shards than a group fetches concurrently, and a third group to take them over.
+  // This case needs more shards than a group fetches concurrently, and a third group to take them over.
   const outlivesDeadGroup = random.chance(0.25);
   const plan = {
     groups: outlivesDeadGroup || random.chance(0.5) ? [1, 2, 3] : [1, 2],

@@ -1,6 +1,6 @@
 /**
- * Reads of all shards in the sharded swarm: `scan`, which is what `shards export` calls, `count`, `sizes` and backups. Each must
- * contain every write that was acknowledged before it began.
+ * Reads that cover all shards in the sharded swarm: `scan` (which `shards export` calls), `count`, `sizes` and backups.
+ * Each result must contain every write that was acknowledged before the read began.
  *
  * @module
  */
@@ -32,7 +32,7 @@ export class ShardSurveys {
   readonly #clients: ShardClients;
   readonly #random: SeededRandom;
   readonly #findings: Finding[] = [];
-  /** The largest number of keys that a finished read has seen; clients delete none. */
+  /** The largest number of keys that a finished read has seen. Clients never delete keys. */
   #seenKeys = 0;
 
   constructor(simulation: Simulation, world: ShardedWorld, clients: ShardClients) {

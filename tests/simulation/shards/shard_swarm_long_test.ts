@@ -1,4 +1,4 @@
-/** A small swarm of sharded stores for every change; `deno task sim --shards` runs a large one. */
+/** A small swarm of sharded stores, to be run on every change. `deno task sim --shards` runs a large swarm. */
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { Violation } from "../violation.ts";
@@ -41,7 +41,7 @@ Deno.test("a sharded store may take long to settle, but must keep making progres
     await controller.join(world.groups(1, 2));
     const clerk = world.clerk();
     await clerk.put("key", "x".repeat(50_000));
-    // Faster than the shard can follow.
+    // Reassign the shard faster than it can move.
     for (let turn = 0; turn < 12; turn++) await controller.move(0, 1 + turn % 2);
     const number = (await controller.query())?.number ?? 0;
     const startedMs = simulation.nowMs;

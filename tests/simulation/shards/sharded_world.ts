@@ -65,7 +65,7 @@ export class ShardedWorld {
   readonly #retired = new Set<GroupId>();
   #clients = 0;
 
-  /** Does not start any server. */
+  /** Creates the store without starting any server. */
   constructor(simulation: Simulation, options: ShardedWorldOptions) {
     this.#simulation = simulation;
     this.#options = options;
@@ -178,7 +178,7 @@ export class ShardedWorld {
     return await shardsBackupOf({ info: { ...origin, last, clusterTimeMs, bytes: bytes.length }, chunks: read }, "it");
   }
 
-  /** Restores a backup of all shards into groups; they and the controller must be empty. */
+  /** Restores a backup of all shards into the given groups. The groups and the controller must be empty. */
   async restoreShards(backup: ShardsBackup, ...groups: readonly GroupId[]): Promise<void> {
     const platform = this.#simulation.process(`${this.#prefix}client ${++this.#clients}`).start();
     const listen = `127.0.0.1:${this.#firstPort + 99}`;
