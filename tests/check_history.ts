@@ -1,8 +1,8 @@
 /**
  * `deno task check-history FILE [--html OUT] [--max-steps N] [--max-seconds N]`: checks a history for linearizability.
  *
- * Prints the verdict. Exit status: 0 linearizable, 1 not linearizable, 2 undecided (not a pass), 3 the history or the command
- * line cannot be read.
+ * Prints the verdict. The exit status is 0 if the history is linearizable, 1 if it is not, and 2 if the check is
+ * undecided, which does not count as a pass. The status is 3 if the history or the command line cannot be read.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * `deno task check:types`: type checks the source, the tools, the examples and the programs behind the tasks. Tests are not
- * type checked; a test about types checks its own file.
+ * `deno task check:types` type checks the source, the tools, the examples and the programs that the tasks run. Tests
+ * are not type checked here. `types_long_test.ts` checks the tests that make assertions about types.
  *
  * @module
  */

@@ -1,4 +1,4 @@
-/** `deno task test` runs what it is given, and nothing else. */
+/** Tests that `deno task test` runs the files that it is given, and nothing else. */
 import { assertEquals, assertMatch } from "@std/assert";
 
 async function task(...args: string[]) {
@@ -11,7 +11,7 @@ async function task(...args: string[]) {
   return { code, text: new TextDecoder().decode(stdout) };
 }
 
-Deno.test("deno task test FILE: runs only that file, even a long one, and exits with its result", async () => {
+Deno.test("deno task test FILE: runs only that file, even if it is a long test, and exits with its result", async () => {
   const directory = await Deno.makeTempDir({ prefix: "balsa-run-" });
   try {
     const file = `${directory}/sample_long_test.ts`;

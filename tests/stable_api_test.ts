@@ -1,9 +1,15 @@
-/** The stable API, `mod.ts`, is complete: a program can name every type in its signatures without a low-level import. */
+/**
+ * Tests that the stable API, `mod.ts`, is complete. A program must be able to name every type in the API's signatures
+ * without importing a low-level entry point.
+ */
 import { assert, assertEquals } from "@std/assert";
 
 const root = new URL("../", import.meta.url);
 
-/** Types that stay in the low-level entry points. The types that they mention are not followed. */
+/**
+ * The types that are exported only by the low-level entry points. The test does not follow the types that these
+ * mention.
+ */
 const lowLevel = new Set([
   // Ports, which only tests and custom platforms implement.
   "Clock",
@@ -35,7 +41,7 @@ const lowLevel = new Set([
   "StorableState",
 ]);
 
-/** The names of the types that a node of `deno doc --json` mentions outside its internal and non-public members. */
+/** Yields the names of the types that a node of `deno doc --json` mentions. Skips internal and non-public members. */
 function* mentioned(node: unknown): Generator<string> {
   if (typeof node !== "object" || node === null) return;
   const { typeName, extends: base, accessibility = "public", jsDoc } = node as {

@@ -22,7 +22,10 @@ import {
 } from "./tidy/checks.ts";
 import type { Source } from "./tidy/source.ts";
 
-/** The interface of a node for the upper layers: the replicated state machine, never the driver under it. */
+/**
+ * The files through which the upper layers use a node. They expose the replicated state machine, but not the driver
+ * beneath it.
+ */
 const replicatedMachine = [
   "raft/embed/replicated_state_machine.ts",
   "raft/node/errors.ts",
@@ -34,7 +37,10 @@ const replicatedMachine = [
   "raft/node/value_digest.ts",
 ];
 
-/** Allowed imports. A folder may also import from itself; the most specific row applies; `!` marks an exception. */
+/**
+ * The allowed imports. The most specific row applies to a file. A folder may always import from itself. A leading `!`
+ * excludes an entry.
+ */
 const mayImport: ImportRules = {
   "mod.ts": ["raft/mod.ts", "kv/mod.ts"],
 
@@ -83,7 +89,7 @@ const mayImport: ImportRules = {
     "raft/wire/",
     "raft/node/",
   ],
-  // Assembles a node: the one place that names every concrete class.
+  // This layer assembles a node, so it is the only layer that names every concrete class.
   "raft/embed/": ["raft/", "!raft/service/", "!raft/replicate/", "!raft/admin/", "!raft/testing/"],
   "raft/embed/replicated_state_machine.ts": [
     "raft/node/",
@@ -108,7 +114,7 @@ const mayImport: ImportRules = {
     "raft/wire/limits.ts",
     "raft/monitoring/events.ts",
   ],
-  // A program's own state and commands, as a machine that the service layer serves.
+  // This layer turns a program's own state and commands into a state machine that the service layer serves.
   "raft/replicate/": [
     "raft/service/",
     "raft/embed/open.ts",
@@ -171,7 +177,7 @@ const mayImport: ImportRules = {
 
   // Builds for Node, Bun and web pages.
   "tools/": ["web/tape.ts", "package.json"],
-  // A release has one module per export, and needs the names that each exports.
+  // A release has one module per entry point, so the build needs the names that each entry point exports.
   "tools/release.ts": ["tools/", "raft/mod.ts", "kv/mod.ts", "raft/testing/mod.ts"],
   // The playground, the live page and the trace replay. Like a test, they inspect the core.
   "web/": ["mod.ts", "raft/"],
@@ -191,7 +197,7 @@ const mayImportPackages: ImportRules = {
   "raft/core/": [],
   "kv/": ["node:"],
   "mapreduce/": ["node:"],
-  // With "jsr:" in front: a program run from a URL has no import map.
+  // The specifiers include "jsr:", because a program that is run from a URL has no import map.
   "shell/": ["node:", "jsr:@cliffy/command@", "jsr:@std/cli@", "jsr:@std/encoding@"],
   "tools/": ["node:", "npm:esbuild@", "npm:marked@"],
   "tools/release.ts": ["npm:esbuild@", "npm:rollup@", "npm:rollup-plugin-dts@", "npm:typescript@"],
@@ -208,7 +214,7 @@ const banned: Record<string, RegExp> = {
     /\b(?:await|async|Promise|Deno|Date|performance|console|crypto|setTimeout|setInterval|setImmediate|queueMicrotask|fetch|Math\.random)\b/,
   // Only the core's tests may inspect its state.
   "raft/node/": /\braft\.state\b/,
-  // Published code must work without the stand-ins.
+  // Published code must work without the stand-ins for JSR packages.
   "mod.ts": /without_jsr/,
   "raft/": /without_jsr/,
   "kv/": /without_jsr/,
@@ -297,11 +303,11 @@ Deno.test("tidy: files referenced in comments and docs exist", () => {
   assertEquals(missingFiles(texts, externalFiles), []);
 });
 
-Deno.test("tidy: files are short", () => {
+Deno.test("tidy: no file exceeds the length limit", () => {
   assertEquals(longFiles(sources, maxLinesOfCodeInFile), []);
 });
 
-Deno.test("tidy: functions are short", () => {
+Deno.test("tidy: no function exceeds the length limit", () => {
   assertEquals(longFunctions(sources, maxLinesInFunction), []);
 });
 

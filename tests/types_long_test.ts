@@ -1,4 +1,6 @@
-/** Tests run without the type checker. Those that assert something about types are checked here. */
+/**
+ * Tests normally run without the type checker. This test type checks the test files that make assertions about types.
+ */
 import { assertEquals } from "@std/assert";
 import { configFlags } from "./support/deno_config.ts";
 

@@ -1,6 +1,6 @@
 /**
  * A node process that takes snapshots frequently. If its first argument is `unsynced`, it loses all unsynced writes
- * when it is killed; see `unsynced_file_system.ts`.
+ * when it is killed (see `unsynced_file_system.ts`).
  *
  * @module
  */
@@ -17,7 +17,7 @@ await KvServer.start({
     console.error(`${settings.id} has stopped: ${reason}`);
     Deno.exit(1);
   }),
-  // Small, so that segments and snapshots are created and deleted often.
+  // The limit is small, so that segments and snapshots are created and deleted often.
   maxRaftState: 100_000,
   ...(kind === "unsynced"
     ? { platform: { ...realPlatform, fileSystem: (directory: string) => new UnsyncedFileSystem(directory) } }

@@ -8,19 +8,19 @@ import { runCrashCampaign } from "./crash_campaign.ts";
 import { runIoCampaign } from "./io_campaign.ts";
 import { UnsyncedFileSystem } from "./unsynced_file_system.ts";
 
-Deno.test("8 kills under load: nothing acknowledged is lost, and the history is linearizable", async () => {
+Deno.test("after 8 kills under load, no acknowledged write is lost, and the history is linearizable", async () => {
   const { acknowledged, problems } = await runCrashCampaign({ kills: 8, powerLosses: 0, seed: 1 });
   assertEquals(problems, []);
   assert(acknowledged > 100, `only ${acknowledged} writes`);
 });
 
-Deno.test("2 power losses of the whole cluster: nothing acknowledged is lost, and the history is linearizable", async () => {
+Deno.test("after 2 power losses of the whole cluster, no acknowledged write is lost, and the history is linearizable", async () => {
   const { acknowledged, problems } = await runCrashCampaign({ kills: 0, powerLosses: 2, seed: 1 });
   assertEquals(problems, []);
   assert(acknowledged > 40, `only ${acknowledged} writes`);
 });
 
-Deno.test("EIO and ENOSPC at every 37th of the first 500 file operations: the node stops or continues, and nothing is lost", async () => {
+Deno.test("if a file operation fails with EIO or ENOSPC, no acknowledged write is lost (every 37th of the first 500 operations)", async () => {
   const { injected, stopped, survived, problems } = await runIoCampaign({ from: 3, to: 500, step: 37 });
   assertEquals(problems, []);
   assert(injected === 28 && stopped > 0 && survived > 0, `${injected}, ${stopped}, ${survived}`);

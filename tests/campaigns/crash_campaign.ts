@@ -14,11 +14,11 @@ import { until } from "../support/until.ts";
 export interface CrashCampaign {
   /** The number of times that a single process is killed with SIGKILL. */
   readonly kills: number;
-  /** The number of times that all nodes lose power, and with it their unsynced writes. */
+  /** The number of times that all nodes lose power, which discards their unsynced writes. */
   readonly powerLosses: number;
-  /** Determines the timing and the victims. */
+  /** The seed that determines when faults happen and which nodes they hit. */
   readonly seed: number;
-  /** How to start the nodes; by default they run `campaign_node.ts`. */
+  /** How to start the nodes. By default they run `campaign_node.ts`. */
   readonly nodes?: ProcessClusterOptions;
   /** Called after each fault. */
   readonly onProgress?: (done: number, acknowledged: number) => void;
@@ -26,11 +26,11 @@ export interface CrashCampaign {
 
 /** The result of a campaign. */
 export interface CrashReport extends LoadReport {
-  /** Processes killed individually. */
+  /** The number of processes that were killed individually. */
   readonly kills: number;
-  /** How many of those were leaders. */
+  /** The number of killed processes that were leaders. */
   readonly leaderKills: number;
-  /** Power losses of the whole cluster. */
+  /** The number of power losses of the whole cluster. */
   readonly powerLosses: number;
 }
 
@@ -38,15 +38,15 @@ export interface CrashReport extends LoadReport {
 const maxPauseMs = 400;
 
 /**
- * Before every second kill, this many writes must be acknowledged since the last one: killing an idle node proves
- * nothing.
+ * The number of writes that must be acknowledged since the previous fault before every second kill and before each
+ * power loss. Killing an idle node would prove nothing.
  */
 const writesBefore = 30;
 
 /** Maximum downtime of a killed node, in milliseconds. */
 const maxAwayMs = 300;
 
-/** See `campaign_node.ts`. */
+/** Returns the command line that runs `campaign_node.ts`. */
 function commandLine(kind: "real" | "unsynced", settings: NodeSettings): string[] {
   const script = new URL("./campaign_node.ts", import.meta.url).href;
   return ["run", "--quiet", "--no-prompt", "--no-config", "--no-lock", "-A", script, kind, ...toArguments(settings)];

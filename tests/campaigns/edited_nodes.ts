@@ -1,7 +1,8 @@
 /**
  * Upgrades and kills real `replicate()` processes under load: `edited_nodes.ts OLD_CHECKOUT SECONDS`.
  *
- * 1. The nodes are upgraded from an older release to this one, one at a time; one of them is temporarily rolled back.
+ * 1. The nodes are upgraded from an older release to the current release, one at a time. One node is temporarily rolled
+ *    back.
  * 2. Then the leader is killed every two seconds and restarted with another version of the program.
  *
  * At the end, each acknowledged call must have been applied exactly once, and all replicas must be equal.
@@ -18,7 +19,8 @@ interface Calls {
 }
 
 /**
- * The program of a node. From version 1 on its command is nondeterministic, which the old log format does not allow.
+ * The program of a node. In program versions 1 and later the command is nondeterministic, which the old log format does
+ * not allow.
  */
 const program = (checkout: string): string => `
 import { replicate } from "file://${checkout}/mod.ts";
@@ -138,7 +140,7 @@ try {
 } catch (error) {
   problems.push(String(error));
 } finally {
-  // Rejects if a node has exited on its own.
+  // The disposal rejects if a node has exited on its own.
   await nodes[Symbol.asyncDispose]().catch((error) => problems.push(String(error)));
 }
 console.log(

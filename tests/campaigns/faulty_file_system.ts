@@ -18,7 +18,7 @@ const messages: Readonly<Record<Errno, string>> = {
 export class FaultyFileSystem implements FileSystem {
   /** See {@link FileSystem.directory}. */
   readonly directory: string;
-  /** The operation that failed, such as `write wal-….log`; empty until then. */
+  /** The operation that failed, such as `write wal-….log`. Empty until the failure happens. */
   hit = "";
   readonly #real: RealFileSystem;
   readonly #errno: Errno;

@@ -1,7 +1,7 @@
 /**
- * Runs a node on real files and fails one file operation per run: the first, the second and so on. The node must either
- * stop, or reject the call with a typed error and continue. Afterwards the directory must contain every acknowledged
- * write.
+ * Runs a node on real files, and makes one file operation fail in each run: the first operation in the first run, the
+ * second in the second run, and so on. The node must either stop, or reject the call with a typed error and continue.
+ * Afterwards the directory must contain every acknowledged write.
  *
  * @module
  */
@@ -12,15 +12,15 @@ import { Journal } from "../raft/node/support/journal.ts";
 
 /** The result of a campaign. */
 export interface IoReport {
-  /** Runs with an injected failure: one per operation and error. */
+  /** The number of runs with an injected failure. There is one run for each combination of operation and error. */
   readonly injected: number;
-  /** Runs in which the node did not start. */
+  /** The number of runs in which the node did not start. */
   readonly notStarted: number;
-  /** Runs in which the node stopped. */
+  /** The number of runs in which the node stopped. */
   readonly stopped: number;
-  /** Runs in which the node continued. */
+  /** The number of runs in which the node continued. */
   readonly survived: number;
-  /** Writes that were acknowledged and found afterwards. */
+  /** The number of writes that were acknowledged and found afterwards. */
   readonly acknowledged: number;
   /** The violations that were found. */
   readonly problems: readonly string[];
@@ -34,7 +34,10 @@ const padding = "x".repeat(100);
 
 type Outcome = "notStarted" | "stopped" | "survived" | "notReached";
 
-/** Fails each of the operations `from`, `from + step` and so on up to `to`, once with each error. */
+/**
+ * Injects a failure into the operations numbered `from`, `from + step` and so on up to `to`. Each operation fails once
+ * with each error.
+ */
 export async function runIoCampaign(
   { from, to, step }: { readonly from: number; readonly to: number; readonly step: number },
 ): Promise<IoReport> {

@@ -12,8 +12,8 @@ import { Ledger } from "../simulation/ledger.ts";
 const loops = 12;
 
 /**
- * The number of keys in use at a time. Every second key is append-only, so all of its acknowledged writes must be
- * visible.
+ * The number of keys in use at a time. Every second key is only appended to, so all acknowledged writes to such a key
+ * must remain visible.
  */
 const keysInUse = 8;
 
@@ -25,11 +25,11 @@ const epochMs = 1_000;
 
 /** The result of a workload. */
 export interface LoadReport {
-  /** Writes that were acknowledged. */
+  /** The number of writes that were acknowledged. */
   readonly acknowledged: number;
-  /** Writes whose outcome is unknown. */
+  /** The number of writes whose outcome is unknown. */
   readonly unknown: number;
-  /** Reads that succeeded. */
+  /** The number of reads that succeeded. */
   readonly reads: number;
   /** The violations that were found: lost or duplicated writes, or a history that is not linearizable. */
   readonly problems: readonly string[];
@@ -54,7 +54,7 @@ export class Load {
     this.#running = Array.from({ length: loops }, () => this.#run());
   }
 
-  /** Writes acknowledged so far. */
+  /** The number of writes acknowledged so far. */
   get acknowledged(): number {
     return this.#acknowledged;
   }

@@ -3,8 +3,9 @@
  *
  *     deno task kill-campaign [--kills N] [--power-losses N] [--io-operations N] [--seed S]
  *
- * If none of the three counts is given, it runs 200 kills and 20 power losses of the whole cluster, and fails each of
- * the first 500 file operations of a workload with EIO and with ENOSPC. Exits with code 1 if it finds a violation.
+ * If none of the three counts is given, the task runs 200 kills and 20 power losses of the whole cluster. It also makes
+ * each of the first 500 file operations of a workload fail, once with EIO and once with ENOSPC. The exit code is 1 if a
+ * violation is found.
  *
  * @module
  */

@@ -17,7 +17,7 @@ class Content {
   synced: Uint8Array<ArrayBuffer> = new Uint8Array();
   /** The file's name in the real directory, or null if it has no durable entry yet. */
   durableName: string | null;
-  /** The offset of the first unsynced change; Infinity if there is none. */
+  /** The offset of the first unsynced change, or Infinity if all changes are synced. */
   dirtyFrom = Infinity;
 
   constructor(bytes: Uint8Array<ArrayBuffer>, durableName: string | null) {

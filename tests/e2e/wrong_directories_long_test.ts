@@ -6,7 +6,7 @@
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { Machines } from "../support/machines.ts";
 
-Deno.test("first a peer address and then a data directory belong to a node of the same name in another cluster", async () => {
+Deno.test("using the address or data directory of a node with the same name in another cluster damages neither cluster", async () => {
   await using machines = new Machines("n1", "n2", "n3");
   await using others = new Machines("n2");
   others.start("n2");
@@ -16,7 +16,7 @@ Deno.test("first a peer address and then a data directory belong to a node of th
   await machines.put("color", "blue", "n1", "n2", "n3");
   await machines.untilVoters("n1", "n2", "n3");
 
-  // Restart n1 and n3 with the wrong address for n2, and then with the right one.
+  // Restart n1 and n3 with the wrong address for n2, and then with the right address.
   const wrong = machines.peersFlag(["n1", "n2", "n3"], { n2: others.peers.n2 ?? "" });
   for (const name of ["n1", "n3"]) {
     await machines.stop(name);
@@ -58,7 +58,7 @@ Deno.test("first a peer address and then a data directory belong to a node of th
   assertEquals(await others.get("color", "n2"), "red");
 });
 
-Deno.test("cold backups are taken node by node while the cluster keeps running, and later all of them are restored", async () => {
+Deno.test("nodes refuse to start from directory copies taken at different times, but the cluster can be recovered from the newest copy", async () => {
   await using machines = new Machines("n1", "n2", "n3");
   const names = ["n1", "n2", "n3"];
   for (const name of names) machines.start(name);
@@ -89,7 +89,7 @@ Deno.test("cold backups are taken node by node while the cluster keeps running, 
   await machines.untilVoters(...names);
 });
 
-Deno.test("a running node's directory is copied, run as a second process, and put back later", async () => {
+Deno.test("a copy of a running node's directory is rejected, both as a second process and as a later replacement for the original", async () => {
   await using machines = new Machines("n1", "n2", "n3", "spare");
   const names = ["n1", "n2", "n3"];
   const flags = machines.peersFlag(names);
@@ -102,7 +102,8 @@ Deno.test("a running node's directory is copied, run as a second process, and pu
   assertMatch((await machines.exited("second")).log, /it is a copy/);
   machines.start("n2", { flags, listen }, "second");
   assertMatch((await machines.exited("second")).log, /held by process \d+/);
-  // An empty node with the name of a running member waits, and logs the command that would let it take over.
+  // An empty node that has the name of a running member waits. It logs the command that would let it replace that
+  // member.
   machines.start("n2", { flags: machines.peersFlag(names, { n2: listen }), listen, data: "second" }, "second");
   await machines.untilLogged(
     "second",
@@ -118,7 +119,7 @@ Deno.test("a running node's directory is copied, run as a second process, and pu
   const { code, log } = await machines.exited("n2");
   assertEquals(code, 1);
   assertStringIncludes(log, "may lack what n2 has acknowledged since");
-  // Had the copy been accepted, n2 and n3 would have formed a majority that lacks "green".
+  // If the copy had been accepted, n2 and n3 would have formed a majority that lacks "green".
   await Deno.remove(machines.dataDir("n2"), { recursive: true });
   machines.start("n2", { flags });
   machines.start("n3", { flags });

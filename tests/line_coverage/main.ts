@@ -1,6 +1,7 @@
 /**
- * `deno task coverage [TEST…]`: runs tests with V8's coverage, prints the lines of three folders that never ran, and fails if a
- * test fails or a folder has less than 95 %. Arguments replace the default tests, and are passed to `deno test` unchanged.
+ * `deno task coverage [TEST…]` runs tests with V8's coverage, and prints the lines that never ran in the three measured
+ * folders. It fails if a test fails or if a folder's coverage is below 95 %. Any arguments replace the default tests,
+ * and are passed to `deno test` unchanged.
  *
  * @module
  */
@@ -12,7 +13,10 @@ import { configFlags } from "../support/deno_config.ts";
 const folders = ["raft/service/", "raft/replicate/", "kv/"];
 const minPercent = 95;
 
-/** The CI tests that exercise those folders. Mutants run on copies of the sources, so they would add nothing. */
+/**
+ * The CI tests that exercise the measured folders. Mutant tests are excluded, because they run on copies of the sources
+ * and would add no coverage.
+ */
 const defaultTests = [
   "--ignore=tests/simulation/mutants",
   "tests/kv",
@@ -37,7 +41,7 @@ async function outputOf(...args: readonly string[]): Promise<string> {
   return new TextDecoder().decode(stdout).trim();
 }
 
-/** Adds the files of the folders that no test has loaded. */
+/** Adds the files that are in the measured folders but were not loaded by any test. */
 async function withAllFiles(measured: readonly FileCoverage[]): Promise<FileCoverage[]> {
   const files = [...measured];
   for (const folder of folders) {

@@ -6,11 +6,11 @@
 
 /** The coverage of one source file. */
 export interface FileCoverage {
-  /** Relative to the repository root. */
+  /** The file's path, relative to the repository root. */
   readonly path: string;
   /** The number of lines of code. */
   readonly lines: number;
-  /** The line numbers that never ran, ascending. */
+  /** The numbers of the lines that never ran, in ascending order. */
   readonly uncovered: readonly number[];
 }
 
@@ -25,13 +25,18 @@ export function parseLcov(text: string, root: string): FileCoverage[] {
   });
 }
 
-/** Returns the coverage of a file that no test loaded, which LCOV omits. Every line of code counts as uncovered. */
+/**
+ * Returns the coverage of a file that no test loaded. LCOV omits such files. Every line of code counts as uncovered.
+ */
 export function neverLoaded(path: string, source: string): FileCoverage {
   const uncovered = source.split("\n").flatMap((line, at) => /^\s*(?:$|\/\/|\/?\*)/.test(line) ? [] : [at + 1]);
   return { path, lines: uncovered.length, uncovered };
 }
 
-/** Lists the uncovered lines of each file, then the coverage of each folder. Passes if each has at least `minPercent`. */
+/**
+ * Lists the uncovered lines of each file, then the coverage of each folder. The report passes if every folder has at
+ * least `minPercent` coverage.
+ */
 export function report(
   files: readonly FileCoverage[],
   folders: readonly string[],
@@ -46,7 +51,7 @@ export function report(
     }
     const lines = own.reduce((sum, file) => sum + file.lines, 0);
     const covered = lines - own.reduce((sum, file) => sum + file.uncovered.length, 0);
-    // Rounded down, so that a failure never shows as the minimum.
+    // Round down, so that a folder just below the minimum is never shown as reaching it.
     const percent = lines === 0 ? 0 : Math.floor(1000 * covered / lines) / 10;
     const verdict = percent < minPercent ? `, below ${minPercent} %` : "";
     passes &&= verdict === "";

@@ -1,7 +1,7 @@
 import { assertEquals } from "@std/assert";
 import { neverLoaded, parseLcov, report } from "./report.ts";
 
-Deno.test("coverage: LCOV is read, without files outside the repository", () => {
+Deno.test("coverage: parseLcov reads a report and skips files outside the repository", () => {
   const lcov =
     "SF:/repo/kv/a.ts\nFN:1,f\nDA:1,3\nDA:2,0\nDA:4,10\nend_of_record\nSF:/copy/kv/a.ts\nDA:1,0\nend_of_record\n";
   assertEquals(parseLcov(lcov, "/repo/"), [{ path: "kv/a.ts", lines: 3, uncovered: [2] }]);

@@ -1,6 +1,6 @@
 /**
- * Makes `balsa` print its command tree instead of running a command: `deno run --preload command_tree.ts
- * shell/main.ts`. This needs one process, whereas `--help` would need one per command.
+ * Makes `balsa` print its command tree instead of running a command. Use it as `deno run --preload command_tree.ts
+ * shell/main.ts`. This needs only one process, whereas `--help` would need a process for each command.
  *
  * @module
  */

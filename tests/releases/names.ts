@@ -8,7 +8,7 @@
  * ClerkOptions.token                      a property, a getter or an option
  * replicate(options)                      a function
  * balsa put(key, value)                   a command of the shell with its arguments
- * balsa put --servers                     a flag of it
+ * balsa put --servers                     a flag of that command
  * ```
  *
  * `deno run -A tests/releases/names.ts --write` writes the names that are not in any release yet to `next.txt`.
@@ -34,7 +34,7 @@ interface DocParameter {
   readonly kind: "identifier" | "assign" | "rest" | "object" | "array";
   readonly name?: string;
   readonly optional?: boolean;
-  /** The underlying parameter, if this one has a default value. */
+  /** The underlying parameter, if this parameter has a default value. */
   readonly left?: DocParameter;
   /** The underlying parameter, if this is a rest parameter. */
   readonly arg?: DocParameter;
@@ -187,7 +187,8 @@ function parametersIn(line: string): string[] | null {
 }
 
 /**
- * Whether code written for the `listed` signature works with the `current` one: any new parameters must be optional.
+ * Whether code written for the `listed` signature works with the `current` signature. Any new parameters must be
+ * optional.
  */
 function isCompatible(current: string, listed: string): boolean {
   const [found, wanted] = [parametersIn(current), parametersIn(listed)];

@@ -1,5 +1,6 @@
 /**
- * Released names must not disappear: exports, methods, parameters, options, commands and flags. `names.ts` lists them.
+ * Tests that no released name disappears. This covers exports, methods, parameters, options, commands and flags, as
+ * listed by `names.ts`.
  *
  * @module
  */
@@ -11,7 +12,7 @@ import { releases } from "./releases.ts";
 const current = await currentNames();
 
 for (const { name: release, namesHash } of releases) {
-  Deno.test(`names of ${release}: all still exist`, async () => {
+  Deno.test(`names of ${release}: every released name still exists`, async () => {
     const missing = missingNames(await listedNames(release), current);
     if (missing.length === 0) return;
     throw new Error(
@@ -31,7 +32,7 @@ for (const { name: release, namesHash } of releases) {
   });
 }
 
-Deno.test("names since the last release: all still exist", async () => {
+Deno.test("names: every name added since the last release still exists", async () => {
   const missing = missingNames(await listedNames("next"), current);
   if (missing.length === 0) return;
   throw new Error(
@@ -40,7 +41,7 @@ Deno.test("names since the last release: all still exist", async () => {
   );
 });
 
-Deno.test("names: nothing is published by accident", async () => {
+Deno.test("names: every public name is in a list, so that nothing is published by accident", async () => {
   const lists = await Promise.all([...releases.map(({ name }) => name), "next"].map(listedNames));
   const listed = new Set(lists.flat());
   assertEquals(

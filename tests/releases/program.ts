@@ -1,6 +1,6 @@
 /**
- * The `replicate()` program whose state is in the archives. `write.ts` runs it and later releases replay its log, so it
- * must never change.
+ * The `replicate()` program whose state is in the archives. This program must never change, because `write.ts` ran it
+ * and later releases replay its log.
  *
  * @module
  */
@@ -61,7 +61,7 @@ interface Counts {
   padding: string;
 }
 
-/** Returns the program of `write_duplicates.ts`. The size of a call's changes depends on the state. */
+/** Returns the program that `write_duplicates.ts` runs. The amount of data that a call changes depends on the state. */
 export function countingProgram(
   Counted: typeof ReplicatedMap,
 ): { state: () => Counts; commands: { add(state: Counts, id: number): void } } {

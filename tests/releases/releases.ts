@@ -1,14 +1,14 @@
 /**
- * The releases that later ones must stay compatible with. A release with a new storage format or new names adds a row
- * below and two files:
+ * The releases that later releases must stay compatible with. For a release with a new storage format or new names, add
+ * a row below and create two files:
  *
  * ```sh
  * deno run -A tests/releases/write.ts CHECKOUT DIRECTORY   # then: tar czf tests/releases/RELEASE.tgz -C DIRECTORY .
  * deno run -A tests/releases/names.ts --write              # then: git mv tests/releases/next.txt tests/releases/RELEASE.txt
  * ```
  *
- * Its nodes and clients must interoperate with later ones. `RELEASE.js.gz` bundles them, so that tests need no
- * checkout:
+ * The nodes and clients of a release must interoperate with those of later releases. `RELEASE.js.gz` bundles them, so
+ * that the tests need no checkout of that release:
  *
  * ```sh
  * echo 'export { Clerk, KvServer } from "CHECKOUT/mod.ts";' > RELEASE.ts
@@ -20,9 +20,9 @@
 
 /** A release. Its data is in `NAME.tgz`, and the names that it added are in `NAME.txt`. */
 export interface Release {
-  /** Its commit. */
+  /** The release's commit hash. */
   readonly name: string;
-  /** SHA-256 of the list of names, which never changes. */
+  /** The SHA-256 hash of the release's list of names. The list must never change. */
   readonly namesHash: string;
 }
 

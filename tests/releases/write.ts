@@ -30,7 +30,7 @@ const {
 
 /** These addresses are stored in the data as the members' addresses. */
 const address = (n: number): string => `127.0.0.1:${24900 + n}`;
-/** Small enough that the data contains a snapshot followed by log entries. */
+/** The limit is small, so that the data contains a snapshot followed by log entries. */
 const maxRaftState = 20_000;
 const onEvent = (): void => {};
 

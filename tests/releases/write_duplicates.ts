@@ -26,7 +26,10 @@ const { Session } = await load("raft/service/session_table.ts");
 
 const address = "127.0.0.1:24909";
 
-/** Returns the data directory after the first duplicate of this kind, or null if the seed produces none. */
+/**
+ * Runs until a duplicate of this kind occurs, and returns the data directory. Returns null if the seed produces no such
+ * duplicate.
+ */
 async function provoke(kind: string, seed: number) {
   const disk = { capacityBytes: 5e6, sync: { minMs: 1, maxMs: 4, stallProbability: 0.05, stallMs: 1_000 } };
   using simulation = new Simulation({ seed, disk });
@@ -42,7 +45,7 @@ async function provoke(kind: string, seed: number) {
   return await simulation.run(async () => {
     const program = countingProgram(ReplicatedMap);
     const options = { id: "n1", listen: address, peers: { n1: address }, dataDir: "data", maxRaftState: 200_000 };
-    // Some shifted snapshots grow without bound and fill the disk.
+    // Some snapshots of the `shifted` kind grow without bound and fill the disk.
     const onEvent = ({ event }: { event: string }) => event === "snapshotFailed" && simulation.scheduler.fail(event);
     const node = await replicate({ ...options, ...program, platform: process.start(), onEvent });
     const clients = Array.from({ length: 8 }, (_, at) => simulation.process(`client${at}`));

@@ -15,7 +15,7 @@ interface Incoming {
   readonly params?: { readonly type?: string; readonly entry?: { readonly level: string } };
 }
 
-/** Returns the WebSocket address of the browser's first page; null while it is starting. */
+/** Returns the WebSocket address of the browser's first page, or null while the browser is starting. */
 async function pageAddress(profile: string): Promise<string | null> {
   const [port = "", path = ""] = (await Deno.readTextFile(`${profile}/DevToolsActivePort`).catch(() => "")).split("\n");
   if (path === "") return null;
@@ -40,7 +40,7 @@ export class BrowserPage implements AsyncDisposable {
     socket.onclose = () => this.#calls.forEach((resolve) => resolve({ error: "Chromium has closed the connection" }));
   }
 
-  /** Starts Chromium with an empty page. Rejects if it is not installed. */
+  /** Starts Chromium with an empty page. Rejects if Chromium is not installed. */
   static async start(): Promise<BrowserPage> {
     await using resources = new AsyncDisposableStack();
     const profile = resources.adopt(await Deno.makeTempDir({ prefix: "balsa-chromium-" }), removeProfile);
@@ -61,12 +61,12 @@ export class BrowserPage implements AsyncDisposable {
   /** Loads an address in a new document. */
   async open(address: string): Promise<void> {
     for (const domain of ["Runtime", "Log"]) await this.#call(`${domain}.enable`, {});
-    // Navigate away first, because a change of only the fragment would keep the document.
+    // Navigate away first, because the browser would keep the document if only the URL fragment changed.
     await this.#call("Page.navigate", { url: "about:blank" });
     await this.#call("Page.navigate", { url: address });
   }
 
-  /** Returns the value of an expression in the page. Rejects if it throws. */
+  /** Evaluates an expression in the page and returns its value. Rejects if the expression throws. */
   async evaluate(expression: string): Promise<unknown> {
     const { result } = await this.#call("Runtime.evaluate", { expression, returnByValue: true });
     if (result?.exceptionDetails !== undefined) {

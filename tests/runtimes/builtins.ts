@@ -1,7 +1,7 @@
 /**
  * Finds uses of built-ins that a runtime does not support yet. TypeScript resolves each name in the sources. MDN's
- * compatibility data gives the first runtime version that supports it; for Node's modules, the `@since` tags of their
- * types do.
+ * compatibility data gives the first runtime version that supports the name. For Node's modules, that version comes
+ * from the `@since` tags in their type declarations.
  *
  * @module
  */
@@ -11,7 +11,7 @@ import ts from "npm:typescript@6.0.3";
 /** The oldest supported version of each runtime, keyed by MDN's name for the runtime. */
 export type Oldest = Readonly<Partial<Record<"deno" | "nodejs" | "bun", string>>>;
 
-/** A node of MDN's data: its members, and its support information under `__compat`. */
+/** A node in MDN's data tree. It holds a feature's members, and the feature's support information under `__compat`. */
 interface Feature {
   readonly [name: string]: Feature | undefined;
 }
@@ -23,10 +23,13 @@ interface Support {
 const { javascript, api } = compatibility as unknown as Record<string, Feature>;
 const places = [javascript?.["builtins"], api];
 
-/** Later than every version. */
+/** A version number that is later than every real version. */
 const never = "9999";
 
-/** Importing this package would replace Deno's own Node types in all tests, so it is fetched separately. */
+/**
+ * The package with Node's types. It is fetched separately, because importing it would replace Deno's own Node types in
+ * all tests.
+ */
 const nodeTypes = "@types/node@26.6.12";
 /** Deno's npm cache keeps packages side by side, with one directory per version. */
 const nodeLib = `${ts.getDefaultLibFilePath({}).replace(/typescript.*/, "")}${nodeTypes.replace(/@(?=\d)/, "/")}/`;
@@ -68,7 +71,8 @@ function isLater(a: string, b: string): boolean {
 }
 
 /**
- * Returns the first version of a runtime that has a global or an interface member, or null if MDN has no data on it.
+ * Returns the first version of a runtime that supports a global or an interface member. Returns null if MDN has no data
+ * on that name.
  */
 function addedIn(runtime: string, names: readonly string[]): string | null {
   for (const place of places) {
@@ -92,7 +96,10 @@ function ownerOf({ parent }: ts.Declaration): string {
   );
 }
 
-/** Returns the runtimes whose oldest version lacks a declaration, each with the version that added it. */
+/**
+ * Returns the runtimes whose oldest supported version lacks a declaration, each with the version that added the
+ * declaration.
+ */
 function lacking(declaration: ts.Declaration, name: string, oldest: Oldest): string[] {
   if (declaration.getSourceFile().fileName.startsWith(nodeLib)) {
     const since = ts.getJSDocTags(declaration).find(({ tagName }) => tagName.text === "since")?.comment;
@@ -120,9 +127,9 @@ function builtinOf(node: ts.Identifier, checker: ts.TypeChecker): readonly ts.De
 }
 
 /**
- * Returns the built-ins that the modules or their imports use and that a runtime lacks, each as `FILE: NAME needs
- * RUNTIME VERSION`. `oldestFor` returns the runtimes that a file must support. `virtualFiles` supplies files that are
- * not on disk.
+ * Returns the built-ins that a runtime lacks although the modules or their imports use them. Each result has the form
+ * `FILE: NAME needs RUNTIME VERSION`. `oldestFor` returns the runtimes that a file must support. `virtualFiles`
+ * supplies files that are not on disk.
  */
 export async function missingBuiltins(
   modules: readonly string[],

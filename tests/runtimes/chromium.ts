@@ -5,10 +5,13 @@
  */
 import { until } from "../support/until.ts";
 
-/** The executable: $CHROMIUM, or else `chromium` on the PATH. */
+/** The Chromium executable. This is $CHROMIUM if it is set, and otherwise `chromium` on the PATH. */
 export const chromium: string = Deno.env.get("CHROMIUM") ?? "chromium";
 
-/** Whether to skip tests that need Chromium: true if it is missing, unless REQUIRE_CHROMIUM is set, as it is in CI. */
+/**
+ * Whether to skip tests that need Chromium. They are skipped if Chromium is missing, unless REQUIRE_CHROMIUM is set, as
+ * it is in CI.
+ */
 export async function skipsChromium(): Promise<boolean> {
   if (Deno.env.has("REQUIRE_CHROMIUM")) return false;
   const version = new Deno.Command(chromium, { args: ["--version"], stdout: "null", stderr: "null" });
@@ -29,7 +32,8 @@ export const flags: readonly string[] = [
 ];
 
 /**
- * Runs a module in a page, and returns the string that it passes to `send`. It can import `library` as "./library.js".
+ * Runs a module in a page, and returns the string that the module passes to `send`. The module can import `library` as
+ * "./library.js".
  */
 export async function runInChromium(library: string, module: string): Promise<string> {
   const { promise, resolve } = Promise.withResolvers<string>();
@@ -63,7 +67,8 @@ export async function runInChromium(library: string, module: string): Promise<st
 }
 
 /**
- * Retries until the profile is removed: the browser's child processes outlive the main process and keep writing to it.
+ * Removes a browser profile. It retries until the removal succeeds, because the browser's child processes outlive the
+ * main process and keep writing to the profile.
  */
 export async function removeProfile(profile: string): Promise<void> {
   await until("Chromium to exit", () => Deno.remove(profile, { recursive: true }).then(() => true, () => false));

@@ -17,7 +17,7 @@ import { networkContract } from "../raft/ports/network_contract.ts";
 const [, , directory = "", ...ports] = process.argv;
 const files = { cert: `${directory}/node.crt`, key: `${directory}/node.key`, ca: `${directory}/ca.crt` };
 
-/** `docs/tls.md` lists the runtimes that support certificates. The others must report an error. */
+/** The certificates, if this runtime supports them (see `docs/tls.md`). Any other runtime must report an error. */
 const tls = isDenoBefore("2.8") ? undefined : files;
 
 if (tls === undefined) {
@@ -34,7 +34,7 @@ if (tls === undefined) {
   }));
 }
 
-Deno.test("three nodes with certificates, tokens, metrics and a versionstamped key", async () => {
+Deno.test("certificates, tokens, metrics and versionstamped keys work on a three-node cluster", async () => {
   const peers = Object.fromEntries(ports.map((port, at) => [`n${at + 1}`, `127.0.0.1:${port}`]));
   const addresses = Object.values(peers);
   const security = tls === undefined ? {} : { tls };

@@ -1,6 +1,6 @@
 /**
- * Runs the suites that do not need Deno on the current runtime: the file system, network and storage contracts, state
- * machines, tokens, HTTP, and a cluster with certificates. See `cluster.ts` for the arguments.
+ * Runs, on the current runtime, the suites that do not depend on Deno. They cover the file system, network and storage
+ * contracts, state machines, tokens, HTTP, and a cluster with certificates. See `cluster.ts` for the arguments.
  *
  * @module
  */

@@ -2,10 +2,10 @@
  * `deno task runtimes [--seeds N]`: tests the same sources on all supported runtimes, including the oldest, and in
  * Chromium.
  *
- * The package is built and installed as a user would install it, along with the runtimes from the npm registry. Each
- * runtime runs the programs of the documentation, the suites of `contracts.ts`, and nodes that are killed under load.
- * Then a cluster runs whose nodes switch runtime at every start. Finally, simulation seeds must produce the same traces
- * on all runtimes.
+ * The package is built and installed as a user would install it. The runtimes are installed from the npm registry. Each
+ * runtime runs the programs from the documentation, the suites in `contracts.ts`, and nodes that are killed under load.
+ * Next, the task runs a cluster whose nodes switch to another runtime at every start. Finally, it checks that
+ * simulation seeds produce the same traces on all runtimes.
  *
  * @module
  */
@@ -28,7 +28,7 @@ import { TestCertificates } from "../support/certificates.ts";
 interface Runtime {
   readonly name: string;
   readonly program: string;
-  /** Whether it supports `await using`, which the README's programs need. */
+  /** Whether the runtime supports `await using`, which the README's programs need. */
   readonly supportsUsing: boolean;
 }
 
@@ -142,7 +142,7 @@ async function tryRuntime({ name, program, supportsUsing }: Runtime): Promise<vo
   await killNodes(name, () => program);
 }
 
-/** Checks that a program that closes nothing exits promptly, but not while it has an active watch. */
+/** Checks that a program that never closes its clients exits promptly, unless it has an active watch. */
 async function tryUnclosedHandles({ name, program }: Runtime): Promise<void> {
   const [store = "", state = ""] = freePorts(2).map((port) => `127.0.0.1:${port}`);
   const node = (listen: string) => ({

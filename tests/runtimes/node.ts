@@ -7,5 +7,5 @@ import process from "node:process";
 import { KvServer } from "../../mod.ts";
 
 const { id, listen, peers, dataDir } = JSON.parse(process.argv[2] ?? "");
-// Small, so that segments and snapshots are created and deleted often.
+// The Raft state limit is small, so that segments and snapshots are created and deleted often.
 await KvServer.start({ id, listen, peers, dataDir, maxRaftState: 100_000 });

@@ -20,7 +20,7 @@ async function inTime(run: () => Promise<void>): Promise<void> {
   await Promise.race([(async () => await run())(), promise]).finally(() => clearTimeout(timer));
 }
 
-/** Runs all tests sequentially, and returns their number and the failures. */
+/** Runs all tests sequentially, and returns the number of tests and the failures. */
 export async function runTests(): Promise<{ readonly count: number; readonly failures: readonly string[] }> {
   const failures: string[] = [];
   for (const { name, run } of tests) {

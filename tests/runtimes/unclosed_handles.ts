@@ -66,6 +66,6 @@ const parts: Record<string, () => Promise<void>> = {
     await Promise.resolve();
   },
 };
-// Not awaited: if the event loop empties during a top-level `await`, the runtime reports an error instead of exiting
-// normally.
+// This call is not awaited. If the event loop becomes empty during a top-level `await`, the runtime reports an error
+// instead of exiting normally.
 void parts[part]?.();

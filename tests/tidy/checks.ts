@@ -15,7 +15,7 @@ function covers(entry: string, path: string): boolean {
   return entry === path || (entry.endsWith("/") && path.startsWith(entry)) || entry === "anything";
 }
 
-/** Imports of files that the rules do not allow. */
+/** Reports file imports that the rules do not allow. */
 export function forbiddenImports(sources: Source[], rules: ImportRules): string[] {
   return sources.flatMap(({ path, text }) => {
     const rule = rowFor(rules, path);
@@ -34,7 +34,7 @@ export function forbiddenImports(sources: Source[], rules: ImportRules): string[
   });
 }
 
-/** Package imports that the rules do not allow. */
+/** Reports package imports that the rules do not allow. */
 export function forbiddenPackages(sources: Source[], rules: ImportRules): string[] {
   return sources.flatMap(({ path, text }) => {
     const rule = rowFor(rules, path);
@@ -49,7 +49,7 @@ export function forbiddenPackages(sources: Source[], rules: ImportRules): string
   });
 }
 
-/** Imports with a computed specifier, which cannot be checked against the rules. */
+/** Reports imports with a computed specifier, because they cannot be checked against the rules. */
 export function computedImports(sources: Source[]): string[] {
   return sources
     // Importing the main module is allowed: its path is only known at run time.
@@ -66,7 +66,7 @@ function graphOf(sources: Source[], { named = false } = {}): Map<string, string[
   }));
 }
 
-/** The cycles of a graph, each as the path around it. */
+/** Returns the cycles of a graph. Each cycle is a list of nodes that starts and ends with the same node. */
 function cyclesOf(graph: ReadonlyMap<string, Iterable<string>>): string[][] {
   const done = new Set<string>();
   const cycles: string[][] = [];
@@ -81,14 +81,14 @@ function cyclesOf(graph: ReadonlyMap<string, Iterable<string>>): string[][] {
   return cycles;
 }
 
-/** Import cycles between files. */
+/** Reports import cycles between files. */
 export function importCycles(sources: Source[]): string[] {
   return cyclesOf(graphOf(sources)).map((cycle) => `Cannot have an import cycle: ${cycle.join(" -> ")}.`);
 }
 
 /**
- * Import cycles between folders. The entries of each directory must form layers, where a subfolder counts as one entry with
- * everything in it. Type imports count, too.
+ * Reports import cycles between folders. The entries of each directory must form layers. A subfolder and everything in
+ * it count as one entry. Type imports count too.
  */
 export function folderCycles(sources: Source[]): string[] {
   const graph = new Map<string, Map<string, string>>();
@@ -109,7 +109,7 @@ export function folderCycles(sources: Source[]): string[] {
     });
 }
 
-/** Imports of files that do not exist. */
+/** Reports imports of files that do not exist. */
 export function brokenImports(sources: Source[]): string[] {
   const paths = new Set(sources.map(({ path }) => path));
   return [...graphOf(sources)].flatMap(([path, targets]) =>
@@ -118,7 +118,7 @@ export function brokenImports(sources: Source[]): string[] {
   );
 }
 
-/** Files in `folders` that no entry point reaches. */
+/** Reports files in `folders` that are not reachable from any entry point. */
 export function unreachable(sources: Source[], folders: string[], entries: string[]): string[] {
   const graph = graphOf(sources, { named: true });
   const reached = new Set<string>();
@@ -141,7 +141,7 @@ function occurrences({ path }: Source, text: string, pattern: RegExp, message: s
   });
 }
 
-/** Names in code that the rules ban from their folder. */
+/** Reports uses of names that the rules ban from a folder. */
 export function bannedNames(sources: Source[], rules: Record<string, RegExp>): string[] {
   return Object.entries(rules).flatMap(([folder, pattern]) =>
     sources.filter(({ path }) => path.startsWith(folder)).flatMap((source) =>
@@ -150,29 +150,29 @@ export function bannedNames(sources: Source[], rules: Record<string, RegExp>): s
   );
 }
 
-/** Uses of the type `any`. */
+/** Reports uses of the type `any`. */
 export function anyTypes(sources: Source[]): string[] {
   return sources.flatMap((source) =>
     occurrences(source, codeOf(source.text), /(?<![.\w$])any\b(?!\s*[(:?])/, "Cannot use the type any")
   );
 }
 
-/** Tests that are skipped or marked `only`. */
+/** Reports tests that are skipped or marked `only`. */
 export function skippedTests(sources: Source[]): string[] {
   const pattern = /\b(?:Deno\.test|describe|it|test)\s*\.\s*(?:only|skip|ignore)\b|\b(?:ignore|only)\s*:\s*true\b/;
   return sources.flatMap((source) => occurrences(source, codeOf(source.text), pattern, "Cannot skip tests"));
 }
 
-/** Paths that exist on one machine only. */
+/** Reports paths that exist on only one machine. */
 export function machinePaths(sources: Source[]): string[] {
   const pattern = /(?<=^|[\s"'`(=:,[<])\/(?:home|work|tmp|root|Users)\b/;
   return sources.flatMap((source) => occurrences(source, source.text, pattern, "Cannot use a machine-specific path"));
 }
 
 /**
- * References in comments and docs to files that do not exist. A bare file name resolves to the same folder, the root,
- * or the only file with that name. Docs also mention the reader's own files, so in docs only names with a folder are
- * checked, and code blocks are skipped.
+ * Reports references in comments and docs to files that do not exist. A bare file name refers to a file in the same
+ * folder, a file in the root, or the only file with that name. Docs also mention the reader's own files, so the check
+ * skips their code blocks and any names without a folder.
  */
 export function missingFiles(texts: Source[], externalFiles: string[]): string[] {
   const paths = texts.map(({ path }) => path);
@@ -194,7 +194,7 @@ export function missingFiles(texts: Source[], externalFiles: string[]): string[]
   });
 }
 
-/** Files with more lines of code than allowed; comments and empty lines do not count. */
+/** Reports files with more lines of code than allowed. Comments and empty lines do not count. */
 export function longFiles(sources: Source[], maxLines: number): string[] {
   return sources.flatMap(({ path, text }) => {
     const lines = linesOfCode(text);
@@ -204,7 +204,7 @@ export function longFiles(sources: Source[], maxLines: number): string[] {
   });
 }
 
-/** Functions with more lines than allowed. */
+/** Reports functions with more lines than allowed. */
 export function longFunctions(sources: Source[], maxLines: number): string[] {
   return sources.flatMap(({ path, text }) =>
     functionsOf(text).filter(({ lines }) => lines > maxLines).map(({ name, line, lines }) =>

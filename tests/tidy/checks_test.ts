@@ -124,7 +124,7 @@ Deno.test("tidy: references to missing files are found, in comments and in docs"
   }
 });
 
-Deno.test("tidy: long files are found; comments do not count", () => {
+Deno.test("tidy: long files are found, and comments do not count toward their length", () => {
   assertEquals(longFiles([fixture("a.ts", "a();", "// b", "", "/* c", "d */", "e();")], 2), []);
   assertMatch(longFiles([fixture("a.ts", "a();", "b();", "c();")], 2)[0] ?? "", /^a\.ts: Cannot have 3 lines of code/);
 });

@@ -1,6 +1,6 @@
 /** Scans TypeScript source without a parser, to find its code, its imports and the extent of its functions. */
 
-/** A file of the repository; the path is relative to its root. */
+/** A file in the repository. Its path is relative to the repository root. */
 export interface Source {
   path: string;
   text: string;
@@ -104,7 +104,7 @@ export function resolveImport(from: string, specifier: string): string | undefin
   return new URL(specifier, `file:///${from}`).pathname.slice(1);
 }
 
-/** The index after the bracket that closes the one at `start`. */
+/** Returns the index just after the bracket that closes the opening bracket at `start`. */
 function closing(code: string, start: number): number {
   let depth = 0;
   for (let index = start; index < code.length; index++) {
@@ -116,8 +116,8 @@ function closing(code: string, start: number): number {
 }
 
 /**
- * Returns the index of the body of a function whose parameters end at `end`, skipping the return type; -1 if it has no
- * body.
+ * Returns the index at which a function's body starts, given that its parameters end at `end`. Skips the return type.
+ * Returns -1 if the function has no body.
  */
 function bodyStart(code: string, end: number): number {
   for (let index = end; index < code.length; index++) {
@@ -126,7 +126,8 @@ function bodyStart(code: string, end: number): number {
     if (character === "(" || character === "[") index = closing(code, index) - 1;
     if (character !== "{") continue;
     const before = code.slice(end, index).trimEnd();
-    // A brace after these opens an object type, as in `: Promise<{ a: number }>`; any other one is the body.
+    // After one of these tokens, a brace opens an object type, as in `: Promise<{ a: number }>`. Any other brace opens
+    // the body.
     if (!/[:|&<,(]$|=>$/.test(before)) return index;
     index = closing(code, index) - 1;
   }
@@ -148,7 +149,7 @@ export interface FunctionLength {
   lines: number;
 }
 
-/** The functions of a file that have a body. */
+/** Returns all functions in a file, except those without a body. */
 export function functionsOf(text: string): FunctionLength[] {
   const code = codeOf(text);
   const lineAt = (index: number) => code.slice(0, index).split("\n").length;

@@ -1,8 +1,10 @@
 /*
- * One of three servers of canonical/raft, the C library under dqlite; `programs.ts` has the arguments and the output.
+ * Runs one of three servers with canonical/raft, the C library that dqlite uses. `programs.ts` describes the arguments
+ * and the output.
  *
- * The server that gets the IN_FLIGHT arguments becomes the leader, because the others have a longer election timeout. It makes
- * the calls itself, on the thread that runs Raft, so there is no client. Its state machine is empty, and it takes no snapshots.
+ * The server that gets the IN_FLIGHT arguments becomes the leader, because the other servers have a longer election
+ * timeout. The leader makes the calls itself, on the thread that runs Raft, so there is no client. The state machine is
+ * empty, and no snapshots are taken.
  */
 #include <raft.h>
 #include <raft/uv.h>
@@ -11,7 +13,7 @@
 #include <string.h>
 #include <uv.h>
 
-/* A key of 12 bytes and a value of 100. The library requires multiples of 8. */
+/* The command size: a 12-byte key plus a 100-byte value. The library requires a multiple of 8. */
 enum { COMMAND_BYTES = 112, SERVERS = 3 };
 
 struct call {
@@ -25,7 +27,7 @@ static struct raft raft;
 static double seconds;
 static char **levels;
 
-/* The current measurement. Calls that start before `from_ns` are the warm-up; no call starts after `until_ns`. */
+/* The current measurement. Calls that start before `from_ns` are the warm-up. No call starts after `until_ns`. */
 static int in_flight;
 static uint64_t from_ns, until_ns;
 static double *durations_ms;

@@ -1,7 +1,9 @@
-// One of three servers of hashicorp/raft with its BoltDB store; `programs.ts` has the arguments and the output.
+// Runs one of three servers with hashicorp/raft and its BoltDB store. `programs.ts` describes the arguments and the
+// output.
 //
-// The server that gets the IN_FLIGHT arguments bootstraps the cluster, so it becomes the leader. It makes the calls itself,
-// each from its own goroutine, so there is no client. Its state machine is empty, and it takes no snapshots.
+// The server that gets the IN_FLIGHT arguments bootstraps the cluster, so it becomes the leader. The leader makes the
+// calls itself, each from its own goroutine, so there is no client. The state machine is empty, and no snapshots are
+// taken.
 package main
 
 import (
@@ -19,7 +21,7 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb"
 )
 
-// A key of 12 bytes and a value of 100.
+// The command size: a 12-byte key plus a 100-byte value.
 const commandBytes = 112
 
 const servers = 3
@@ -55,7 +57,7 @@ func start(directory, address string) *raft.Raft {
 	config.LocalID = raft.ServerID(address)
 	config.LogOutput = io.Discard
 	config.SnapshotThreshold = 1 << 30
-	// The library's maximum for the entries per write and per message.
+	// Use the largest number of entries per write and per message that the library allows.
 	config.MaxAppendEntries = 1024
 	store, err := raftboltdb.NewBoltStore(filepath.Join(directory, "raft.db"))
 	check("open the store", err)
@@ -78,7 +80,7 @@ func found(server *raft.Raft, addresses []string) {
 	}
 }
 
-// Calls that start before `from`, during a tenth of the duration, are the warm-up.
+// Calls that start before `from` are the warm-up, which lasts a tenth of the duration.
 func measure(server *raft.Raft, inFlight int, duration time.Duration) {
 	from := time.Now().Add(duration / 10)
 	until := from.Add(duration)
