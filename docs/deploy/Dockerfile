@@ -1,4 +1,4 @@
-# One node of a Balsa cluster; see ../deploy.md. From the root of the repository:
+# One node of a Balsa cluster; see ../deploy.md. Build it from the root of the repository:
 #   docker build --file docs/deploy/Dockerfile --tag balsa .
 FROM denoland/deno:2.9.6 AS build
 WORKDIR /balsa
@@ -12,7 +12,7 @@ USER deno
 ENV BALSA_DATA=/data/node NO_COLOR=1
 VOLUME /data
 EXPOSE 7001
-# Without a shell in between, so that the node hears when it is to stop.
+# The exec form runs Deno without a shell, so that the node receives the stop signal.
 ENTRYPOINT ["deno", "run", "--no-prompt", "--allow-all", \
   "--v8-flags=--heap-growing-percent=50,--initial-heap-size=192,--invocation-count-for-turbofan=300", "/balsa.js"]
 CMD ["node"]

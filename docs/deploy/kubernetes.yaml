@@ -5,7 +5,7 @@ metadata:
   name: balsa
   labels: { app: balsa }
 spec:
-  # A name for each pod, also before it is ready: the nodes have to find each other first.
+  # Give each pod a DNS name even before it is ready, because the nodes must find each other to become ready.
   clusterIP: None
   publishNotReadyAddresses: true
   selector: { app: balsa }
@@ -28,7 +28,7 @@ metadata:
 spec:
   serviceName: balsa
   replicas: 3
-  # All nodes must run once to found the cluster; none waits for another one to be ready.
+  # Bootstrapping the cluster requires all nodes, so a pod must not wait for the previous one to be ready.
   podManagementPolicy: Parallel
   selector:
     matchLabels: { app: balsa }
@@ -36,7 +36,7 @@ spec:
     metadata:
       labels: { app: balsa }
     spec:
-      # Otherwise a Service called "balsa" may set BALSA_PORT, which would be taken for a flag.
+      # Otherwise a Service called "balsa" may set BALSA_PORT, which the node would interpret as a flag.
       enableServiceLinks: false
       terminationGracePeriodSeconds: 30
       securityContext: { runAsNonRoot: true, runAsUser: 1993, runAsGroup: 1993, fsGroup: 1993 }
@@ -48,7 +48,7 @@ spec:
             matchLabels: { app: balsa }
       containers:
         - name: balsa
-          # Where you have pushed it. A name without a registry would be taken from Docker Hub, whatever is there.
+          # Set this to the image that you pushed. A name without a registry would pull an unrelated image from Docker Hub.
           image: registry.example.com/balsa:0.2.0
           env:
             - name: BALSA_ID
