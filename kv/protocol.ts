@@ -43,7 +43,7 @@
  * | the key exists and has this value | `[2, key, value]` |
  *
  * A result is the number that the command returns, or a failure. A command that fails changes nothing. The form
- * `[9, value, version]` is reserved for commands that return a value.
+ * `[9, value, version]` is the result of a command that returns a value.
  *
  * | failure | bytes |
  * |---|---|

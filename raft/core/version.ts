@@ -24,8 +24,8 @@
  * is required. This happens if an operator downgrades a node after a new feature was used, which the version in the
  * member's earlier hello cannot rule out.
  *
- * To add an operation, increment {@link currentVersion} and set `since` in the operation's definition to the new value. For any
- * other new format:
+ * Everything that is new since the last release shares one version, {@link currentVersion}. An operation states its version
+ * in `since` (see CONTRIBUTING.md). For any other new format:
  * - a state that uses no new feature must have the same snapshot as before, byte for byte, and the same digest;
  * - a new message is sent only to a peer whose hello announces that version.
  *

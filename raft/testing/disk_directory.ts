@@ -234,6 +234,7 @@ export class DiskFile {
   #size = 0;
   #pending: PendingChange[] = [];
 
+  /** Creates an empty file. */
   constructor(identity = "") {
     this.identity = identity;
   }

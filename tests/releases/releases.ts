@@ -22,12 +22,14 @@
 export interface Release {
   /** The release's commit hash. */
   readonly name: string;
+  /** The highest cluster version that it supports. */
+  readonly clusterVersion: number;
   /** The SHA-256 hash of the release's list of names. The list must never change. */
   readonly namesHash: string;
 }
 
 /** All published releases, oldest first. */
 export const releases: readonly Release[] = [
-  { name: "88bbc65", namesHash: "6d41da8f6d5c16791660b8d8a6a1cf48447af2b773b9718bc407eb78f6467626" },
-  { name: "d314ab5", namesHash: "73bf470959bd29004a4f998c37d528f87fdf46bd02eeb8789026548a838e0d5c" },
+  { name: "88bbc65", clusterVersion: 3, namesHash: "6d41da8f6d5c16791660b8d8a6a1cf48447af2b773b9718bc407eb78f6467626" },
+  { name: "d314ab5", clusterVersion: 6, namesHash: "73bf470959bd29004a4f998c37d528f87fdf46bd02eeb8789026548a838e0d5c" },
 ];

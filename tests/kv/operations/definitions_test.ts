@@ -17,14 +17,14 @@ import { type IntegerLimits, type TextLimits, utf8Bytes } from "../../../raft/en
 import { FieldInspector, type Fields } from "../../../raft/encoding/shape.ts";
 import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
 import { bytesOf, itemFrom, randomBytesOf } from "../../raft/encoding/random_items.ts";
+import { releases } from "../../releases/releases.ts";
 
 type Definition = typeof operationDefinitions[number];
 
-/**
- * The highest operation code that was assigned up to cluster version 7. The `since` of the operations up to this code
- * must not change. Code 6 is retired.
- */
-const lastOriginalCode = 20;
+/** The highest operation code that a release has. Update it, and the expected `since` below, with each release. */
+const lastReleasedCode = 20;
+
+const releasedVersion = Math.max(...releases.map(({ clusterVersion }) => clusterVersion));
 
 /** Returns the limits of the string and integer fields of an operation, except for fields inside lists. */
 function limitsOf({ fields }: Definition): { readonly strings: TextLimits[]; readonly integers: IntegerLimits[] } {
@@ -37,18 +37,19 @@ function limitsOf({ fields }: Definition): { readonly strings: TextLimits[]; rea
   return { strings, integers };
 }
 
-Deno.test("operations: a new operation has a new code and a new, documented cluster version", async () => {
+Deno.test("operations: a new operation has a new code and an unreleased, documented cluster version", async () => {
   const page = await Deno.readTextFile(new URL("../../../docs/upgrades.md", import.meta.url));
   for (const { kind, code, since } of operationDefinitions) {
     assert(!isQuery({ kind }), `a query is also called ${kind}; choose another kind`);
     assert(code !== 0 && code !== 6, `code ${code} is reserved; give ${kind} one more than the highest code`);
-    if (code <= lastOriginalCode) {
+    if (code <= lastReleasedCode) {
       assertEquals(since, kind === "keepVersions" ? 6 : 0, `the cluster version of ${kind} must not change`);
       continue;
     }
+    // The nodes of a release must not receive an operation that they do not know.
     assert(
-      since > 7 && since <= currentVersion,
-      `add 1 to currentVersion in raft/core/version.ts, and write that number as the \`since\` of ${kind}`,
+      since > releasedVersion && since <= currentVersion,
+      `set the \`since\` of ${kind} to currentVersion (raft/core/version.ts), which must be above ${releasedVersion}`,
     );
     const row = page.split("\n").find((line) => line.startsWith(`| ${since} `));
     assert(row?.includes(kind), `name ${kind} in a row for version ${since} of the table in docs/upgrades.md`);
