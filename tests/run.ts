@@ -8,14 +8,14 @@
 import { configFlags } from "./support/deno_config.ts";
 
 const given = Deno.args.filter((argument) => argument !== "--long");
-const includesLong = Deno.args.includes("--long") || given.some((argument) => argument.endsWith("_long_test.ts"));
 // `deno task` runs in the repository root, so a path to tests includes the `tests` folder.
-const hasPath = given.some((argument, at) =>
-  /(?:^|[\\/])tests(?:[\\/]|$)|\.ts$/.test(argument) && given[at - 1] !== "--filter"
+const paths = given.filter((argument, at) =>
+  /(?:^|[\\/])tests(?:[\\/]|$)|\.ts$/.test(argument) && !argument.startsWith("-") && given[at - 1] !== "--filter"
 );
+const includesLong = Deno.args.includes("--long") || paths.some((path) => path.endsWith("_long_test.ts"));
 
 const args = ["test", ...await configFlags(), "-A", "--no-check", "--parallel"];
 if (!includesLong) args.push("--ignore=tests/**/*_long_test.ts");
-args.push(...hasPath ? [] : ["tests/"], ...given);
+args.push(...paths.length > 0 ? [] : ["tests/"], ...given);
 const { code } = await new Deno.Command(Deno.execPath(), { args }).spawn().status;
 Deno.exit(code);
