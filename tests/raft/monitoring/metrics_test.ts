@@ -8,6 +8,7 @@ import {
   prometheusText,
   RecentDurations,
 } from "../../../raft/monitoring/metrics.ts";
+import { setStateGauges } from "../../../raft/monitoring/state_metrics.ts";
 
 Deno.test("metrics: names follow the Prometheus conventions and are unique", () => {
   const names = Object.values(nodeMetrics).map(([, name]) => name);
@@ -78,4 +79,18 @@ Deno.test("recent durations: percentiles are within 10 %, cover the last minute,
   latency.record(150_000, 1);
   assertEquals(latency.figures(170_000).count, 1);
   assertEquals(latency.figures(300_000).count, 0);
+});
+
+Deno.test("metrics: each statistic of the state is reported by its own gauge", () => {
+  const metrics = new NodeMetrics();
+  const statistics = { keys: 1, openKvKeys: 2, storeBytes: 3, quotaBytes: 4, fitBytes: 5, sessions: 6 };
+  metrics.onRead((instruments) => setStateGauges(instruments, statistics));
+  assertEquals(prometheusText(metrics.read()).match(/^balsa_(?:store|openkv|sessions).*/gm), [
+    "balsa_store_keys 1",
+    "balsa_openkv_keys 2",
+    "balsa_store_size_bytes 3",
+    "balsa_store_quota_bytes 4",
+    "balsa_store_memory_bytes 5",
+    "balsa_sessions 6",
+  ]);
 });

@@ -1,0 +1,49 @@
+/** Tests how a replica moves between commands that run on every replica and the leader's speculative entries. */
+import { assertEquals } from "@std/assert";
+import { SpeculativeSessions } from "../../../../raft/service/server/speculative_sessions.ts";
+import { Line } from "../line_cluster.ts";
+
+/** Returns a replica with one open session, and functions that apply the next entry of its log. */
+function newReplica() {
+  const sessions = new SpeculativeSessions(new Line());
+  let index = 0;
+  const apply = (command: Parameters<typeof sessions.apply>[0]) =>
+    sessions.apply(command, { clusterTimeMs: 1_700_000_000_000, index: ++index });
+  apply({ kind: "open" });
+  return {
+    sessions,
+    execute: (firstSerial: number) =>
+      apply({ kind: "batch", session: 1, firstSerial, lowestSerial: 1, commands: ["word"] }),
+    begin: (id: number) => apply({ kind: "begin", id }),
+    /** Applies a speculative entry, and returns whether it took effect. */
+    applyChanges(id: number, after: number): boolean {
+      const changes = new Uint8Array();
+      const result = apply({ kind: "changes", id, after, changes, batches: [], rejectsDuplicates: true });
+      return result.kind === "changes" && result.results !== null;
+    },
+  };
+}
+
+Deno.test("speculative sessions: an executed command voids the leader's next entry, but a retried command does not", () => {
+  const { execute, begin, applyChanges } = newReplica();
+  execute(1);
+  begin(7);
+  execute(1);
+  assertEquals(applyChanges(8, 7), true);
+  execute(2);
+  assertEquals(applyChanges(9, 8), false);
+});
+
+Deno.test("speculative sessions: after a restore, the commands that the replica executed no longer call for a snapshot", () => {
+  const { sessions, execute, begin, applyChanges } = newReplica();
+  execute(1);
+  begin(7);
+  applyChanges(8, 7);
+  assertEquals([sessions.hasRunOldCommands, sessions.snapshotDue], [true, 2]);
+
+  const restoring = sessions.restoring();
+  for (const slice of sessions.slices()) restoring.push(slice);
+  restoring.end();
+  assertEquals([sessions.hasRunOldCommands, sessions.snapshotDue], [false, 0]);
+  assertEquals([applyChanges(9, 8), sessions.snapshotDue], [true, 0]);
+});
