@@ -98,6 +98,7 @@ const mayImport: ImportRules = {
     "raft/core/message.ts",
     "raft/encoding/",
     "raft/embed/open.ts",
+    "raft/monitoring/state_metrics.ts",
   ],
   // Clients and servers of any replicated state machine.
   "raft/service/": [
@@ -113,6 +114,7 @@ const mayImport: ImportRules = {
     "raft/wire/rpc_server.ts",
     "raft/wire/limits.ts",
     "raft/monitoring/events.ts",
+    "raft/monitoring/state_metrics.ts",
   ],
   // This layer turns a program's own state and commands into a state machine that the service layer serves.
   "raft/replicate/": [
