@@ -1,9 +1,9 @@
 /**
- * Balsa: a fault-tolerant, linearizable key/value store on Raft, and replication for your own state.
+ * Balsa: a fault-tolerant, linearizable key/value store on Raft, and a library for replicating your own state.
  *
  * - {@link KvServer} and {@link Clerk}: the key/value store and its client, with {@link Lock}, {@link Election} and
  *   {@link Barrier}.
- * - {@link replicate}: your own state, and the functions that change it.
+ * - {@link replicate}: replicates your own state, which is changed by functions that you define.
  * - {@link ShardServer}, {@link ShardController} and {@link ShardClerk}: the store, sharded over several groups of servers.
  * - {@link MembersClient} changes a cluster's members; {@link TokensClient} manages its access tokens.
  *

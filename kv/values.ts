@@ -42,8 +42,8 @@ interface Measure {
 }
 
 /**
- * Returns the size of a value, and `hash` updated with the value. Both are computed in one pass, which costs no more
- * than hashing alone.
+ * Returns the size of a value, and the result of updating `hash` with the value. Both are computed in one pass, which
+ * costs no more than hashing alone.
  */
 export function measure(hash: number, value: Value): Measure {
   if (typeof value !== "string") return { bytes: value.length, hash: continueHash(hash, value) };

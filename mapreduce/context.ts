@@ -1,5 +1,5 @@
 /**
- * The context that a job's functions receive, with its counters, and the progress of a task.
+ * The context that a job's functions receive, including the job's counters. Also defines the progress of a task.
  *
  * @module
  */
@@ -127,7 +127,7 @@ export class TaskContext implements JobContext {
     this.#progress.at(this.#files - 1, ++this.line);
   }
 
-  /** Called when the file has bytes that are not valid UTF-8. Warns once. */
+  /** Called when the file has bytes that are not valid UTF-8. Warns once per file. */
   invalidUtf8(): void {
     if (this.#isInvalid) return;
     this.#isInvalid = true;

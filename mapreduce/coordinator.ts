@@ -3,9 +3,9 @@
  * requests; if it fails, another node takes over with the same state.
  *
  * Leases are measured in cluster time, which is attached to each command and never decreases. So all replicas agree on
- * which leases have expired. No lease expires while there is no leader to renew it, because no commands are applied
- * either. (After an election, the first claim may expire the leases of workers that could not reach a leader. Their
- * tasks are executed again.)
+ * which leases have expired. While there is no leader, leases cannot be renewed, but they do not expire either, because
+ * no commands are applied. After an election, however, the first claim may expire the leases of workers that could not
+ * reach a leader. The tasks of those workers are executed again.
  *
  * @module
  */
@@ -153,7 +153,7 @@ export class CoordinatorMachine implements ServedMachine<Command, CommandResult,
     // A worker that serves a single job may start before the job is submitted.
     if (name !== null && !this.#jobs.has(name)) return { kind: "wait" };
     const open = [...this.#jobs.values()].filter((job) => !job.isOver && (name === null || job.spec.job === name));
-    // Check all jobs before handing out a new task, because a worker runs one task at a time.
+    // Check whether the worker already holds a task of any job, because a worker runs one task at a time.
     for (const job of open) {
       const grant = job.held(worker, this.#nowMs);
       if (grant !== null) return { kind: "task", grant };

@@ -33,8 +33,8 @@ export class CoordinatorClient implements AsyncDisposable {
   #hasReportedWaiting = false;
 
   /**
-   * `addresses` are coordinators of the cluster, `HOST:PORT`: at least one, preferably all. The client connects at the
-   * first call.
+   * `addresses` are the `HOST:PORT` addresses of the cluster's coordinators: at least one, preferably all. The client
+   * connects when the first call is made.
    */
   constructor(addresses: readonly string[], options: CoordinatorClientOptions = {}) {
     if (addresses.length === 0) throw new JobError("Cannot find the coordinators: give at least one HOST:PORT");

@@ -10,7 +10,7 @@ export class JobError extends Error {
   override readonly name = "JobError";
 }
 
-/** A job's code is blocking its thread, which can be freed only by exiting the process. */
+/** A job's code is blocking its thread. The thread can be stopped only by exiting the process. */
 export class StuckError extends Error {
   /** Shown by `String(error)`. */
   override readonly name = "StuckError";

@@ -129,7 +129,7 @@ function detachedCopy(text: string): string {
   return text.length < shortestSlice ? text : ` ${text}`.slice(1);
 }
 
-/** Number of different values of a key that triggers combining. */
+/** A key's values are combined when this many different values have accumulated. */
 const combineAt = 64;
 /** Maximum number of values in one call of a combine function. */
 const maxCombinedValues = 4096;
@@ -181,7 +181,7 @@ export class GroupBuffer {
     for (const key of this.#keys.strings()) this.#combineGroup(this.#keys.numberOf(key), key, this.#combine);
   }
 
-  /** Empties the buffer: calls `write` for each partition with its groups, keys ascending. */
+  /** Empties the buffer: calls `write` once per partition, with that partition's groups in ascending key order. */
   drain(partition: PartitionFunction, reduces: number, write: (reduce: number, groups: Iterable<Group>) => void): void {
     const partitions: string[][] = Array.from({ length: reduces }, () => []);
     for (const key of this.#keys.strings()) partitions[partition(key, reduces)]?.push(key);

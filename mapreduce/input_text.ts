@@ -101,7 +101,10 @@ class CompressedBytes {
     });
   }
 
-  /** Takes the two magic bytes of a member; returns false at the end of the file, or if other bytes follow. */
+  /**
+   * Takes the two magic bytes of a member. Returns false at the end of the file, or if the next bytes are not the magic
+   * bytes.
+   */
   beginsMember(): boolean {
     for (const expected of [0x1f, 0x8b]) {
       const block = this.some();

@@ -6,7 +6,7 @@
  * <work>/map-<m>.<attempt>/reduce-<r>      pairs of map task m for reduce task r, sorted
  * <work>/reduce-<r>.<attempt>/mr-out-<r>   output of reduce task r
  * <work>/result/mr-out-<r>                 output of the winning attempts, moved here by the publish task
- * <output>/mr-out-<r>                      the same directory under its final name
+ * <output>/mr-out-<r>                      the `result` directory under its final name
  * ```
  *
  * Each attempt has its own directory, and the coordinator publishes the attempt's number only once the attempt is
@@ -83,8 +83,8 @@ export function examineInput(path: string): InputFile {
 }
 
 /**
- * Groups adjacent files into map tasks, so that a job may have any number of files. It creates a few tasks of similar
- * size per worker, or more tasks if they would otherwise be large.
+ * Groups adjacent files into map tasks, so that a job may have any number of files. Creates a few tasks per worker, all
+ * of similar size. Creates more tasks if each task would otherwise be large.
  */
 export function groupInputs(files: readonly InputFile[], workers: number): string[][] {
   const cost = ({ textBytes }: InputFile): number => textBytes + openingBytes;

@@ -65,8 +65,9 @@ export type ReduceFunction = (
 ) => string | Promise<string>;
 
 /**
- * Combines several values of a key into one, in the worker that emitted them, so that less data is written. It may be
- * called any number of times, including on its own results, and must not change the result of `reduce`.
+ * Combines several values of a key into one, in the worker that emitted them, so that less data is written. The
+ * function may be called any number of times, including on its own results. Combining must not change the result of
+ * `reduce`.
  */
 export type CombineFunction = (key: string, values: readonly string[], context: JobContext) => string;
 
@@ -113,7 +114,7 @@ export function jobFromModule(module: Readonly<Record<string, unknown>>, where: 
   if (reduce === undefined) {
     throw cannot('it does not export a function reduce; add "export function reduce(key, values)"');
   }
-  // The parameters and results can only be checked when the functions are called; the callers check the results.
+  // Parameter and result types can be checked only when the functions are called; the callers check the results.
   return { mapLine, map, reduce, combine, partition } as Job;
 }
 

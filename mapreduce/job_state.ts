@@ -50,7 +50,10 @@ class TaskState {
   winner = 0;
   /** Number of leases lost because the worker exited, went silent or was stuck. */
   losses = 0;
-  /** Whether the task's counters were added to the job's. They are added once, even if a map task is executed again. */
+  /**
+   * Whether the task's counters were added to the job's counters. They are added only once, even if a map task is
+   * executed again.
+   */
   isCounted = false;
   /** The numbers of the attempts in which the job's code has thrown, in ascending order. */
   readonly failed: number[] = [];
@@ -157,7 +160,10 @@ export class JobState {
     return this.phase === "done" || this.phase === "failed";
   }
 
-  /** Returns the task that this worker already holds, or null. A worker repeats its claim if the reply was lost. */
+  /**
+   * Returns the task that this worker already holds, or null. This is needed because a worker repeats its claim if the
+   * reply was lost.
+   */
   held(worker: string, nowMs: number): TaskGrant | null {
     for (const task of taskKinds) {
       for (const [index, state] of this.#tasks[task].entries()) {
@@ -169,7 +175,7 @@ export class JobState {
     return null;
   }
 
-  /** Leases the first idle task of the phase to a worker; null if there is none. */
+  /** Leases the first idle task of the current phase to a worker. Returns null if no such task is idle. */
   claim(worker: string, nowMs: number): TaskGrant | null {
     const phase = this.phase;
     if (phase === "done" || phase === "failed") return null;
@@ -194,8 +200,8 @@ export class JobState {
   }
 
   /**
-   * Renews an attempt's lease, or releases the task if the attempt is stuck. Returns whether its result is still
-   * wanted.
+   * Renews an attempt's lease, or releases the task if the attempt is stuck. Returns whether the attempt's result is
+   * still wanted.
    */
   renew(id: AttemptId, isStuck: boolean, nowMs: number): boolean {
     const state = this.#tasks[id.task][id.index];
@@ -337,7 +343,7 @@ export class JobState {
     }
   }
 
-  /** Releases a task for another worker. */
+  /** Releases a task whose attempt was lost, so that another worker can claim the task. */
   #releaseLost(task: TaskKind, index: number, state: TaskState, reason: string): void {
     const name = taskName({ task, index });
     this.#note(`${name}, attempt ${state.attempts} by ${state.worker}: ${reason}`);

@@ -9,7 +9,7 @@ import type { TaskGrant } from "./protocol.ts";
 
 /** The first message to a new thread. */
 export interface ThreadStart {
-  /** Carries the tasks to the thread and its reports back. */
+  /** The port on which the thread receives tasks and sends reports. */
   readonly port: MessagePort;
   /** See {@link Progress.memory}. */
   readonly memory: SharedArrayBuffer;

@@ -15,8 +15,8 @@ export const maxMaps = 4096;
 export const maxReduces = 1024;
 export { maxTextBytes } from "../raft/encoding/text.ts";
 /**
- * Target number of map tasks per worker, if there are enough files. Several tasks each let the workers finish at about
- * the same time.
+ * Target number of map tasks per worker, if there are enough files. With several tasks per worker, all workers finish
+ * at about the same time.
  */
 export const tasksPerWorker = 4;
 /** Target input size, in bytes, of a map task that reads small files. */
@@ -31,7 +31,7 @@ export const maxJobs = 16;
 export const maxNameCharacters = 64;
 /** Maximum counters per job. */
 export const maxCounters = 64;
-/** Maximum length of a failed task's message. */
+/** Maximum length of the error message of a failed task. */
 export const maxMessageCharacters = 4000;
 /** Maximum number of workers that the coordinator tracks. */
 export const maxWorkers = 1024;
@@ -76,5 +76,5 @@ export const blockCharacters = 64 * 1024;
 export const maxBlockBytes = 100 * mebibyte;
 /** Maximum combined length of a key and its value. */
 export const maxPairCharacters = 32 * mebibyte;
-/** Maximum number of files in one merge. More files are merged in several passes. */
+/** Maximum number of files in one merge. If there are more files, they are merged in several passes. */
 export const maxMergeFiles = 64;

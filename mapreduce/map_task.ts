@@ -36,7 +36,7 @@ interface PairSink {
 }
 
 /**
- * Executes a map task on these files. Rejects with the error that the job's code throws, or if files cannot be read or
+ * Executes a map task on these files. Rejects if the job's code throws (with that error), or if files cannot be read or
  * written.
  */
 export async function runMapTask(grant: TaskGrant, files: readonly string[], tools: TaskTools): Promise<void> {
@@ -146,7 +146,7 @@ class MapOutput {
     if (this.#buffer.bytes >= this.#tools.bufferBytes / 2) this.#spill();
   }
 
-  /** Writes one run for each reduce task to its path. */
+  /** Writes one run for each reduce task, to the path that `pathOf` returns. */
   finish(pathOf: (reduce: number) => string): void {
     if (this.#spills === 0) return this.#write(pathOf);
     this.#spill();

@@ -1,6 +1,6 @@
 /**
- * Merges sorted runs into one sequence. Equal keys keep the order of the runs, so the order of a key's values does not
- * depend on how the work was divided.
+ * Merges sorted runs into one sequence. Groups with equal keys appear in the order of their runs, so the order of a
+ * key's values does not depend on how the work was divided.
  *
  * @module
  */

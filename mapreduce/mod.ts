@@ -1,6 +1,6 @@
 /**
  * MapReduce on Raft. Any number of worker processes execute a user's `map` and `reduce`. The coordinator that assigns
- * the tasks is a replicated state machine, so a job survives the loss of its leader.
+ * the tasks is a replicated state machine, so a job survives the loss of the coordinators' leader.
  *
  * A job is a module; `job.ts` has a complete example. Run a job with `balsa mapreduce run`, or from code as shown
  * below.

@@ -1,6 +1,6 @@
 /**
- * The commands from workers and users to a coordinator, and their results. Each is a map with a `kind`. A worker sends
- * a few commands a second, so readable names matter more than bytes.
+ * The commands from workers and users to a coordinator, and their results. Each command or result is a CBOR map with a
+ * `kind` field. A worker sends only a few commands a second, so readable names matter more than a compact encoding.
  *
  * Every command is idempotent, so it can be retried when its outcome is unknown: a worker that claims again gets the
  * task that it already holds, and a repeated report of an attempt has no effect.
@@ -26,7 +26,7 @@ export class Fields {
   readonly #fields: ReadonlyMap<string, CborValue>;
   readonly #what: string;
 
-  /** Throws {@link ShapeError} unless `value` is a map. `what` names it in messages. */
+  /** Throws {@link ShapeError} unless `value` is a map. `what` names the value in error messages. */
   constructor(value: CborValue | undefined, what: string) {
     if (value === null || typeof value !== "object" || Array.isArray(value) || value instanceof Uint8Array) {
       throw new ShapeError(`${what} must be a map`);
@@ -87,7 +87,7 @@ export function textFrom(value: CborValue | undefined, maxCharacters: number, wh
 
 /** The kind of a task. "publish" runs last and renames the output directory to its final name. */
 export type TaskKind = "map" | "reduce" | "publish";
-/** All {@link TaskKind}, in the order of execution. */
+/** All values of {@link TaskKind}, in the order of execution. */
 export const taskKinds: readonly TaskKind[] = ["map", "reduce", "publish"];
 
 /** The part of a job's description that every task needs. */
@@ -161,8 +161,8 @@ export type TaskGrant = {
   /** The job. */
   readonly settings: JobSettings;
   /**
-   * The winning attempts that this task reads, by task index: map attempts for a reduce task, reduce attempts for the
-   * publish task.
+   * The numbers of the winning attempts whose output this task reads, by task index. A reduce task reads map attempts,
+   * and the publish task reads reduce attempts.
    */
   readonly sources: readonly number[];
 };

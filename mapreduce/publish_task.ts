@@ -1,6 +1,6 @@
 /**
- * The last task of a job: moves the outputs of the winning attempts into one directory, and renames it to its final
- * name.
+ * The last task of a job: moves the outputs of the winning attempts into one directory, and renames that directory to
+ * its final name.
  *
  * The task is idempotent: any worker can restart it after any step, and several workers may execute it concurrently. So
  * if a step does not find a file, the file may either have been moved already or be lost. The task succeeds only if one

@@ -1,6 +1,6 @@
 /**
  * Executes a reduce task: merges the runs that the map tasks have written for it, and calls the job's reduce function
- * for each key. Only one block of each run is in memory, however many pairs there are.
+ * for each key. Only one block of each run is in memory at a time, regardless of the number of pairs.
  *
  * An output file has one line per key, in ascending key order: the key, a tab, and the result of `reduce`.
  * {@link runSequential} is the reference implementation.
@@ -21,7 +21,7 @@ import { truncate } from "../raft/encoding/truncate.ts";
 /** How many characters to collect before writing them. */
 const writeCharacters = 64 * 1024;
 
-/** Executes the task. Rejects with the error that the job's code throws, or if files cannot be read or written. */
+/** Executes the task. Rejects if the job's code throws (with that error), or if files cannot be read or written. */
 export async function runReduceTask(grant: TaskGrant, tools: TaskTools): Promise<void> {
   const { id, settings, sources } = grant;
   const directory = reduceDirectory(settings.workDirectory, id.index, id.attempt);

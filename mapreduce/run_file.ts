@@ -13,8 +13,8 @@
  * end     = 0 u32, number of blocks u32
  * ```
  *
- * A block is decoded as one string and then split, which is several times as fast as decoding each key and value. The
- * checksum (CRC-32) covers the payload. The end marker shows that the file is complete.
+ * A block is decoded as one string and then split, which is several times as fast as decoding each key and value
+ * separately. The checksum (CRC-32) covers the payload. The end marker shows that the file is complete.
  *
  * @module
  */

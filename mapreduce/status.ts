@@ -73,7 +73,7 @@ export type MapReduceStatus = {
   readonly nowMs: number;
   /** Jobs, in the order in which they were submitted. */
   readonly jobs: readonly JobStatus[];
-  /** Workers heard from within about a minute. */
+  /** The workers that have contacted the coordinator within about the last minute. */
   readonly workers: readonly WorkerStatus[];
 };
 

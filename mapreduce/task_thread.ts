@@ -28,7 +28,7 @@ class TaskThread {
     this.#start = start;
     this.#progress = new Progress(start.memory);
     start.port.onmessage = ({ data }: MessageEvent<ThreadMessage>) => {
-      // This runs even if the task waits forever, as long as it lets the event loop run.
+      // This handler runs even if the task waits forever, as long as the task does not block the event loop.
       if (data === "stop") this.report({ kind: "stopped" });
       else void this.#execute(data).then((report) => this.report(report));
     };

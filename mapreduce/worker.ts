@@ -1,9 +1,10 @@
 /**
  * A worker: asks the coordinator for a task, executes it, reports the outcome, and asks again.
  *
- * The job's code runs in a separate thread, a new one for each job. The worker's thread renews the task's lease as long
- * as there is progress. A task without progress for a whole lease period is also given to another worker, and the first
- * attempt to complete wins. After a few more lease periods the stuck attempt is aborted.
+ * The job's code runs in a separate thread, and each job gets a new thread. The worker's own thread renews the task's
+ * lease as long as there is progress. If an attempt makes no progress for a whole lease period, it keeps running, but
+ * another worker starts a second attempt at the task. The first attempt to complete wins. After a few more lease
+ * periods the stuck attempt is aborted.
  *
  * @module
  */
@@ -19,7 +20,7 @@ import { truncate } from "../raft/encoding/truncate.ts";
 
 /** Options of {@link runWorker}. */
 export interface WorkerOptions extends CoordinatorClientOptions {
-  /** The coordinators, `HOST:PORT`: at least one, preferably all. */
+  /** The `HOST:PORT` addresses of the coordinators: at least one, preferably all. */
   readonly servers: readonly string[];
   /** A unique name of 1 to 64 characters. A restarted worker needs a new name. */
   readonly worker: string;
@@ -48,8 +49,8 @@ type Outcome = ThreadReport | { readonly kind: "unwanted" } | { readonly kind: "
 
 /**
  * Executes tasks until the signal is aborted or, if `job` or `exitWhenIdle` is set, until no job is running. Rejects
- * with `CoordinatorUnreachableError` if no coordinator answers for `timeoutMs`, and with {@link StuckError} if the
- * job's code blocks a thread that cannot be terminated. In that case, exit the process and start a new one.
+ * with `CoordinatorUnreachableError` if no coordinator answers for `timeoutMs`. Rejects with {@link StuckError} if the
+ * job's code blocks a thread that cannot be terminated. After a `StuckError`, exit the process and start a new one.
  */
 export async function runWorker(options: WorkerOptions): Promise<void> {
   const { servers, worker, job = null, exitWhenIdle = job !== null, signal, onEvent } = options;
@@ -95,7 +96,7 @@ class Tasks implements AsyncDisposable {
     const thread = this.#thread;
     this.#thread = null;
     if (thread === null || await thread.end()) return;
-    throw new StuckError(`The code of ${thread.job} blocks its thread: this process must exit`);
+    throw new StuckError(`The code of job ${thread.job} blocks its thread: this process must exit`);
   }
 
   async #publish(grant: TaskGrant): Promise<Outcome> {

@@ -1,10 +1,10 @@
 /**
  * The identity of a sharded store, and the scope of the numbers that it issues.
  *
- * Two stores can be confused when one is rebuilt at the addresses of another, or is restored while the original is
+ * One store can be mistaken for another if it is rebuilt at the other's addresses, or is restored while the original is
  * still running. Group numbers, configuration numbers, the names of copies, sessions, fencing tokens, lease ids and
  * watch positions are meaningful in one store only. A store *continues* another if it was restored from that store's
- * backup. The invariants:
+ * backup. These invariants hold:
  *
  * 1. **A group follows one store.** If its controller's addresses lead to another store, it stops serving and reports
  *    why. It resumes when its own controller is back. A controller that is merely unreachable, empty or restored does
@@ -21,11 +21,11 @@
  *    sessions, locks and leases of the backup exist there. With any other store, the client discards its state
  *    (`shards/client/clerk.ts`).
  *
- * Earlier releases treat a store's id as an opaque string, so the lineage is encoded in it:
+ * Earlier releases treat a store's id as an opaque string, so the lineage is encoded in the id:
  *
  * ```text
  * store = name *("<" name)       its own name, then those of the stores that it continues, newest first
- * name  = random ["@" timeMs]    when the store was created, since the Unix epoch; earlier releases omit it
+ * name  = random ["@" timeMs]    creation time, in ms since the Unix epoch; earlier releases omit the time
  * ```
  *
  * @module
@@ -38,7 +38,7 @@ import type { Clock, Random } from "../../raft/ports/clock.ts";
  */
 const maxFormerStores = 16;
 
-/** Returns the id of a new store. `former` is the id of the store whose backup it is restored from. */
+/** Returns the id of a new store. `former` is the id of the store whose backup is being restored, if any. */
 export function newStoreId(
   { clock, random }: { readonly clock: Clock; readonly random: Random },
   former?: string,
@@ -99,9 +99,9 @@ const agePeriodMs = 2 ** 37;
 const minRestoreSkip = 2 ** 38;
 
 /**
- * Returns how many sequence numbers a shard gets for each millisecond. The index of a page is the sum over all shards
- * and must stay below 2^53, so all shards together get 4096 numbers per millisecond. The cap of 16 ensures that
- * `HostedShard.skipNumbers` skips past every number that the shard has issued.
+ * Returns how many sequence numbers a shard gets for each millisecond. The index of a page of keys is the sum of all
+ * shards' sequence numbers and must stay below 2^53, so all shards together get 4096 numbers per millisecond. The cap
+ * of 16 ensures that `HostedShard.skipNumbers` skips past every number that the shard has issued.
  */
 function numbersPerMs(shardCount: number): number {
   return Math.max(1, Math.min(16, Math.floor(4096 / shardCount)));

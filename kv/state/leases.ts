@@ -18,7 +18,7 @@ import { defineThresholds } from "../../raft/ports/thresholds.ts";
 const thresholds = defineThresholds("kvLeases", {
   /**
    * Maximum number of leases and keys, counted together, that one command expires. A single lease with its keys may
-   * exceed this limit. Replicated.
+   * exceed this limit. This threshold affects replicated state.
    */
   expiryBatch: { normal: maxDeletedKeys, tiny: 1 },
 });

@@ -17,7 +17,10 @@ import { OrderedMap, type OrderedMapView } from "../../raft/collections/ordered_
 import { defineThresholds } from "../../raft/ports/thresholds.ts";
 
 const thresholds = defineThresholds("kvLocks", {
-  /** The next sweep runs when the table reaches twice its size after the last sweep, plus this number. */
+  /**
+   * The next sweep runs when the table size reaches `2 * size + sweepSlack`, where `size` is the size after the last
+   * sweep.
+   */
   sweepSlack: { normal: 64, tiny: 1 },
 });
 
@@ -92,7 +95,7 @@ export class LockTable {
     return 0;
   }
 
-  /** Returns an immutable view of the locks held at this cluster time, ordered by name. O(1) until it is iterated. */
+  /** Returns an immutable view of the locks held at this cluster time, ordered by name. Creating the view is O(1). */
   freeze(nowMs: number): Iterable<LockEntry> {
     const view = this.#locks.snapshotView();
     return { [Symbol.iterator]: () => heldIn(view, nowMs) };

@@ -112,7 +112,7 @@ export interface StoreChanges {
   changed(key: string, entry: StoreEntry | undefined): void;
   /** Number of changes so far. */
   readonly count: number;
-  /** Called when all changes after the first `count` were undone. */
+  /** Called when changes were undone, so that only the first `count` changes remain. */
   rollBack(count: number): void;
 }
 
@@ -165,8 +165,8 @@ export class Store {
   /** The key at which the next {@link scrub} starts. */
   #scrubFrom = "";
   /**
-   * The number of bytes of values that {@link scrub} may still check. It is at most the `maxBytes` argument plus
-   * `maxValueBytes`.
+   * The remaining budget of {@link scrub}: how many bytes of values it may still check. The budget is at most the
+   * `maxBytes` argument plus `maxValueBytes`.
    */
   #scrubBudget = 0;
 
@@ -237,7 +237,7 @@ export class Store {
     return this.#entries.get(key) ?? missing;
   }
 
-  /** Replaces the value of a key. Returns its new version, as {@link putIfVersion} and {@link append} do. */
+  /** Replaces the value of a key. Returns the key's new version, as {@link putIfVersion} and {@link append} do. */
   put(key: string, value: Value): NumericOutcome {
     const previous = this.#entries.get(key);
     const { bytes, hash } = measure(emptyHash, value);
@@ -247,7 +247,7 @@ export class Store {
     return this.#replace(key, previous, kept, bytes, hash);
   }
 
-  /** Replaces the value of a key if its version is `version`; 0 means a missing key. */
+  /** Replaces the value of a key if the key's version is `version`. Version 0 means that the key must be missing. */
   putIfVersion(key: string, value: Value, version: number): NumericOutcome {
     const current = this.read(key).version;
     if (current === version) return this.put(key, value);
@@ -278,7 +278,8 @@ export class Store {
   }
 
   /**
-   * Adds to the integer that a key holds as a string; a missing key and an empty string count as 0. Returns the sum.
+   * Adds `by` to the integer that a key holds as a string, and returns the sum. A missing key and an empty string count
+   * as 0.
    */
   increment(key: string, by: number): NumericOutcome {
     const previous = this.#entries.get(key);
@@ -378,7 +379,7 @@ export class Store {
       const { bytes, hash } = measure(emptyHash, entry.value);
       if (hash === entry.hash && bytes === entry.bytes) continue;
       throw new Error(
-        `Cannot continue: the value of ${JSON.stringify(key)} in memory is not what was written; check the memory`,
+        `Cannot continue: the value of ${JSON.stringify(key)} in memory is not what was written; check the RAM`,
       );
     }
     this.#scrubFrom = "";

@@ -6,10 +6,10 @@
  * has no earlier changes. A request for older changes is answered with "compacted".
  *
  * A transaction reports at most one change per key, even if it writes the key several times. Every write adds a change,
- * watched or not, so recording must be cheap. A change takes one slot in a ring buffer, and refers to a key and an
- * entry that already exist. Keeping old values still has a cost. If there are many, garbage collection makes a put
- * about 10% slower, and if they are large, they take memory. A node therefore keeps only a small history until it
- * serves its first watch.
+ * whether or not its key is watched, so recording must be cheap. A change takes one slot in a ring buffer, and refers
+ * to a key and an entry that already exist. Keeping old values still has a cost. With many old values, garbage
+ * collection makes a put about 10% slower, and large values take memory. A node therefore keeps only a small history
+ * until it serves its first watch.
  *
  * @module
  */
@@ -22,7 +22,7 @@ import { defineThresholds } from "../../raft/ports/thresholds.ts";
 
 /** These thresholds are not replicated, so they may differ between nodes. */
 const thresholds = defineThresholds("kvWatches", {
-  /** Maximum number of changes that a node keeps; the ring buffer rounds it up to a power of two. */
+  /** Maximum number of changes that a node keeps; the ring buffer rounds this number up to a power of two. */
   historyChanges: { normal: 65_536, tiny: 4 },
   /** Maximum bytes of changes that a node keeps, including their full values. */
   historyBytes: { normal: 32 * 1024 * 1024, tiny: 512 },
@@ -47,7 +47,7 @@ export interface WatchSelection {
 export interface WatchPosition {
   /** The command to resume from; the changes of all earlier commands have been read. */
   readonly index: number;
-  /** The number of changes to skip in the command at `index`. This counts changes to unwatched keys too. */
+  /** The number of changes to skip in the command at `index`, including changes to keys that are not watched. */
   readonly offset: number;
 }
 
@@ -372,7 +372,7 @@ export class WatchRegistry implements WatchListener {
 
   /**
    * Answers all waiting watches when the server stops. Each answer contains the current position, so the client can
-   * resume without a gap on a server that has only later changes.
+   * resume without a gap even on a server whose history starts at that position.
    */
   close(): void {
     for (const waiter of [...this.#waiters]) this.#timeOut(waiter);

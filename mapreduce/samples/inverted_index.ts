@@ -1,5 +1,5 @@
 /**
- * Lists for each word the number and the names of the files that contain it.
+ * For each word, lists how many files contain the word, and the names of those files.
  *
  * @module
  */
@@ -11,7 +11,7 @@ export function* map(filename: string, contents: string): Iterable<KeyValue> {
   for (const word of words) yield { key: word, value: filename };
 }
 
-/** Returns the number of files and their names. */
+/** Returns the number of files, followed by the file names. */
 export function reduce(_key: string, values: Iterable<string>): string {
   const filenames = [...values].sort();
   return `${filenames.length} ${filenames.join(",")}`;

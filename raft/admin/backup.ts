@@ -1,5 +1,5 @@
 /**
- * Backups: saves a point-in-time copy of a cluster's state to a file, and starts new clusters from it.
+ * Backups: saves a point-in-time copy of a cluster's state to a file, and starts new clusters from that file.
  *
  * ```text
  * backup   = length of the head (u32, big-endian), head, snapshot, checksum
@@ -58,7 +58,7 @@ const checksumBytes = 32;
 const maxHeadBytes = 4096;
 /** Bytes read at a time. */
 const readBytes = 1024 * 1024;
-/** Maximum attempts to save a backup when connections break. */
+/** Maximum number of attempts to save a backup. A new attempt is made when a connection breaks. */
 const maxAttempts = 3;
 
 /** A backup cannot be saved, read or restored. The message says what to do. */
@@ -90,9 +90,9 @@ export interface SaveBackupOptions extends Pick<ServiceClientOptions, "clusterNa
 }
 
 /**
- * Saves a point-in-time copy of a running cluster's state to a file, replacing any existing file. Works for any
- * replicated state machine. `addresses` are nodes of the cluster, `HOST:PORT`. The state is read from a follower if
- * there is one.
+ * Saves a point-in-time copy of a running cluster's state to the file `path`. If that file exists, it is overwritten.
+ * Works for any replicated state machine. `addresses` are the `HOST:PORT` addresses of nodes of the cluster. The state
+ * is read from a follower if there is one.
  */
 export async function saveBackup(
   path: string,
@@ -204,7 +204,9 @@ export async function openBackup(path: string): Promise<Backup> {
     if (head === null) throw fail("it is not a Balsa backup; create one with: balsa snapshot save FILE");
     const [found, version, clusterName, clusterId] = head;
     if (found !== magic || typeof clusterName !== "string" || typeof clusterId !== "string") throw fail(damaged);
-    if (version !== formatVersion) throw fail(`it has format ${version}; this version of Balsa reads ${formatVersion}`);
+    if (version !== formatVersion) {
+      throw fail(`it has format ${version}; this version of Balsa reads format ${formatVersion}`);
+    }
     const end = size - checksumBytes;
     const hash = createHash("sha256");
     for await (const bytes of read(path, 0, end)) hash.update(bytes);
@@ -221,7 +223,10 @@ export async function openBackup(path: string): Promise<Backup> {
   }
 }
 
-/** Returns the cluster id in the head of a file, which may be incomplete; null if it does not begin like a backup. */
+/**
+ * Returns the cluster id from a file's head, or null if the file does not begin like a backup. The file may be
+ * incomplete.
+ */
 export async function clusterIdOfBackup(path: string): Promise<string | null> {
   const clusterId = (await readHead(path)).head?.[3];
   return typeof clusterId === "string" ? clusterId : null;
@@ -296,7 +301,7 @@ export async function restoreBackup({ info, chunks }: Backup, options: RestoreOp
   });
   if (names.length > 0 && !names.includes(restoringName)) {
     throw new BackupError(
-      `Cannot restore into ${dataDir}: it is not empty. Give a new directory, or move its files away`,
+      `Cannot restore into ${dataDir}: it is not empty. Give a new directory, or move the existing files away`,
     );
   }
   const memberId = mintMemberId(id, random);

@@ -52,13 +52,13 @@ export function inspectDataDirectory(
 export interface DirectoryChoice {
   /** The directory from which to recover. */
   readonly newest: DirectoryReport;
-  /** Human-readable reasons for the choice, and what the directory may lack. One sentence each. */
+  /** Human-readable sentences that explain the choice, and say which entries the chosen directory may lack. */
   readonly reasons: readonly string[];
 }
 
 /**
  * Chooses the directory from which to recover a cluster. The log that ends in the latest term has every entry committed
- * in earlier terms (paper, section 5.4.1), however long the other logs are. If several logs end in that term, the
+ * in earlier terms (Raft paper, section 5.4.1), even if other logs are longer. If several logs end in that term, the
  * longest of them contains the others. Returns an error message instead if no directory is intact, or if the
  * directories belong to different clusters.
  */
@@ -72,7 +72,7 @@ export function chooseDirectory(reports: readonly DirectoryReport[]): DirectoryC
   const [newest, ...others] = intact.sort((one, other) => compareLastEntries(other.state.last, one.state.last));
   if (newest === undefined) return "No directory is intact; each line above says what can be done";
   const { report: { directory }, state: { last, terms } } = newest;
-  const reasons = [`Take ${directory}: its log ends with ${describeEntry(last)}`];
+  const reasons = [`Use ${directory}: its log ends with ${describeEntry(last)}`];
   for (const { report, state } of others) {
     const agreed = agreement(terms, state.terms);
     const isPart = state.last.index <= agreed || compareLastEntries(state.last, last) === 0;
@@ -91,10 +91,12 @@ export function chooseDirectory(reports: readonly DirectoryReport[]): DirectoryC
     if (state !== null) continue;
     const isLater = repair === null || compareLastEntries(repair.last, last) > 0;
     reasons.push(
-      `${damaged} is damaged${isLater ? `, and may have entries that ${directory} lacks` : ", and ends earlier"}`,
+      `${damaged} is damaged${
+        isLater ? `, and may have entries that ${directory} lacks` : ", and its log ends earlier"
+      }`,
     );
   }
-  reasons.push(`Members whose directories are not listed may have committed entries after ${describeEntry(last)}`);
+  reasons.push(`Members whose directories are not listed may hold committed entries after ${describeEntry(last)}`);
   return { newest: newest.report, reasons };
 }
 
@@ -136,8 +138,8 @@ export async function adoptDataDirectory(
 
 /**
  * Turns a stopped node's directory into a single-node cluster with a new cluster id, after a majority of disks has been
- * lost. Keeps all entries of its log; entries that only other nodes had are lost. The change is one atomic write: a
- * crash leaves either the old cluster or the new one.
+ * lost. Keeps all entries of the node's log; entries that only other nodes had are lost. The change is one atomic
+ * write: a crash leaves either the old cluster or the new one.
  */
 export async function recoverDataDirectory(
   directory: string,

@@ -104,7 +104,10 @@ export class GroupService {
     return this.#access(caller).authorizeOperator();
   }
 
-  /** See `RequestHandler`. The key statistics cover all shards that the group serves. */
+  /**
+   * Returns the statistics for the node's status; see `RequestHandler`. The key statistics cover all shards that the
+   * group serves.
+   */
   figures(): Pick<ServiceStatus, "sessions" | "figures"> {
     const { state } = this.#options.machine;
     const sessions = [...state.serving.values()].reduce((sum, { size }) => sum + size, 0);
@@ -168,8 +171,9 @@ export class GroupService {
   }
 
   /**
-   * Returns the changes of a lost shard that a watch has not seen yet. This group must serve them, because the new
-   * owner does not have them. Returns null if there are no such changes, or if the copy was dropped.
+   * Returns the changes that a watch has not seen yet in a shard that has moved to another group. This group must serve
+   * these changes, because the new owner does not have them. Returns null if there are no such changes, or if this
+   * group has dropped its copy of the shard.
    */
   #remainingChanges(shard: number, query: KvQuery): KvAnswer | null {
     if (query.kind !== "watch" || query.index === 0) return null;
@@ -214,8 +218,8 @@ export class GroupService {
   }
 
   /**
-   * An adapter that serves views (snapshots) of the whole group. A view exposes the served shards, so the group must be
-   * open in this term, as for a query.
+   * An adapter that serves views (snapshots) of the whole group. A view exposes the served shards, so, like a query, it
+   * requires that the group may serve in the current term.
    */
   get #wholeGroup(): Served<Operation, Outcome, KvQuery, KvAnswer> {
     const { replica } = this.#options.node;
@@ -249,7 +253,7 @@ export class GroupService {
       if (outcome.kind === "done" && outcome.result.kind === "accepted") return respond(stepDoneReply);
       const why = outcome.kind === "unknown"
         ? outcome.reason
-        : `the group refused it: ${JSON.stringify(outcome.result)}`;
+        : `the group refused to drop its copy: ${JSON.stringify(outcome.result)}`;
       respond(refusalToCbor({ kind: "unavailable", message: why }));
     });
   }

@@ -59,7 +59,7 @@ export interface Mutation {
   readonly sumMin: Uint8Array;
   /** The maximum allowed sum, as a V8-serialized number; empty for no limit. */
   readonly sumMax: Uint8Array;
-  /** Whether an out-of-range sum is clamped instead of failing. */
+  /** If true, an out-of-range sum is clamped. If false, it makes the write fail. */
   readonly sumClamp: boolean;
 }
 
@@ -192,9 +192,9 @@ export function versionstampOf(version: number): Uint8Array {
 
 function versionOf(stamp: Uint8Array): number {
   if (stamp.length === 0) return 0;
-  if (stamp.length !== 10) throw new ShapeError(`a versionstamp has ${stamp.length} bytes`);
+  if (stamp.length !== 10) throw new ShapeError(`a versionstamp has ${stamp.length} bytes instead of 10`);
   const version = stamp.subarray(0, 8).reduce((sum, byte) => sum * 256 + byte, 0);
-  // The npm client, up to version 0.8.1, sends zeros for a key that must be missing.
+  // The npm client, up to version 0.8.1, sends an all-zero versionstamp to check that a key is missing.
   return stamp[8] !== 0 || stamp[9] !== 0 ? -1 : version;
 }
 

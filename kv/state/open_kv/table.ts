@@ -48,7 +48,10 @@ export interface TableEntry extends KvValue {
 }
 
 const thresholds = defineThresholds("connectTable", {
-  /** Maximum number of expired keys that one write deletes. This limits how long a write takes. Replicated. */
+  /**
+   * Maximum number of expired keys that one write deletes. This threshold limits how long a write takes, and affects
+   * replicated state.
+   */
   expiredKeys: { normal: 1000, tiny: 1 },
   /**
    * Maximum bytes of values in one answer. The last value may exceed this limit, and the first {@link maxWatchedKeys}
@@ -73,7 +76,8 @@ export const maxQueryEntries = 1000;
 export const keySuffixBytes = 22;
 
 /**
- * Maximum total size of the entries; writes that would exceed it fail. Replicated: all nodes must use the same value.
+ * Maximum total size of the entries; writes that would exceed it fail. This limit affects replicated state, so all
+ * nodes must use the same value.
  */
 const maxTableBytes = 2 * 1024 ** 3;
 
@@ -192,8 +196,8 @@ function keyOf({ key, type }: Mutation, version: number): string {
 }
 
 /**
- * Returns the key's expiry time after a mutation. Only `set` mutations can give a key an expiry time, not `sum`, `min`
- * or `max`.
+ * Returns the key's expiry time after a mutation. Only `set` mutations can give a key an expiry time; `sum`, `min` and
+ * `max` cannot.
  */
 function expiryOf({ type, expireAtMs }: Mutation): number {
   const isSet = type === mutationTypes.set || type === mutationTypes.setVersionstampedKey;
@@ -356,7 +360,10 @@ function u64Value(value: bigint): KvValue {
 const formatVersion = 15;
 const tags = { int32: 0x49, uint32: 0x55, double: 0x4e, bigint: 0x5a } as const;
 
-/** Maximum size of a bigint in bytes. A write with 1,000 sums of larger bigints would block all nodes for seconds. */
+/**
+ * Maximum size of a bigint in bytes. With larger bigints, a write with 1,000 `sum` mutations would block all nodes for
+ * seconds.
+ */
 const maxBigintBytes = 1024;
 
 /** Decodes a number. Returns null if the bytes hold another type, are invalid, or are too long. */
@@ -407,7 +414,10 @@ export function encodeV8Number(value: number | bigint): Uint8Array {
 // | entries, any number | `[key, data, encoding, version, expiresAtMs, key, …]`: keys are byte strings, ascending over the whole snapshot |
 // | last, exactly one | `{ keys, digest }`: the number of keys, and `ConnectTable.digest` |
 
-/** Returns a point-in-time snapshot of the table. Its slices are encoded lazily; later writes do not affect them. */
+/**
+ * Returns a point-in-time snapshot of the table. Its slices are encoded lazily; later writes do not affect the
+ * snapshot.
+ */
 export function tableSlices(table: ConnectTable): IterableIterator<Uint8Array> {
   const view = table.view();
   const end = { keys: table.size, digest: table.digest };
@@ -500,7 +510,7 @@ function* entriesOf(item: readonly CborValue[]): Generator<[key: string, entry: 
   }
 }
 
-/** Reads a table from chunks of any size. */
+/** Reads a table from a snapshot, which may arrive in chunks of any size. */
 export class TableReader {
   readonly #table = new ConnectTable();
   readonly #frames = new FrameReader((item) => this.#frame(item));

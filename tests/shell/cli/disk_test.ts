@@ -192,7 +192,7 @@ Deno.test("balsa disk verify: given several directories, it picks the one with t
     const verify = (...names: string[]) => run("disk", "verify", ...names.map((name) => `${parent}/${name}`));
     const { exitCode, results } = await verify("n1", "n2", "n3");
     assertEquals(exitCode, 0);
-    assertStringIncludes(results, `Take ${parent}/n2: its log ends with entry 3 of term 3`);
+    assertStringIncludes(results, `Use ${parent}/n2: its log ends with entry 3 of term 3`);
     assertMatch(
       results,
       /n1 ends with entry 5 of term 2. Its entries from 3 on are not in .*n2: they were never committed/,
