@@ -68,16 +68,6 @@ function binaryOf(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("latin1");
 }
 
-/** A string. */
-export function text(number: number): Field<string> {
-  return {
-    number,
-    initial: () => "",
-    take: (_before, content) => typeof content === "number" ? wrongType(number) : new TextDecoder().decode(content),
-    write: (writer, value) => value === "" ? undefined : writer.bytes(number, new TextEncoder().encode(value)),
-  };
-}
-
 /** A message, or null. */
 export function one<Item extends object>(number: number, message: Message<Item>): Field<Item | null> {
   return {
