@@ -1,0 +1,35 @@
+/** The size limit of the table for `Deno.openKv`, and corrupt snapshots of it. */
+import { assertEquals, assertThrows } from "@std/assert";
+import { encodings } from "../../../../kv/state/open_kv/messages.ts";
+import { TableReader } from "../../../../kv/state/open_kv/table.ts";
+import type { CborValue } from "../../../../raft/encoding/cbor.ts";
+import { CborWriter } from "../../../../raft/encoding/cbor_writer.ts";
+import { ShapeError } from "../../../../raft/encoding/fields.ts";
+import { frameOf } from "../../../../raft/encoding/snapshot_frames.ts";
+import { bytesOf, LocalTable, mutation } from "../../connect/store.ts";
+
+Deno.test("table: a full table refuses writes that grow it, and accepts the others", () => {
+  const local = new LocalTable();
+  // This value only claims a length of 2 GiB, so that the test need not allocate and checksum that many bytes.
+  const data = Object.defineProperty(new Uint8Array(0), "length", { value: 2 * 1024 ** 3 });
+  local.do([mutation("set", "a", bytesOf("old"))]);
+  local.table.set("large", { data, encoding: encodings.bytes, version: 1, expiresAtMs: 0 });
+  const { digest } = local.table;
+  const grow = [mutation("set", "a", bytesOf("new")), mutation("set", "b", bytesOf("new"))];
+  assertEquals(local.do(grow), "The database is full: delete keys first.");
+  assertEquals([local.table.size, local.table.digest], [2, digest]);
+  assertEquals(local.do([mutation("set", "a", bytesOf("new"))]), 3);
+  assertEquals(local.do([mutation("delete", "large")]), 4);
+  assertEquals(local.do(grow), 5);
+});
+
+Deno.test("table: a snapshot with a key that is not bytes, or a frame after the last one, is rejected", () => {
+  const read = (...frames: CborValue[]): void => {
+    const [reader, writer] = [new TableReader(), new CborWriter()];
+    for (const item of frames) reader.push(frameOf(writer, () => writer.value(item)));
+  };
+  const bytes = Uint8Array.of(1);
+  assertThrows(() => read(["key", bytes, 1, 1, 0]), ShapeError, "must be bytes");
+  assertThrows(() => read([bytes, "value", 1, 1, 0]), ShapeError, "must be bytes");
+  assertThrows(() => read({ keys: 0, digest: 0 }, [bytes, bytes, 1, 1, 0]), ShapeError, "after its end");
+});

@@ -1,0 +1,44 @@
+/** Refusals of the service layer: the replies to rejected commands, and invalid input to its clients. */
+import { assertEquals, assertRejects, assertStringIncludes, assertThrows } from "@std/assert";
+import { CallError } from "../../../raft/service/client/call_error.ts";
+import { settingsOf } from "../../../raft/service/client/options.ts";
+import { TokensClient } from "../../../raft/service/client/tokens_client.ts";
+import { refusalOf } from "../../../raft/service/replies.ts";
+import { Simulation } from "../../../raft/testing/mod.ts";
+import { LineCluster } from "./line_cluster.ts";
+
+Deno.test("refusals: the reason for which a node rejects a command determines the kind of reply", () => {
+  const members = { waiting: "", versionProblem: "", addressOf: () => null };
+  const cases = [
+    ["diskFull", "diskFull", "disk is full"],
+    ["tooLarge", "badRequest", "too large"],
+    ["configurationChangeInProgress", "unavailable", "configuration is being changed"],
+    ["aborted", "unavailable", "in time"],
+    ["timeout", "unavailable", "in time"],
+  ] as const;
+  for (const [reason, kind, text] of cases) {
+    const refusal = refusalOf(reason, null, members);
+    assertEquals(refusal.kind, kind);
+    assertStringIncludes("message" in refusal ? refusal.message : "", text);
+  }
+});
+
+Deno.test("refusals: a client's timeouts must be positive", () => {
+  using simulation = new Simulation({ seed: 1 });
+  const platform = simulation.process("client").start();
+  for (const timeouts of [{ timeoutMs: 0 }, { timeoutMs: NaN }, { attemptTimeoutMs: -1 }]) {
+    assertThrows(() => settingsOf({ ...platform, ...timeouts }), RangeError, "give a positive number of milliseconds");
+  }
+});
+
+Deno.test("refusals: removing an unknown token fails with the cluster's reason", async () => {
+  using simulation = new Simulation({ seed: 1 });
+  const cluster = new LineCluster(simulation, { size: 1 });
+  await simulation.run(async () => {
+    await cluster.startAll();
+    await using tokens = new TokensClient(cluster.addresses, cluster.platform());
+    const error = await assertRejects(() => tokens.remove("nobody"), CallError, 'Cannot remove the token "nobody": ');
+    assertEquals([error.outcome, error.reason], ["notDone", "invalid"]);
+    assertEquals(await tokens.list(), []);
+  });
+});
