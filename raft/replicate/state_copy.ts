@@ -2,17 +2,17 @@
  * The copy of the state that a `connect()` client holds.
  *
  * - The copy is always a state that the cluster once had. It changes only by applying the changes that follow its id,
- *   or by a complete load whose chunks have one id and the right checksum. Within one cluster it never goes back in
- *   time.
+ *   or by a complete load whose chunks all have the same id and match the checksum. Within one cluster the copy never
+ *   goes back in time.
  * - {@link StateCopy.update} resolves only on a complete answer to a query that was sent after the call.
  * - A caller's signal and timeout affect only that caller. One caller at a time drives the load. When that caller gives
  *   up, the next caller resumes at the same chunk. So a load may take longer than any single timeout.
  * - Only a linearizable read can make the copy reload. This happens if the copy's id is older than the node's history
- *   of changes, or comes from another cluster.
+ *   of changes, or if the id comes from another cluster.
  * - `follow()` iterators fail when no node has answered for `timeoutMs`.
  *
- * In one case a load cannot be verified. A node of release 13b5482 sends neither an id nor a checksum if its cluster
- * version is below 4.
+ * There is one case in which a load cannot be verified: a node of release 13b5482 sends neither an id nor a checksum if
+ * its cluster version is below 4.
  *
  * @module
  */
@@ -30,7 +30,7 @@ import { PlainState, StateReader } from "./state.ts";
 const thresholds = defineThresholds("stateCopy", {
   /** Long-poll timeout for changes, in milliseconds. The actual value is capped at a quarter of `timeoutMs`. */
   waitMs: { normal: 10_000, tiny: 100 },
-  /** Interval, in milliseconds, at which `follow()` fetches the whole state as long as the state has no id. */
+  /** Interval, in milliseconds, at which `follow()` fetches the whole state if the state has no id. */
   pollMs: { normal: 1_000, tiny: 100 },
 });
 
@@ -56,13 +56,13 @@ interface Load {
   /** Loads are numbered from 1, in the order of their first queries. */
   readonly number: number;
   readonly reader: StateReader;
-  /** The last chunk so far; null before the first. */
+  /** The last chunk received so far; null until the first chunk arrives. */
   last: Pick<StateChunk, "id" | "transfer" | "at"> | null;
   /** The CRC-32 of the chunks so far. */
   checksum: number;
 }
 
-/** A copy of the state, updated on demand, and continuously while a `follow()` is active. */
+/** A copy of the state. It is updated on demand, or continuously while a `follow()` is active. */
 export class StateCopy {
   readonly #client: FeedClient;
   readonly #settings: Settings;
@@ -72,7 +72,7 @@ export class StateCopy {
   #id = 0;
   /** Incremented when the id is discarded, which invalidates the answers in flight. */
   #epoch = 0;
-  /** How many changes were applied. Used to skip the overlap between concurrent answers. */
+  /** How many changes have been applied. Used to skip changes that a concurrent answer has already delivered. */
   #applied = 0;
   #load: Load | null = null;
   /** The number of the last load that was started, and the number of the last load that was completed. */
@@ -128,7 +128,7 @@ export class StateCopy {
     const problem = timeoutProblem(timeoutMs);
     if (problem !== null) throw new CallError("notDone", "invalid", problem);
     const caller = { signal, timeoutMs, sinceMs: this.#settings.clock.monotonicMs() };
-    // A load that started before this call may miss writes that were acknowledged since.
+    // A load that started before this call may miss writes that were acknowledged between its start and this call.
     const started = this.#started;
     while (this.#completed <= started) {
       if (this.#id > 0) {
@@ -166,7 +166,7 @@ export class StateCopy {
    */
   #apply(origin: Origin, answer: FeedAnswer): boolean {
     if (answer.kind !== "changes" || origin.epoch !== this.#epoch) return false;
-    // Other answers may have brought some or all of these changes.
+    // Other answers may already have delivered some or all of these changes.
     const known = this.#applied - origin.applied;
     if (known > answer.changes.length) return answer.isLast;
     // A mismatch means that the two answers came from different clusters that were restored from one backup.
@@ -197,7 +197,7 @@ export class StateCopy {
     this.#change = Promise.withResolvers();
   }
 
-  /** Continues the load until it is complete, or the caller gives up. */
+  /** Continues the load until it is complete or until the caller gives up. */
   async #drive(caller: Caller): Promise<void> {
     const pauses = new Backoff(minPauseMs, maxPauseMs, this.#settings.random);
     const completed = this.#completed;
@@ -234,7 +234,7 @@ export class StateCopy {
       if (!isLast) return true;
       this.#state.restore(load.reader);
     } catch {
-      // The chunks do not fit together, which the checksum would show only at the end.
+      // The chunks do not fit together. The checksum would reveal this only at the last chunk.
       return false;
     }
     this.#load = null;

@@ -27,7 +27,7 @@ export type UntypedList = never[] & {
   unshift(item: "Give the empty list its type, as in `todos: [] as Todo[]`"): number;
 };
 
-/** Whether something is an {@link UntypedList}. */
+/** Whether `Value` is an empty array of unknown type; see {@link UntypedList}. */
 export type IsUntyped<Value> = Value extends readonly (infer Item)[]
   ? [Item, number] extends [never, Value["length"]] ? true : false
   : false;
@@ -54,7 +54,7 @@ export type CopiedAnswer<Answer> = unknown extends Answer ? Answer
   : { -readonly [Key in keyof Answer]: CopiedAnswer<Answer[Key]> };
 
 /**
- * A selector, which is a function that reads the state. The type is declared as a method, so that a selector can
- * annotate its parameter with its own state type.
+ * A selector, which is a function that reads the state. The type is declared as a method so that a selector can
+ * annotate its parameter with a state type of its own.
  */
 export type ReadFunction<State, Answer> = { look(state: ReadonlyState<State>): Answer }["look"];

@@ -45,7 +45,7 @@ export type TransactionKind =
   | "command"
   /**
    * A command that every replica runs, because its log entry predates cluster version 4. The meaning of such an entry
-   * never changes, so this mode preserves the bugs of that release.
+   * must never change, so this mode preserves the bugs of the release that wrote the entry.
    */
   | "oldCommand";
 
@@ -84,11 +84,11 @@ export class Transaction implements View {
   /** Functions that reset the command's own objects to their contents at the time they were stored. */
   #contents: Map<object, () => void> | null = null;
   #deleted: Map<Container, Set<unknown>> | null = null;
-  /** Containers whose whole content is in the undo log, so that keys can be deleted immediately. */
+  /** Containers whose whole content is in the undo log. Their keys can therefore be deleted immediately. */
   #saved: Set<Container> | null = null;
   /**
    * Objects that were removed from the state. The command may still write to them, but their entries do not count
-   * towards the limit.
+   * towards the limit on the number of entries.
    */
   #detached: Set<object> | null = null;
   /** Opaque objects of the state, each with the command's copy. */
@@ -96,7 +96,7 @@ export class Transaction implements View {
   /** The command's changes, in order. */
   readonly #changes: Change[] = [];
   #lastChange: Change | null = null;
-  /** Whether the command has changed an object after it was removed from the state. */
+  /** Whether the command has changed an object that had already been removed from the state. */
   #hasChangedRemoved = false;
   /** Arrays that may have holes. */
   #sparse: Map<unknown[], Place> | null = null;
@@ -117,7 +117,7 @@ export class Transaction implements View {
     throw new StateError("Cannot use a part of the state after its command or read has ended: return what you need");
   }
 
-  /** Throws unless this is a command that is still running. */
+  /** Throws unless this transaction belongs to a command that is still running. */
   assertWritable(): void {
     this.assertOpen();
     if (this.kind === "read") throw new StateError("Cannot change the state in a read: use a command");
@@ -164,7 +164,9 @@ export class Transaction implements View {
     return standIn.value;
   }
 
-  /** Records a change of an object of the state, for the other replicas. Call it before the change takes effect. */
+  /**
+   * Records a change to a state object so that the other replicas can replay it. Call this before making the change.
+   */
   record(
     container: object,
     place: Place,
@@ -194,7 +196,7 @@ export class Transaction implements View {
     this.#sparse.set(array, place);
   }
 
-  /** Records the inverse of the next write. */
+  /** Records the inverse of a write that is about to be made. */
   onUndo(inverse: () => void): void {
     this.#undoLog.push(inverse);
   }
@@ -215,7 +217,7 @@ export class Transaction implements View {
 
   /** Records the contents of one of the command's own objects, recursively. */
   #recordContent(value: unknown, depth: number): void {
-    // Deeper objects are rejected at the end.
+    // Objects that are nested deeper than `maxDepth` are rejected when the command finishes.
     if (typeof value !== "object" || value === null || depth > maxDepth || this.#contents?.has(value)) return;
     // Objects that the command found in the state are not reset: their changes belong to the state.
     if (this.#copies?.has(value) || Reflect.get(value, proxyKey) !== undefined) return;
@@ -241,7 +243,7 @@ export class Transaction implements View {
     }
   }
 
-  /** Records that `container` has `count` more entries. */
+  /** Records that `container` has gained `count` entries. */
   grow(container: object, count: number): void {
     if (!this.#detached?.has(container)) this.#entries += count;
   }
@@ -278,7 +280,7 @@ export class Transaction implements View {
 
   /**
    * Saves the whole content of a container in the undo log, and removes the keys that are marked as deleted. If such a
-   * key is added again, it then comes last.
+   * key is added again, it then becomes the container's last key.
    */
   save(container: Container): void {
     if (this.#saved?.has(container)) return;
@@ -326,7 +328,7 @@ export class Transaction implements View {
     this.record(original, place, "assign", recorded ?? value);
   }
 
-  /** Throws if a read has changed a copy of an opaque object, which would have no effect. */
+  /** Throws if a read has changed a copy of an opaque object, because that change would have no effect on the state. */
   assertUnchanged(): void {
     for (const [original, { value }] of this.#standIns ?? []) {
       if (!isSameOpaque(original as Opaque, value)) this.assertWritable();

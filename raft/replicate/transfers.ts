@@ -4,7 +4,8 @@
  * - A transfer is identified by the id of its state, or by a random number if that id is 0. So a client that switches
  *   nodes can never get chunks of a different state.
  * - A transfer starts from the current state, so a load is linearizable.
- * - All clients of one state share a transfer. It holds the frozen state and the position of each chunk, not the chunks.
+ * - All clients that load the same state share a transfer. The transfer holds the frozen state and the position of each
+ *   chunk, but not the chunks themselves.
  * - The number of transfers is bounded. A new transfer never evicts a transfer that is in use. Instead, the new client
  *   is refused and retries.
  * - A chunk exceeds `chunkBytes` by at most one slice, whatever the size of the state.
@@ -38,8 +39,8 @@ interface Transfer {
   /** For each chunk that can be requested: its start position, and the checksum of all earlier chunks. */
   readonly chunks: { readonly from: SlicePosition; readonly checksum: number }[];
   /**
-   * The number of clients that have started but not finished. This is an estimate, because requests are retried and
-   * clients give up.
+   * The number of clients that have started but not finished loading. This is an estimate, because clients may retry
+   * requests or give up.
    */
   clients: number;
   /** The time of the last request, in monotonic milliseconds. */
@@ -65,8 +66,8 @@ export class Transfers {
   }
 
   /**
-   * Called when the state has changed. Drops expired transfers, which would otherwise retain more and more replaced
-   * data.
+   * Called when the state has changed. Drops expired transfers, which would otherwise keep more and more outdated data
+   * in memory.
    */
   advance(id: number): void {
     this.#id = this.#current = id;
@@ -105,7 +106,7 @@ export class Transfers {
     const bytes = writer.finish();
     const checksum = crc32(bytes, begin.checksum);
     const isLast = from === null;
-    // A finished transfer stays until its space is needed, because the reply may be lost.
+    // A finished transfer is kept until its space is needed, because the reply with the last chunk may be lost.
     if (from === null) transfer.clients = Math.max(0, transfer.clients - 1);
     else transfer.chunks[at + 1] = { from, checksum };
     return { kind: "chunk", id: transfer.id, transfer: address, at, isLast, checksum: isLast ? checksum : null, bytes };

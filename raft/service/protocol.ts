@@ -19,13 +19,13 @@
  *          | [5, …] | [6, …] | [7, …]                       only in the log, see changes_entry.ts
  * reply    = [0, …]                                         done:
  *            [0, session]                                     for an opened session
- *            [0, [result | null, …]]                          for commands; null if below `lowest`, or abandoned
+ *            [0, [result | null, …]]                          for commands; null if abandoned, or if the serial number is below `lowest`
  *            [0, [answer, …]]                                 for queries
  *            [0, answer]                                      for a long poll
  *            [0, status]                                      for a status request
  *            [0, [view, isLast, bytes]]                       for a view
  *          | [1, name | null, address | null]               not the leader; the leader's name and address
- *          | [2, text]                                      may have been executed, or may be later
+ *          | [2, text]                                      may have been executed, or may still be executed later
  *          | [3, text]                                      not executed: this node cannot do it now; try again, here or elsewhere
  *          | [4, text]                                      not executed: the request is invalid; do not retry
  *          | [5]                                            not executed: the session has expired, open another one; or the
@@ -35,27 +35,28 @@
  *          | [8, text]                                      too many long polls at this node
  *          | [9, number]                                    not executed: another group serves the shard, as of the
  *                                                           configuration with this number
- *          | [10, text]                                     not executed: the client lacks a sufficient token
+ *          | [10, text]                                     not executed: the client lacks a token that allows the request
  *          | [11, text]                                     may have been executed, but the node cannot reply; do not retry.
  *                                                           Sent only to clients of version 7 or later.
  *                                                           Older clients get [0, [null]] instead.
  * ```
  *
  * If results or answers are large, a reply may contain fewer of them than requested, but it always contains at least
- * one. The client then asks for the rest. A connection that closes without a reply is equivalent to reply 2.
+ * one. The client then asks for the rest. If a connection closes without a reply, the client must treat this as reply
+ * 2.
  *
- * **Routing and timeouts.** Only the leader executes commands. Other nodes redirect the client to the leader with reply
- * 1. Every member answers queries. For a linearizable query, a follower first gets a read index from the leader. The
- * server sets no deadline for a reply. A command is answered when a majority has it on disk, and a leader that has lost
- * its majority sends reply 2 for all pending commands when it steps down. A client should therefore give up on a node
- * that is silent for a few seconds, and treat the silence as reply 2.
+ * **Routing and timeouts.** Only the leader executes commands. Other nodes send reply 1, which redirects the client to
+ * the leader. Every member answers queries. For a linearizable query, a follower first gets a read index from the
+ * leader. The server sets no deadline for a reply. A command is answered when a majority has it on disk, and a leader
+ * that has lost its majority sends reply 2 for all pending commands when it steps down. A client should therefore give
+ * up on a node that is silent for a few seconds, and treat the silence as reply 2.
  *
  * **Exactly once.** A client resends a batch of commands, byte for byte, to any node and as often as needed, until it
  * has a reply. Serial numbers are 1, 2, 3 and so on in each session. Any number of batches may be in flight, as long as
  * the highest serial number is less than `lowest + 8192`. The cluster keeps a session's results from `lowest` on. A
- * session expires after an hour without a command; beyond 200,000 sessions, the least recently used one expires. A
- * batch that gets reply 5 may be resent in a new session only if every earlier attempt got a reply other than 2.
- * Otherwise it may have been executed.
+ * session expires after an hour without a command. If there would be more than 200,000 sessions, the least recently
+ * used session expires. A batch that gets reply 5 may be resent in a new session only if every earlier attempt got a
+ * reply other than 2. Otherwise the batch may have been executed.
  *
  * @module
  */
@@ -84,7 +85,7 @@ export type SessionCommand<Command> =
     readonly firstSerial: number;
     /** The client has the results of all commands with a lower serial number. This is at most `firstSerial`. */
     readonly lowestSerial: number;
-    /** The commands. Null replaces a command that the client abandoned when it was known not to have been executed. */
+    /** The commands. Null replaces a command that the client abandoned while it knew that the command had not run. */
     readonly commands: readonly (Command | null)[];
   }
   /** Commands without a session: executed each time they arrive. */
@@ -98,7 +99,8 @@ export type SessionResult<Result> =
   | { readonly kind: "results"; readonly results: readonly (Result | null)[] }
   | { readonly kind: "tokens"; readonly results: readonly TokensResult[] }
   /**
-   * The results of each batch of a speculative entry. Null if the entry had no effect and its commands must run again.
+   * The results of each batch of a speculative entry. `results` is null if the entry had no effect, in which case its
+   * commands must run again.
    */
   | { readonly kind: "changes"; readonly results: readonly (readonly (Result | null)[])[] | null }
   | { readonly kind: "expired" };
@@ -348,7 +350,7 @@ export function waitRequest(waitMs: number, item: Uint8Array): BodyWriter {
 /** The body of a request for the node's status. */
 export const statusRequest: CborValue = [statusCode];
 
-/** Returns the body of a request for the next chunk of a view; 0 for a new view. */
+/** Returns the body of a request for the next chunk of a view. Pass 0 as `view` to open a new view. */
 export function viewRequest(view: number): CborValue {
   return [viewCode, view];
 }

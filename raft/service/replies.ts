@@ -13,9 +13,9 @@ import { defineThresholds } from "../ports/thresholds.ts";
 import type { BodyReader, BodyWriter } from "../wire/rpc.ts";
 import type { RequestFailure } from "../wire/rpc_server.ts";
 
-/** A reply for a command or query that was not executed, or may not have been. */
+/** A reply for a command or query that was not executed, or whose outcome is unknown. */
 export type Refusal =
-  /** Not executed: retry at the leader, if known. */
+  /** Not executed: retry at the leader. The leader's name and address are null if they are unknown. */
   | { readonly kind: "notLeader"; readonly leader: string | null; readonly address: string | null }
   /** Not executed: the session has expired. */
   | { readonly kind: "expired" }
@@ -82,11 +82,11 @@ export function itemReply<Item>(item: Item, shape: Shape<Item>): BodyWriter {
   };
 }
 
-/** The size of replies. */
+/** The size limit of replies. */
 export const replyThresholds: { readonly bytes: number } = defineThresholds("replies", {
   /**
    * Size limit for the results or answers in one reply, in bytes. It is an eighth of the frame limit. Once a reply
-   * reaches it, no more items are added, and the client requests the rest.
+   * reaches this size, no more items are added, and the client requests the rest.
    */
   bytes: { normal: 1024 * 1024, tiny: 16 },
 });
@@ -101,7 +101,7 @@ export function failureReply({ message, clientVersion }: RequestFailure<unknown>
   return clientVersion >= failedSince ? refusalToCbor({ kind: "failed", message }) : doneToCbor([null]);
 }
 
-/** Returns a writer of a reply with results or answers, as many as fit. */
+/** Returns a writer of a reply that contains as many of the results or answers as fit. */
 export function listReply<Item>(items: readonly (Item | null)[], shape: Shape<Item>): BodyWriter {
   return (writer) => {
     const count = countThatFits(items, shape);
@@ -140,7 +140,10 @@ export function replyReader<Done>(readDone: (reader: CborReader) => Done): BodyR
   };
 }
 
-/** A result or answer: null if the cluster no longer has it, an error if it does not have the expected form. */
+/**
+ * A result or answer. The value is null if the cluster no longer has the item, and an error if the item does not have
+ * the expected shape.
+ */
 export type ReplyItem<Item> = Item | ShapeError | null;
 
 /** Returns a reader of replies with at least one result or answer. */
@@ -230,6 +233,6 @@ export function refusalOf(reason: NotDoneReason, leader: NodeId | null, members:
       return { kind: "unavailable", message: "this server has stopped" };
     case "aborted":
     case "timeout":
-      return { kind: "unavailable", message: "no leader confirmed it in time" };
+      return { kind: "unavailable", message: "no leader confirmed the request in time" };
   }
 }

@@ -7,10 +7,10 @@
  * session or a lock.
  *
  * So whenever a cluster is created, restored or recovered, its sequence number jumps by an amount that grows with the
- * wall clock. Of two clusters that were restored equally often, the later cluster then issues the higher numbers. This
- * holds if the clock has not gone back and the earlier cluster averaged fewer than 64,000 commands a second. Otherwise
- * the ranges can overlap, but a collision still requires two clients with exactly the same number. Current clients do
- * not depend on this scheme, because they compare cluster ids.
+ * wall-clock time. If two clusters have gone through the same number of restores, the later cluster then issues the
+ * higher numbers. This holds if the clock has not gone back and the earlier cluster averaged fewer than 64,000 commands
+ * a second. Otherwise the ranges can overlap, but a collision still requires two clients with exactly the same number.
+ * Clients of the current release do not depend on this scheme, because they compare cluster ids.
  *
  * These formulas affect the replicated state, so they must never change.
  *
@@ -30,8 +30,9 @@ const numbersPerMs = 64;
 const periodMs = 7 * 2 ** 39;
 
 /**
- * Minimum number of sequence numbers that a restore or recovery skips. It corresponds to a month at 100,000 commands a
- * second. Skipping is necessary because clients may still be using the sequence numbers of the lost commands.
+ * Minimum amount by which a restore or recovery advances the sequence number. It corresponds to a month at 100,000
+ * commands a second. Skipping is necessary because clients may still be using the sequence numbers of the lost
+ * commands.
  */
 export const skippedNumbers: number = 2 ** 38;
 
@@ -45,14 +46,14 @@ export function firstSequence(clusterTimeMs: number): number {
  * `savedMs`, and is restored at `nowMs`.
  *
  * The result is at least {@link skippedNumbers} above `sequence`. It is also at least the first number of a new cluster
- * plus an offset. The offset is the amount by which `sequence` exceeded `firstSequence(savedMs)`, rounded to whole
- * steps, plus one step. The offset is therefore the same for all backups of a cluster, so a later restore gets higher
- * numbers than an earlier restore.
+ * plus an offset. The offset is measured in steps of `2 * skippedNumbers`. It is the amount by which `sequence`
+ * exceeded `firstSequence(savedMs)`, rounded to whole steps, plus one step. The offset is therefore the same for all
+ * backups of a cluster, so a later restore gets higher numbers than an earlier restore.
  */
 export function sequenceAfterLoss(sequence: number, savedMs: number, nowMs: number): number {
   const step = 2 * skippedNumbers;
   const steps = 1 + Math.max(0, Math.round((sequence - firstSequence(savedMs)) / step));
-  // Two restores get different numbers even if the clock is behind the state's time.
+  // Two restores get different numbers even if `nowMs` is earlier than `savedMs`.
   const resumedMs = savedMs + Math.abs(nowMs - savedMs);
   return Math.max(sequence + skippedNumbers, firstSequence(resumedMs) + steps * step);
 }

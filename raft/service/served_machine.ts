@@ -18,22 +18,22 @@ export interface Protocol<Command, Result, Query, Answer> {
   /** Answers to queries. */
   readonly answer: Shape<Answer>;
   /**
-   * Returns the size with which a result counts towards the total size limit for results kept in sessions. Defaults to
-   * `result.bytesOf`. Session expiry depends on this function, so it must never change for a machine that has stored
+   * Returns the size of a result for the purpose of the limit on the total size of results kept in sessions. Defaults
+   * to `result.bytesOf`. Session expiry depends on this function, so it must never change once a machine has stored
    * data.
    */
   readonly keptBytesOf?: (result: Result) => number;
   /** Whether a command takes a millisecond or more. Such a command must not share a log entry with other commands. */
   readonly isLong?: (command: Command) => boolean;
   /**
-   * Returns the keys that a command or query accesses. For a range of keys, returns its prefix. Returns an empty array
-   * if the access cannot be described that way. An access token with a prefix allows the command or query only if this
-   * array is not empty and every element starts with the token's prefix.
+   * Returns the keys that a command or query accesses. A range of keys is represented by its prefix. Returns an empty
+   * array if the access cannot be described that way. An access token with a prefix allows the command or query only if
+   * this array is not empty and every element starts with the token's prefix.
    */
   readonly scopeOf?: (item: Command | Query) => readonly string[];
   /**
-   * Returns the first version that supports a command (see `core/version.ts`). The default is 0, which means all
-   * versions.
+   * Returns the first version that supports a command (see `core/version.ts`). The default is 0, which means that all
+   * versions support the command.
    */
   readonly sinceOf?: (command: Command) => number;
   /**
@@ -60,8 +60,8 @@ export interface Waiter<Answer> {
   /** How long to wait, in milliseconds. */
   readonly waitMs: number;
   /**
-   * Called once: with the answer when it is available or the wait times out, or with null if the machine no longer
-   * serves the query.
+   * Called once. The argument is the answer as soon as one is available or the wait times out. The argument is null if
+   * the machine no longer serves the query.
    */
   readonly answer: (answer: Answer | null) => void;
   /** Whether the client is still waiting. */
@@ -84,15 +84,15 @@ export interface Restoring {
   push(bytes: Uint8Array): void;
   /**
    * Finishes the restore and replaces the state. If the snapshot is incomplete or invalid, throws and leaves the state
-   * unchanged. The next command's number is greater than `sequence` (see {@link CommandContext.sequence}). `id` is the
-   * last {@link RepeatContext.id}, or 0 if there was none.
+   * unchanged. The next command's sequence number is greater than `sequence` (see {@link CommandContext.sequence}).
+   * `id` is the last {@link RepeatContext.id}, or 0 if there was none.
    */
   end(sequence?: number, id?: number): void;
 }
 
 /** Identifies a set of replicated changes. The values are the same on all replicas. */
 export interface RepeatContext {
-  /** The number of the last command; see {@link CommandContext.sequence}. */
+  /** The sequence number of the last command; see {@link CommandContext.sequence}. */
   readonly sequence: number;
   /** The id of the log entry (see `server/changes_entry.ts`). It uniquely identifies the resulting state. */
   readonly id: number;
@@ -107,8 +107,8 @@ export interface Running<Command, Result> {
 }
 
 /**
- * A deterministic machine that is served to clients. It reports an invalid command as a result; an exception stops the
- * node.
+ * A deterministic machine that is served to clients. It must report an invalid command by returning an error result,
+ * because an exception stops the node.
  */
 export interface ServedMachine<Command, Result, Query, Answer> {
   /** Encodes commands, results, queries and answers. */
@@ -132,19 +132,19 @@ export interface ServedMachine<Command, Result, Query, Answer> {
    */
   excerpt?(query: Query): Iterable<Uint8Array> | null;
   /**
-   * Returns a speculative copy of the state. If a machine has this method, only the leader runs commands, and they need
-   * not be deterministic; see `service/server/speculation.ts`. With `isChecked`, the first changes contain a digest of
-   * the state, which replicas compare with their own.
+   * Returns a speculative copy of the state. If a machine has this method, only the leader runs commands, and the
+   * commands need not be deterministic; see `service/server/speculation.ts`. If `isChecked` is true, the first changes
+   * that the copy records contain a digest of the state, which each replica compares with its own digest.
    */
   running?(isChecked: boolean): Running<Command, Result>;
   /**
-   * Replays the changes that {@link Running.run} recorded on an equal state. Returns false, and changes nothing, if the
-   * changes do not match the state.
+   * Replays changes that {@link Running.run} recorded. They must have been recorded on a state equal to the current
+   * state. Returns false, and changes nothing, if the changes do not match the state.
    */
   repeat?(changes: Uint8Array, context: RepeatContext): boolean;
   /**
-   * Whether the state has been changed by commands that ran on every replica. Applies only to a machine with
-   * {@link running}.
+   * Whether the machine has a state yet, either from commands, from replayed changes or from a snapshot. Applies only
+   * to a machine with {@link running}.
    */
   readonly isInitialized?: boolean;
   /**
@@ -164,7 +164,10 @@ export interface ServedMachine<Command, Result, Query, Answer> {
   digestOfResult?(result: Result): number;
   /** Statistics about the state, for the node's status. */
   figures?(): Readonly<Record<string, number | string>>;
-  /** Returns the current state in slices of about 64 KiB, which are encoded lazily. Can be iterated once. */
+  /**
+   * Returns the current state in slices of about 64 KiB, which are encoded lazily. The result can be iterated only
+   * once.
+   */
   snapshot(): Iterable<Uint8Array>;
   /** Starts restoring a snapshot. */
   restoring(): Restoring;

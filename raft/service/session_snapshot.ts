@@ -1,7 +1,8 @@
 /**
  * The format in which sessions are stored.
  *
- * A snapshot is a sequence of frames (`raft/encoding/snapshot_frames.ts`) and then the inner machine's bytes:
+ * A snapshot consists of a sequence of frames (`raft/encoding/snapshot_frames.ts`), followed by the inner machine's
+ * bytes:
  *
  * | frame | item |
  * |---|---|
@@ -26,14 +27,15 @@ import { TokenTable } from "./tokens.ts";
 
 const magic = "balsa-sessions";
 const formatVersion = 1;
-/** The format with tokens. A node that does not support tokens must refuse it. */
+/** The format version that includes tokens. A node that does not support tokens must refuse this format. */
 const tokensVersion = 2;
 /** The format that includes the id of the last speculative entry. It requires cluster version 4. */
 const changesFormat = 3;
 
 const thresholds = defineThresholds("sessionSnapshot", {
   /**
-   * Size in bytes at which a new session frame is started. This keeps each frame below the item limit of a CBOR value.
+   * Once a session frame reaches this size in bytes, a new frame is started. This keeps each frame below the limit on
+   * the number of items in a CBOR value.
    */
   frameBytes: { normal: 32 * 1024, tiny: 8 },
 });
@@ -41,7 +43,7 @@ const thresholds = defineThresholds("sessionSnapshot", {
 /** Returns the first frame of a snapshot. */
 export function headFrame({ sequence, clusterTimeMs, count, tokens: table, lastId }: SnapshotHead): Uint8Array {
   const tokens = table.toCbor();
-  // A state without tokens or speculative entries keeps the format of the releases that predate them.
+  // A state without tokens or speculative entries is written in the format of the releases that predate those features.
   const [version, more] = lastId > 0
     ? [changesFormat, [tokens, lastId]]
     : tokens.length > 0
@@ -123,8 +125,8 @@ export function* sessionFrames<Result>(
 }
 
 /**
- * Encodes a result. If that fails, returns an empty array, because a result that has already failed its request must
- * not also fail every later snapshot.
+ * Encodes a result. If encoding fails, returns an empty array. Such a result has already made its request fail, and
+ * must not also make every later snapshot fail.
  */
 function encodeResult<Result>(result: Result | null, shape: Shape<Result>, writer: CborWriter): Uint8Array {
   writer.reset();
@@ -161,7 +163,7 @@ export interface SnapshotHead {
 export function headFrom(fields: readonly CborValue[]): SnapshotHead {
   const [found, version, sequence, clusterTimeMs, count, tokens, lastId = 0] = fields;
   if (found !== magic || (version !== formatVersion && version !== tokensVersion && version !== changesFormat)) {
-    throw new ShapeError("this is not a snapshot of a served machine, or it is of another version of Balsa");
+    throw new ShapeError("this is not a snapshot of a served machine, or it is from another version of Balsa");
   }
   return {
     sequence: integerFrom(sequence, 0, maxCounter, "the sequence number"),
@@ -176,7 +178,7 @@ export function headFrom(fields: readonly CborValue[]): SnapshotHead {
 export interface SessionsReader<Result> {
   /** Consumes the fields of one frame. */
   push(fields: readonly CborValue[]): void;
-  /** Returns the table, after the last frame. */
+  /** Returns the table. Call it after the last frame. */
   finish(): SessionTable<Result | null>;
 }
 
@@ -195,7 +197,7 @@ export class SessionAssembler<Result> {
   /** The first fields of the session that is being read. */
   #numbers: number[] = [];
   #results: (readonly [serial: number, result: Result | null])[] = [];
-  /** If the next field is a result, this is its serial number. It is 0 if the next field is a serial number. */
+  /** The serial number of the result that the next field holds, or 0 if the next field is not a result. */
   #serial = 0;
 
   constructor(sessions: SessionTable<Result | null>, shape: Shape<Result>) {

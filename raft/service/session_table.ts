@@ -1,9 +1,9 @@
 /**
  * The session table, which deduplicates retried commands (Raft thesis, section 6.3).
  *
- * A client opens a session with a command. Each later command carries the session's id, a serial number starting at 1,
- * and the lowest serial number whose result the client has not received. The table keeps the results from that number
- * on, so a retried command gets the stored result instead of running again.
+ * A client opens a session with a command. Each later command carries the session's id, a serial number, and the lowest
+ * serial number whose result the client has not received. Serial numbers start at 1. The table keeps the results from
+ * that lowest number on, so a retried command gets the stored result instead of running again.
  *
  * The table depends only on the log, so all replicas expire the same sessions at the same command. All times are in
  * cluster time. Sessions expire when they have been idle for too long or when the table is full, and the least recently
@@ -57,7 +57,7 @@ class ResultRing<Result> {
 
   /** Returns the result of `serial`, which must be at least `lowest`. */
   find(serial: number, lowest: number): Result | undefined {
-    // The slot belongs to another serial number.
+    // A serial number beyond the ring's range would map to the slot of another serial number.
     if (serial - lowest >= this.#results.length) return undefined;
     return this.#results[serial & (this.#results.length - 1)];
   }
@@ -73,7 +73,7 @@ class ResultRing<Result> {
     this.#results[slot] = result;
   }
 
-  /** Drops the results of serial numbers in [from, lowest). Returns how many are left. */
+  /** Drops the results of serial numbers in [from, lowest). Returns the number of remaining results. */
   forget(from: number, lowest: number): number {
     const results = this.#results;
     const mask = results.length - 1;
@@ -131,15 +131,15 @@ export class Session<Result> {
     this.lastActiveMs = lastActiveMs;
   }
 
-  /** Returns the kept result of `serial`; undefined if it was not executed. */
+  /** Returns the stored result of `serial`; undefined if that command was not executed. */
   find(serial: number): Result | undefined {
     return this.#serial === serial ? this.#result : this.#more?.find(serial, this.lowestSerial);
   }
 
   /**
    * Stores the result of `serial`, which must be at least `lowestSerial`. A serial number never has two results. If an
-   * old log entry executes a serial number twice, the session keeps the same result that replicas of release 13b5482
-   * return.
+   * old log entry executes a serial number twice, the session keeps whichever of the two results a replica of release
+   * 13b5482 would return.
    */
   keep(serial: number, result: Result): void {
     if (this.#serial === serial) return;
@@ -152,7 +152,7 @@ export class Session<Result> {
     }
   }
 
-  /** Drops the results below `lowest`. */
+  /** Drops the results whose serial numbers are below `lowest`. */
   advance(lowest: number): void {
     if (lowest <= this.lowestSerial) return;
     const from = this.lowestSerial;
@@ -199,7 +199,7 @@ export class SessionTable<Result> {
   #newest: Session<Result> | null = null;
 
   /**
-   * Creates an empty table. `bytesOf` returns the approximate size of a result. It is only needed if results can be
+   * Creates an empty table. `bytesOf` returns the approximate size of a result, and is needed only if results can be
    * large.
    */
   constructor(bytesOf: ((result: Result) => number) | undefined, options: SessionOptions = {}) {
@@ -262,8 +262,8 @@ export class SessionTable<Result> {
   }
 
   /**
-   * Copies all sessions eagerly, because they are mutated in place. This takes about 20 ns per session, so a few
-   * milliseconds for 200,000.
+   * Copies all sessions eagerly, because they are mutated in place. This takes about 20 ns per session, or a few
+   * milliseconds for 200,000 sessions.
    */
   freeze(): FrozenSessions<Result> {
     let length = 0;
@@ -286,8 +286,8 @@ export class SessionTable<Result> {
   }
 
   /**
-   * Adds a session that {@link freeze} saved, as the most recently used session. Throws a {@link ShapeError} on values
-   * that {@link freeze} never returns.
+   * Adds a session that {@link freeze} saved, and makes it the most recently used session. Throws a {@link ShapeError}
+   * if given values that {@link freeze} could not have returned.
    */
   load(
     session: Pick<Session<Result>, "id" | "lastActiveMs" | "lowestSerial">,

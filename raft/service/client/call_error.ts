@@ -1,5 +1,5 @@
 /**
- * The error of a failed call, and the reasons for it.
+ * The error of a failed call, and the reasons why a call can fail.
  *
  * @module
  */
@@ -28,7 +28,8 @@ export class CallError extends Error {
   /** The class name, for logs. */
   override readonly name = "CallError";
   /**
-   * "notDone": the command was not executed and never will be. "unknown": it may have been executed, or may be later.
+   * "notDone": the command was not executed and never will be. "unknown": the command may have been executed, or may
+   * still be executed later.
    */
   readonly outcome: "notDone" | "unknown";
   /** Why the call failed. */

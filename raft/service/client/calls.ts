@@ -40,7 +40,7 @@ export class Call {
   wasRejectedDiskFull = false;
   /** Which server last refused the call, and why; empty if no server has. */
   lastRefusal = "";
-  /** Maps each server that could not answer this long-poll query to the answer or error that it returned. */
+  /** Maps each server that could not serve this long-poll query to the answer or error that the server returned. */
   refusals: Map<string, unknown> | null = null;
   #settle: ((outcome: unknown, isRepeated: boolean) => void) | null;
 
@@ -125,7 +125,7 @@ export class Batch implements Linked<Batch> {
     this.writer = writer;
   }
 
-  /** Adds a call and encodes its item in at most `maxBytes`. Returns an error message, or null on success. */
+  /** Adds a call and encodes its item, which must fit in `maxBytes`. Returns an error message, or null on success. */
   add<Item>(call: Call, shape: Shape<Item>, item: Item, maxBytes: number): string | null {
     const begin = this.writer.length;
     try {
@@ -158,7 +158,10 @@ export class Batch implements Linked<Batch> {
     return this.calls.every((call) => call.isSettled);
   }
 
-  /** Returns the encoded calls, with null in place of abandoned commands. The bytes are valid until the next write. */
+  /**
+   * Returns the encoded calls, with null in place of abandoned commands. The bytes are valid until the next write to
+   * {@link writer}.
+   */
   items(): Uint8Array {
     const bytes = this.writer.view();
     if (this.kind !== "commands" || !this.calls.some((call) => call.isAbandoned)) return bytes;

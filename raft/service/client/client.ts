@@ -12,10 +12,11 @@
  * If a different cluster answers at the same addresses (`cluster_scope.ts`), the client opens a new session, and
  * commands that may have run in the former cluster fail with an unknown outcome.
  *
- * A node may hold a long-poll query until it has an answer; a watch is a series of such queries. The client keeps no
- * state for the series: each query contains the position up to which the application has read, so a retry at any node
- * neither misses nor repeats anything. Long-poll queries use separate connections, to any node, and do not count
- * towards the limit on calls in flight. If the node that holds a query stops, the query is retried on another node.
+ * A node may hold a long-poll query until the node has an answer; a watch is a series of such queries. The client keeps
+ * no state for the series: each query contains the position up to which the application has read, so a retry at any
+ * node neither misses nor repeats anything. Long-poll queries use separate connections, can go to any node, and do not
+ * count towards the limit on calls in flight. If the node that holds a query stops, the query is retried on another
+ * node.
  *
  * Calls have no individual timers. While calls are pending, a periodic scan checks their deadlines and keeps the
  * process alive. An idle client does not prevent the process from exiting.
@@ -114,8 +115,8 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   execute(command: Command, options?: ServiceCallOptions): Promise<Result>;
   /**
    * `convert` maps the command's result to the caller's result, or throws. Using it avoids the extra microtasks of an
-   * `async` wrapper. `isRepeated` is true if an earlier attempt may also have been executed, which never happens with a
-   * session.
+   * `async` wrapper. `isRepeated` is true if an earlier attempt may also have been executed. It is always false if the
+   * client uses a session.
    */
   execute<Out>(
     command: Command,
@@ -256,7 +257,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   /** Takes the next batch to send; null if none can be sent now. */
   #next(link: Link): Batch | null {
     const { server } = link.client;
-    // A server that may not be the leader gets one batch at a time until it has answered.
+    // A server that is not known to be the leader gets only one batch at a time until it has answered.
     const isProbing = !link.isConfirmed && link.inFlight.oldest !== null;
     for (const list of this.#queue.lists) {
       if (list.oldest === null) continue;
@@ -345,7 +346,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     else {
       if (outcome.kind === "lost") batch.mayHaveRun = true;
       else if (link.client.isOpen) {
-        // The connection is open, so the request itself cannot be sent.
+        // The connection is open, so the problem is the request itself: it cannot be sent.
         batch.fail("invalid", outcome.reason);
       }
       this.#retry(batch);
@@ -423,7 +424,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     this.#retry(batch);
   }
 
-  /** Sets a deadline for the other servers to answer a query that one server has refused. */
+  /** After one server has refused a query, sets the deadline by which the other servers must answer it. */
   #setRefusalDeadline(call: Call, fromMs: number): void {
     call.timeoutMs = fromMs - call.startedMs + this.#options.attemptTimeoutMs;
     this.#scanner.at(call.deadlineMs);
@@ -486,7 +487,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     }
   }
 
-  /** Handles a permanent rejection of a batch. Retries each call individually, so that only the invalid one fails. */
+  /** Handles a permanent rejection of a batch. Retries each call individually, so that only the invalid call fails. */
   #failInvalid(batch: Batch, reason: "invalid" | "forbidden", problem: string): void {
     if (batch.calls.length <= 1) {
       batch.fail(reason, problem);
@@ -532,8 +533,8 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   }
 
   /**
-   * Returns all batches. This is not a generator, because that would be too slow when a thousand clients each call it
-   * ten times a second.
+   * Returns all batches. This is not a generator, because a generator would be too slow when a thousand clients each
+   * call this method ten times a second.
    */
   #batches(): Batch[] {
     const batches: Batch[] = [];

@@ -20,7 +20,7 @@ export class ClientSession {
     this.id = id;
   }
 
-  /** The client has the results of all serial numbers below this one. */
+  /** The lowest serial number whose result is still needed. The client has the results of all lower serial numbers. */
   get lowestSerial(): number {
     return this.#batches[this.#first]?.firstSerial ?? this.#nextSerial;
   }
@@ -38,12 +38,13 @@ export class ClientSession {
     this.#batches.push(batch);
   }
 
-  /** Marks a batch as complete. If it was only partly answered, `rest` replaces it. */
+  /** Marks a batch as complete. If the batch was only partly answered, the batches in `rest` take its place. */
   complete(batch: Batch, rest: readonly Batch[] = []): void {
     batch.isComplete = true;
     if (rest.length > 0) this.#batches.splice(this.#batches.indexOf(batch), 1, ...rest);
     while (this.#batches[this.#first]?.isComplete === true) this.#first++;
-    // Completed batches still reference their commands. Retaining them makes garbage collection take 20% of the time.
+    // Completed batches still reference their commands. If they are retained, garbage collection takes 20% of the
+    // running time.
     if (2 * this.#first < this.#batches.length) return;
     this.#batches = this.#batches.slice(this.#first);
     this.#first = 0;

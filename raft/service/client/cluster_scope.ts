@@ -4,7 +4,7 @@
  * A client can outlive its cluster, for example if an operator rebuilds the cluster at the same addresses or restores a
  * backup a second time. Sessions, fencing tokens, leases and watch positions of the former cluster are meaningless in
  * the new cluster, or refer to something else. They stay valid only in a successor cluster (`members/continued.ts`),
- * because a successor skips every sequence number that was lost.
+ * because a successor skips every sequence number that lost commands may have used.
  *
  * @module
  */
@@ -19,8 +19,9 @@ export interface ServerCluster {
 }
 
 /**
- * The cluster in which a series of calls is valid, such as acquiring, renewing and releasing a lock. The first answer
- * determines the cluster. A later call with this scope fails instead of being sent to an unrelated cluster.
+ * The cluster in which a series of calls is valid. An example of such a series is acquiring, renewing and releasing a
+ * lock. The first answer determines the cluster. A later call with this scope fails instead of being sent to an
+ * unrelated cluster.
  *
  * @internal
  */

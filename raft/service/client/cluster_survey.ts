@@ -15,14 +15,14 @@ export interface RivalCluster {
   readonly clusterId: string;
   /** The given addresses at which it answers. */
   readonly addresses: readonly string[];
-  /** Whether it has more addresses than the cluster that the client found first. */
+  /** Whether this cluster answers at more of the given addresses than the cluster that the client found first. */
   readonly isLarger: boolean;
 }
 
 /**
- * Asks the servers at the addresses `others` which cluster they belong to, and stops once the cluster `own` has a
- * majority. The count for `own` starts at 1, for the server that the client has already reached. Returns the largest
- * unrelated cluster if it answers at no fewer addresses than `own`. Otherwise returns null.
+ * Asks the servers at the addresses `others` which cluster they belong to, and stops once a majority of all servers
+ * belongs to the cluster `own`. The count for `own` starts at 1, for the server that the client has already reached.
+ * Returns the largest unrelated cluster if it answers at as many addresses as `own` or more. Otherwise returns null.
  */
 export async function findRival(
   own: ServerCluster,

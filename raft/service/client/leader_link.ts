@@ -6,11 +6,11 @@
  * struggling cluster. A connection to a server that is not the leader is drained instead of being closed at once,
  * because requests sent on it may still be answered.
  *
- * When the leader's host crashes, its connections stay open without any reply. So when a server is silent, the link
- * asks another server who the leader is.
+ * When the leader's host crashes, the connections to it stay open, but no replies arrive. So when a server is silent,
+ * the link asks another server who the leader is.
  *
- * Each server reports the members in the handshake. Connections are long-lived, so the link also refreshes that list
- * periodically.
+ * Each server reports the member list in the handshake. Connections are long-lived, so the link also refreshes that
+ * list periodically.
  *
  * @module
  */
@@ -50,8 +50,8 @@ const silencesPerAnswer = 5;
 const refreshMs = 5_000;
 
 /**
- * Timeout, in milliseconds, for asking another server who the leader is. It applies once to connecting and once to the
- * reply, and is long enough for an election.
+ * Timeout, in milliseconds, for asking another server who the leader is. It applies separately to connecting and to
+ * waiting for the reply, and is long enough for an election to finish.
  */
 const askTimeoutMs = 600;
 
@@ -66,7 +66,7 @@ export interface Link {
   /** The number of calls in the unanswered requests, and their total size in bytes. */
   inFlightCalls: number;
   inFlightBytes: number;
-  /** Whether this server has sent a reply that requires contact with a leader. */
+  /** Whether this server has sent a reply that it could only send while in contact with a leader. */
   isConfirmed: boolean;
   /** When the server last gave an answer other than a refusal, in monotonic milliseconds. */
   lastProgressMs: number;
@@ -109,8 +109,8 @@ export class LeaderLink {
   #refreshedMs = 0;
   #waitReason: Pick<ClientWaiting, "reason" | "server" | "detail">;
   /**
-   * A reason that is more informative than the failures of later attempts: a server is waiting to join a cluster, or
-   * the leader is unreachable, for example because only one port is forwarded.
+   * A wait reason that is kept because it is more informative than the failures of later attempts. Either a server is
+   * waiting to join a cluster, or the leader is unreachable (for example because only one server's port is forwarded).
    */
   #lastingReason: Pick<ClientWaiting, "reason" | "server" | "detail"> | null = null;
   /** When `onWaiting` was last called, in monotonic milliseconds. */
@@ -144,11 +144,12 @@ export class LeaderLink {
   get timeoutDetail(): string {
     const { reason, server, detail } = this.waitReason;
     if (reason === "unreachable" && this.#current?.address !== server) return detail;
-    // The session is opened before any call is sent, so a server may have refused only that request.
+    // The session is opened before any call is sent, so a server may have refused the request to open the session
+    // rather than the call itself.
     return reason === "unavailable" ? `${server} says: ${detail}` : "";
   }
 
-  /** All connections that may have unanswered calls, including the current one. */
+  /** The current connection and all other connections that may have unanswered calls. */
   get links(): readonly Link[] {
     const current = this.#current === null ? [] : [this.#current];
     return this.#draining.size === 0 ? current : [...current, ...this.#draining];
@@ -163,8 +164,8 @@ export class LeaderLink {
   }
 
   /**
-   * Records a reply that requires contact with a leader. `tookMs` is the latency of the request, or 0 if the server was
-   * not expected to answer immediately.
+   * Records a reply that the server could only send while in contact with a leader. `tookMs` is the latency of the
+   * request, or 0 if the server was not expected to answer immediately.
    */
   confirm(link: Link, nowMs: number, tookMs: number): void {
     const { server } = link.client;
@@ -217,8 +218,8 @@ export class LeaderLink {
   }
 
   /**
-   * Handles a server that has been silent for `silentMs`. Asks another server who the leader is, and connects to the
-   * new leader if it has changed.
+   * Handles a server that has been silent for `silentMs`. Asks another server who the leader is. If the leader has
+   * changed, connects to the new leader.
    */
   #suspect(link: Link, silentMs: number, nowMs: number): void {
     const { server } = link.client;
@@ -293,7 +294,7 @@ export class LeaderLink {
       isConfirmed: true,
     })
       .catch(() => null);
-    // If the server has answered in the meantime, keep the connection: newer requests may be in flight on it.
+    // If the silent server has answered in the meantime, keep the connection: newer requests may be in flight on it.
     if (link !== this.#current || link.lastProgressMs !== lastProgressMs) return;
     if (status === null || status.leader === silent || isOtherCluster(status, link)) {
       return this.#timeout.recordFalseAlarm(silentMs, this.#settings.clock.monotonicMs());
@@ -362,8 +363,8 @@ export class LeaderLink {
 
   /**
    * Closes the connection to a server that is not in a cluster yet, and records why the server is waiting. If the
-   * connection stayed open, the server could join any cluster, and the client would not know which cluster issued its
-   * session.
+   * connection stayed open, the server might later join any cluster, and the client would not know which cluster issued
+   * the client's session.
    */
   async #askWhyWaiting(address: string, client: ServerConnection): Promise<null> {
     client.close("the server is in no cluster yet");
@@ -402,7 +403,9 @@ export class LeaderLink {
         client.close("the server is in another cluster");
         throw new Error(`${found}; check the data directory of ${address}`);
       }
-      console.warn(`Balsa: ${found}. This client uses the first cluster. Give it only addresses of one cluster`);
+      console.warn(
+        `Balsa: ${found}. This client uses cluster ${server.clusterId}. Give the client addresses from only one cluster`,
+      );
     }
     chosen.clusterId = server.clusterId;
   }
@@ -447,7 +450,7 @@ export class LeaderLink {
   }
 }
 
-/** Whether a status comes from a different cluster than that of a connection. */
+/** Whether a status comes from a different cluster than the one that a link is connected to. */
 function isOtherCluster({ clusterId }: { readonly clusterId: string }, { client: { server } }: Link): boolean {
   return clusterId !== "" && clusterId !== server?.clusterId;
 }

@@ -25,8 +25,8 @@ export const clientLimits: Readonly<
   callsPerBatch: { normal: 256, tiny: 2 },
   bytesPerBatch: { normal: 64 * 1024, tiny: 64 },
   /**
-   * Maximum number of calls and bytes in flight on a connection. Further calls wait. The limits can be exceeded by at
-   * most one batch.
+   * Maximum number of calls and bytes in flight on a connection. Further calls wait until there is room. The limits can
+   * be exceeded by at most one batch.
    */
   maxInFlightCalls: { normal: 2048, tiny: 2 },
   maxInFlightBytes: { normal: 16 * 1024 * 1024, tiny: 256 },
@@ -46,8 +46,8 @@ export interface ServiceCallOptions {
    */
   readonly sinceMs?: number;
   /**
-   * Ties the call to the cluster that answered earlier calls with this scope. In any other cluster it fails as
-   * "expired".
+   * Ties the call to the cluster that answered earlier calls with this scope. In any other cluster the call fails with
+   * the reason "expired".
    *
    * @internal
    */
@@ -106,7 +106,7 @@ export type WaitingReason =
 /** The delay before the first `onWaiting` notification, and the interval between later ones, in milliseconds. */
 export const noticeMs = 1000;
 
-/** Describes why a client is waiting, after about a second without an answer. */
+/** Describes why a client is waiting. It is reported after about a second without an answer. */
 export interface ClientWaiting {
   /** Why the calls are waiting. */
   readonly reason: WaitingReason;
@@ -123,7 +123,11 @@ export interface ClientWaiting {
 /** Calls `onWaiting`, if set. An exception in the listener does not affect the client. */
 export function notifyWaiting({ onWaiting }: Pick<ServiceClientOptions, "onWaiting">, state: ClientWaiting): void {
   const { reason, server, detail } = state;
-  callListener("onWaiting", () => onWaiting?.(state), () => `A call waits for ${server}: ${reason} ${detail}`.trim());
+  callListener(
+    "onWaiting",
+    () => onWaiting?.(state),
+    () => `A call is waiting for ${server}: ${reason} ${detail}`.trim(),
+  );
 }
 
 /** Options of a {@link ServiceClient}. */
@@ -162,7 +166,7 @@ export interface ServiceClientOptions {
    * @internal
    */
   readonly unavailableReason?: () => string;
-  /** Called about once a second while calls get no answer, with the reason. Must not throw. */
+  /** Called about once a second while calls get no answer. The argument describes the reason. Must not throw. */
   readonly onWaiting?: ((state: ClientWaiting) => void) | undefined;
   /** Turns a failure into the error that the caller gets; `item` is the command or query. */
   readonly explain?: (error: CallError, item: unknown) => Error;

@@ -6,14 +6,14 @@
 import { slowestBytesPerMs } from "../../node/timing.ts";
 
 /**
- * Number of rounds from one full round to the next. A full round tries all servers. Given the backoff between rounds,
- * the first full round comes about a second after the leader is lost.
+ * Number of rounds from one full round to the next. A full round tries all servers. Because of the backoff between
+ * rounds, the first full round comes about a second after the client loses contact with the leader.
  */
 const fullRoundInterval = 8;
 
 /**
- * Threshold, in milliseconds, for classifying a failed connection attempt. A faster failure counts as refused, and a
- * slower failure counts as dropped.
+ * Threshold, in milliseconds, for classifying a failed connection attempt. An attempt that fails within this time
+ * counts as refused. An attempt that takes longer counts as unanswered.
  */
 const refusalMs = 100;
 
@@ -37,7 +37,7 @@ export class ServerList {
   #isConfirmed = false;
   /** The predecessors of each known cluster, by cluster id. */
   readonly #formerIds = new Map<string, readonly string[]>();
-  /** Given servers that belong to other clusters, with the ids of those clusters. */
+  /** Maps each given server that belongs to another cluster to the id of that cluster. */
   readonly #foreign = new Map<string, string>();
   /** Servers that could not be reached at the last attempt. */
   readonly #unreachable = new Set<string>();
@@ -58,15 +58,15 @@ export class ServerList {
     this.#first = first;
   }
 
-  /** How many servers a round has now. */
+  /** The current number of servers in a round. */
   get roundSize(): number {
     return this.#round(false).length;
   }
 
   /**
-   * Returns the other given servers if the client should compare their clusters with that of the server at `address`.
-   * That is the case if no cluster is confirmed yet, and some given servers are not among the `members` that this
-   * server reports.
+   * Returns the other given servers if the client should check that they are in the same cluster as the server at
+   * `address`. The check is needed if no cluster is confirmed yet and some of those servers are missing from `members`,
+   * the list that the server at `address` reports. Otherwise returns an empty array.
    */
   unverified(address: string, members: readonly string[]): readonly string[] {
     if (this.#isConfirmed) return [];
@@ -115,7 +115,7 @@ export class ServerList {
    * Whether the client may use the server at `address`. Once a cluster has answered, the client sticks to it, because
    * the given addresses may lead to two clusters if nodes of a former cluster are still running. The client moves on to
    * a successor of its cluster, but never back to a predecessor. It moves to an unrelated cluster only if all given
-   * servers belong to that cluster, which means that they were replaced.
+   * servers belong to that cluster, which means that the client's cluster was replaced.
    */
   isInCluster(address: string, clusterId: string, formerIds: readonly string[] = []): boolean {
     const isGiven = this.#given.includes(address);
@@ -123,7 +123,7 @@ export class ServerList {
     this.#formerIds.set(clusterId, formerIds);
     if (own === clusterId) this.#foreign.delete(address);
     if (own === "" || own === clusterId || formerIds.includes(own)) return true;
-    // A server that is not in a cluster serves no calls, but reports why.
+    // A server that is not in a cluster serves no calls, but it can tell the client why it is waiting.
     if (!this.#isConfirmed || clusterId === "") return isGiven;
     if (!isGiven || this.#formerIds.get(own)?.includes(clusterId) === true) return false;
     this.#foreign.set(address, clusterId);
@@ -183,7 +183,7 @@ class DecayingMaximum {
   #atMs = 0;
 
   record(durationMs: number, nowMs: number): void {
-    // Most answers are fast, and are ignored.
+    // Ignore fast answers, which are the common case.
     if (durationMs < minSuspicionMs / 2 || durationMs < this.at(nowMs)) return;
     this.#durationMs = durationMs;
     this.#atMs = nowMs;
@@ -203,7 +203,7 @@ export class AdaptiveTimeout {
   readonly #attemptTimeoutMs: number;
   /** Latencies of answers. */
   readonly #answers = new DecayingMaximum();
-  /** Durations for which a server was silent although another server confirmed that it was still the leader. */
+  /** Durations for which the leader was silent although another server confirmed that the leader had not changed. */
   readonly #silences = new DecayingMaximum();
   /** The number of connections closed since the last answer. */
   #disconnects = 0;

@@ -27,7 +27,7 @@ export class TimeoutScanner {
     this.#scan = scan;
   }
 
-  /** Starts periodic scans, and adds a scan at `dueMs` if the next periodic one may be too late. */
+  /** Starts periodic scans, and adds a scan at `dueMs` if the next periodic scan may be too late. */
   repeat(nowMs: number, dueMs: number): void {
     if (this.#isClosed) return;
     this.#periodic ??= SharedTimer.of(this.#clock, timeoutScanMs, "ref").add(this.#scan);

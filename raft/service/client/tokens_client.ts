@@ -29,8 +29,8 @@ export const tokensProtocol: Protocol<TokenCommand, TokensResult, never, never> 
 
 /**
  * Lists and changes the access tokens of a cluster. While a cluster has no tokens, every client that can connect has
- * full access. The first token must have the `admin` right; from then on, every call needs a token that allows it.
- * Calls reject with a {@link CallError}.
+ * full access. The first token must have the `admin` right. Once a token exists, every call must be authorized by a
+ * token. Calls reject with a {@link CallError}.
  *
  * @example A key/value store with a read-only client
  * ```ts
@@ -75,7 +75,10 @@ export class TokensClient implements AsyncDisposable {
     return created.text;
   }
 
-  /** Removes a token and returns the remaining ones. The token loses its rights immediately, even on open connections. */
+  /**
+   * Removes a token and returns the remaining tokens. The removed token loses its rights immediately, even on open
+   * connections.
+   */
   async remove(name: string, options?: ServiceCallOptions): Promise<readonly Token[]> {
     return await this.#execute(`Cannot remove the token ${JSON.stringify(name)}`, { kind: "remove", name }, options);
   }

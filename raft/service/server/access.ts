@@ -7,9 +7,9 @@
  * status and the member list.
  *
  * **A node checks a call against the state in which the call runs.** A query is checked when it is answered. A command
- * is checked by the leader, once it has applied all entries from before its term. So an acknowledged token change
- * applies to every later write, and to every later read except a stale one. A lagging node checks a stale read against
- * the tokens that it has, and the answer is no newer than those tokens.
+ * is checked by the leader, once the leader has applied all entries from before its term. So an acknowledged token
+ * change applies to every later write, and to every later read except a stale read. A lagging node checks a stale read
+ * against its own copy of the tokens, and answers from a state that is no newer than that copy.
  *
  * @module
  */
@@ -33,7 +33,7 @@ const defaultRights = { queries: "read", commands: "write" } as const;
 export interface AccessOptions<Command, Result, Query, Answer> {
   /** Runs the calls that are allowed. */
   readonly served: Served<Command, Result, Query, Answer>;
-  /** Returns the tokens that this node knows now. */
+  /** Returns this node's current token table. */
   readonly tokens: () => TokenTable;
   /** The node. */
   readonly node: Pick<
@@ -100,7 +100,8 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
       const refusal = this.#checkCommand(command);
       return refusal === null ? served.submit(command, entry, callback) : callback({ kind: "done", result: refusal });
     }
-    // Refuse here instead of passing the command on, because the node might become the leader and run it unchecked.
+    // Refuse here instead of passing the command on, because the node might become the leader and run the command
+    // unchecked.
     if (!isLeader && !node.isElecting) {
       return callback({ kind: "notDone", reason: "notLeader", leader: node.activeLeader });
     }
@@ -122,7 +123,7 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
     });
   }
 
-  /** Returns a refusal if the caller lacks a right, otherwise null. An item is null if it accesses no keys. */
+  /** Returns a refusal if the caller lacks `right`, otherwise null. A null element of `items` accesses no keys. */
   authorize(right: Right, items: readonly (Command | Query | null)[] | null): Refusal | null {
     const message = this.#denialOf(right, items);
     return message === null ? null : { kind: "forbidden", message };
@@ -143,8 +144,8 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
   }
 
   /**
-   * Whether this leader has applied all entries of earlier terms, and therefore every change that was acknowledged
-   * before its term.
+   * Whether this leader has applied all entries of earlier terms. If so, it has applied every change that was
+   * acknowledged before its term.
    */
   get #isCurrent(): boolean {
     const { appliedIndex, readableState: { currentTerm, log } } = this.#options.node;
@@ -210,8 +211,8 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
   }
 
   /**
-   * Answers a long-poll query only if the caller is still authorized at that moment. Otherwise the caller retries and
-   * is refused.
+   * Answers a long-poll query only if the caller is still authorized when the answer becomes available. Otherwise the
+   * caller retries and is refused.
    */
   #checkedWaiting(waiting: Waiting<Query, Answer>): Waiting<Query, Answer> {
     const mayRead = (query: Query): boolean => this.#checkQueries([query]) === null;

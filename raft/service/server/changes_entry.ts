@@ -15,19 +15,19 @@
  * Every replica, including the leader, replays the changes. `id` is a random number. `after` is the id of the previous
  * entry, which produced the state from which this entry was computed. A counter would not work as an id, because a
  * leader computes entries before earlier entries are committed. If the earlier entries were lost, two different states
- * would have the same number.
+ * would have the same counter value.
  *
  * **Exactly-once execution is enforced here**, using only the state and the entry. An entry takes effect if `after` is
- * the id of the last entry that took effect, and none of its commands has run before ({@link matchesSessions}).
- * Otherwise the entry is *void*: it changes nothing on any replica, and the leader runs its commands again. So even a
- * leader with an outdated view of the state cannot make a command take effect twice.
+ * the id of the last entry that took effect, and none of the new entry's commands has run before
+ * ({@link matchesSessions}). Otherwise the entry is *void*: it changes nothing on any replica, and the leader runs the
+ * entry's commands again. So even a leader with an outdated view of the state cannot make a command take effect twice.
  *
  * An entry of kind 5 is checked only against the sessions, not for duplicates within itself. A leader that ran release
  * 13b5482 could put the same command into such an entry twice. The entry still takes effect, because its changes were
  * acknowledged. Replicas report the duplicate.
  *
- * An entry from before version 4 contains commands that every replica executes. It resets the last id to 0, so changes
- * take effect only after another `begin`.
+ * An entry from before cluster version 4 contains commands that every replica executes. It resets the last id to 0, so
+ * later changes take effect only after another `begin` entry.
  *
  * @module
  */
@@ -65,7 +65,7 @@ export interface ExecutedBatch<Result> {
   readonly results: readonly (Result | null)[];
 }
 
-/** The changes that commands made, and their results. */
+/** The changes that commands made, and the results of those commands. */
 export interface ChangesEntry<Result> {
   readonly kind: "changes";
   /** A random number of at least 1. */
@@ -96,7 +96,10 @@ export type LogCommand<Command, Result> = SessionCommand<Command> | SpeculativeE
 /** A shared scratch buffer. Sharing is safe because every use is synchronous. */
 const writer = new CborWriter(4096);
 
-/** Encodes the commands in the log: client commands as they were received, and speculative entries. */
+/**
+ * Encodes the commands in the log. These are speculative entries, and client commands in the form in which they were
+ * received.
+ */
 export class LogCodec<Command, Result> implements CommandCodec<LogCommand<Command, Result>> {
   readonly #protocol: CommandCodec<SessionCommand<Command>>;
   readonly #result: Shape<Result>;
@@ -180,7 +183,7 @@ export function hasRun(sessions: KnownSessions, session: number, serial: number)
 
 /**
  * Whether an entry is consistent with the sessions. This requires that none of its commands has run before, and that
- * every batch without results is one that the sessions reject. It is harmless if a session has expired since the leader
+ * every batch without results fails {@link isAccepted}. It is harmless if a session has expired since the leader
  * checked it, because the leader would have seen any earlier result.
  */
 export function matchesSessions(sessions: KnownSessions, batches: readonly ExecutedBatch<unknown>[]): boolean {

@@ -1,10 +1,10 @@
 /**
  * Answers clients' requests to a node.
  *
- * Any node can hold a long-poll query until it has an answer. Before the query starts waiting, a leader must confirm
- * that this node has applied everything that was committed when the query arrived. So a partitioned node delays a
- * client by at most one long poll. It refuses the next query, and the client tries another node. An answer that is
- * already available needs no confirmation from a leader, because it comes from committed state.
+ * Any node can hold a long-poll query until the node has an answer. Before the query starts waiting, a leader must
+ * confirm that this node has applied everything that was committed when the query arrived. So a partitioned node delays
+ * a client by at most one long poll. The node refuses the next query, and the client tries another node. An answer that
+ * is already available needs no confirmation from a leader, because it comes from committed state.
  *
  * @module
  */
@@ -21,7 +21,7 @@ import { chunkReply, type ViewChunk, type Views } from "../views.ts";
 import type { BodyWriter } from "../../wire/rpc.ts";
 import { failWith, type RpcServerConnection } from "../../wire/rpc_server.ts";
 
-/** The backend that serves requests: a replicated machine, or a part of one such as a shard. */
+/** The backend that serves requests. It is either a replicated machine or a part of a machine, such as a shard. */
 export interface Served<Command, Result, Query, Answer> {
   /** The machine on this node. */
   readonly machine: Pick<ServedMachine<Command, Result, Query, Answer>, "protocol" | "waiting">;
@@ -51,8 +51,8 @@ type Respond = (reply: CborValue | BodyWriter) => void;
 type Request<Command, Query, Kind> = Extract<ServiceRequest<Command, Query>, { readonly kind: Kind }>;
 
 /**
- * Answers a request by calling `respond` once, either now or later. It may call `hold` before it responds (see
- * `RpcHandler`).
+ * Answers a request by calling `respond` once, either now or later. The function may call `hold` before it responds
+ * (see `RpcHandler`).
  */
 export function answerRequest<Command, Result, Query, Answer>(
   served: Served<Command, Result, Query, Answer>,
@@ -81,7 +81,7 @@ export function answerRequest<Command, Result, Query, Answer>(
 
 /**
  * Returns the reply to an invalid request. A follower redirects the client instead of rejecting the request, because
- * the leader may run a later version that understands it.
+ * the leader may run a later version that understands the request.
  */
 export function refusalOfInvalid(
   message: string,

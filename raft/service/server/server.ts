@@ -34,12 +34,12 @@ export interface ServiceRules<Command, Query>
   extends Partial<Pick<AccessOptions<Command, unknown, Query, unknown>, "tokens" | "rights">> {
   /**
    * Time, in milliseconds, for which all members must have supported speculative execution before the cluster uses it.
-   * Applies only to a machine whose commands run on the leader alone. Defaults to 0.
+   * Applies only to a machine whose commands run only on the leader. Defaults to 0.
    */
   readonly upgradeAfterMs?: number | undefined;
   /**
-   * Validates a request. Returns the reason for refusing it, or null to accept it. A string rejects the request
-   * permanently, as invalid.
+   * Validates a request. Returns the reason for refusing it, or null to accept it. If the reason is a string, the
+   * request is permanently rejected as invalid.
    */
   readonly objection?: (request: ServiceRequest<Command, Query>) => Refusal | string | null;
 }
@@ -71,7 +71,7 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
   /** The authorization state of each connected caller. */
   readonly #access = new WeakMap<Caller, Access<Command, Result, Query, Answer>>();
   readonly #views: Views<Query>;
-  /** Null if all replicas run the machine's commands. */
+  /** Runs commands speculatively on the leader. Null if every replica runs the machine's commands itself. */
   readonly #executor: SpeculativeExecutor<Command, Result, Query, Answer> | null;
   readonly #rules: ServiceRules<Command, Query>;
 
@@ -125,7 +125,7 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
     options: ServiceOptions,
     rules: ServiceRules<Command, Query> = {},
   ): Promise<Service<Command, Result, Query, Answer>> {
-    // A machine with only `repeat` can still replay a log that has speculative entries.
+    // A machine that has `repeat` but not `running` can still replay a log that has speculative entries.
     const isSpeculative = machine.running !== undefined || machine.repeat !== undefined;
     const sessions: AnySessions<Command, Result, Query, Answer> = isSpeculative
       ? new SpeculativeSessions(machine)
@@ -257,7 +257,7 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
 
   /**
    * Queries this node's own replica directly. The caller must not modify anything that the answer references. Rejects
-   * with a `NotDoneError` if no leader confirms in time that the replica is up to date.
+   * with a `NotDoneError` if the timeout expires before a leader confirms that the replica is up to date.
    */
   async read(query: Query, options?: ReadOptions): Promise<Answer> {
     const [answer] = await this.#node.replica.read([query], options);
@@ -272,8 +272,8 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
   }
 
   /**
-   * If this node is the leader, proposes a command on its own behalf, for example to expire keys. The command may be
-   * lost. `onEnded` is called when the proposal completes, whatever the outcome.
+   * If this node is the leader, proposes a command that does not come from a client, for example to expire keys. The
+   * command may be lost. `onEnded` is called when the proposal completes, whatever the outcome.
    */
   propose(command: Command, onEnded: () => void): void {
     const plain = { kind: "plain", commands: [command] } as const;
@@ -309,7 +309,7 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
   }
 }
 
-/** Returns a view of the part of the state that a query selects; null if the machine does not support that. */
+/** Returns a view of the part of the state that a query selects; null if the machine provides no such view. */
 function excerptOf<Query>(
   machine: Pick<ServedMachine<never, unknown, Query, unknown>, "excerpt">,
   query: Query,
@@ -343,7 +343,7 @@ export interface RequestHandler<Request> {
 interface Serving<Request, Command, Result, Query, Answer, Handler extends RequestHandler<Request>> {
   /** Decodes the body of a request. */
   readonly readRequest: BodyReader<Request>;
-  /** Whether a request may change the state, so that its outcome is unknown if it fails. */
+  /** Whether a request may change the state. If such a request fails, its outcome is unknown. */
   readonly isCommand: (request: Request) => boolean;
   /** Creates the machine. The wall time of `clock` follows the wall time of a majority of the members. */
   readonly machine: (clock: Clock, emit: OpenedRaft["tell"]) => StateMachine<Command, Result, Query, Answer>;

@@ -1,11 +1,11 @@
 /**
- * Repairs the sessions in a snapshot that release 13b5482 wrote after it had executed a command twice. Such sessions
- * are damaged in one of two ways:
+ * Repairs the sessions in a snapshot that a node of release 13b5482 wrote after executing a command twice. Such
+ * sessions are damaged in one of two ways:
  *
  * - A session lists one serial number twice, with both results.
- * - A session declares more results than it lists. The writer then got out of step: it misread the following numbers as
- *   other fields, put results between the wrong numbers, omitted the last results, and padded with zeros and empty
- *   results.
+ * - A session declares more results than it lists. In this case the snapshot writer got out of step: it misread the
+ *   subsequent numbers as other fields, put results between the wrong numbers, omitted the last results, and padded the
+ *   snapshot with zeros and empty results.
  *
  * In both cases all numbers are present and in order. The results are also in order, but the last results may be
  * missing. The repair separates numbers from results and pairs them up again. A command whose result was omitted still
@@ -21,7 +21,7 @@ import { maxOutstanding, type SessionTable } from "../session_table.ts";
 
 /**
  * Loads the fields of all session frames into `sessions`, and returns the ids of the sessions that had a duplicate. If
- * the fields are damaged in another way, it returns an empty array, and `sessions` must be discarded.
+ * the fields are damaged in any other way, returns an empty array, and the caller must discard `sessions`.
  */
 export function repairSessions<Result>(
   fields: readonly CborValue[],

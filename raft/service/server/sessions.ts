@@ -1,6 +1,6 @@
 /**
- * Implements exactly-once execution by wrapping a machine and remembering the results of its clients' commands. The
- * results are part of the state, so they are included in snapshots and present on all replicas.
+ * Implements exactly-once execution by wrapping a machine and remembering the results of clients' commands. The results
+ * are part of the state, so they are included in snapshots and present on all replicas.
  *
  * The snapshot format is described in `service/session_snapshot.ts`.
  *
@@ -63,7 +63,7 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
    */
   #clusterTimeMs = 0;
 
-  /** Wraps a machine in its initial state. Only tests change `options`. */
+  /** Wraps a machine that is in its initial state. Only tests set `options`. */
   constructor(inner: ServedMachine<Command, Result, Query, Answer>, options: SessionOptions = {}) {
     this.inner = inner;
     this.#options = options;
@@ -82,12 +82,12 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
     return this.#clusterTimeMs;
   }
 
-  /** The clients' sessions. {@link restore} replaces the object. */
+  /** The clients' sessions. {@link restore} replaces this table with a new object. */
   protected get table(): SessionTable<Result | null> {
     return this.#sessions;
   }
 
-  /** The cluster's tokens. {@link restore} replaces the object. */
+  /** The cluster's tokens. {@link restore} replaces this table with a new object. */
   get tokens(): TokenTable {
     return this.#tokens;
   }
@@ -154,7 +154,7 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
     return this.#clusterTimeMs;
   }
 
-  /** Answers at least one query, and more as long as the answers fit into one reply. */
+  /** Answers the first query, and then further queries as long as the answers fit into one reply. */
   query(queries: readonly Query[]): readonly Answer[] {
     const { answer: shape } = this.inner.protocol;
     const answers: Answer[] = [];
@@ -178,7 +178,7 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
     return result.kind === "results" ? this.digestOfResults(result.results) : digestOf(result);
   }
 
-  /** Returns a digest of a list of results. Most results are numbers, which are mixed in directly. */
+  /** Returns a digest of a list of results. Most results are numbers, which are mixed into the digest directly. */
   protected digestOfResults(results: readonly (Result | null)[]): number {
     let digest = 0;
     for (const one of results) {
@@ -196,14 +196,14 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
     return sourceOf(this.slices());
   }
 
-  /** Replaces the whole state. Throws on an invalid snapshot, and then leaves the state unchanged. */
+  /** Replaces the whole state. If the snapshot is invalid, throws and leaves the state unchanged. */
   async restore(chunks: AsyncIterable<Uint8Array>): Promise<void> {
     const restoring = this.restoring();
     for await (const chunk of chunks) restoring.push(chunk);
     restoring.end();
   }
 
-  /** Returns the current state in slices, which are encoded lazily. Can be iterated once. */
+  /** Returns the current state in slices, which are encoded lazily. The result can be iterated only once. */
   slices(): Iterable<Uint8Array> {
     const head = headFrame(this.snapshotHead());
     const sessions = this.#sessions.freeze();
@@ -222,7 +222,7 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
     };
   }
 
-  /** Starts restoring the bytes of {@link slices}. */
+  /** Starts restoring a snapshot that {@link slices} produced. */
   restoring(): Restoring {
     const inner = this.inner.restoring();
     let head: SnapshotHead | null = null;
@@ -262,7 +262,7 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
     };
   }
 
-  /** Replaces the inner machine's state. This is the last step of a restore that can throw. */
+  /** Replaces the inner machine's state. No later step of a restore can throw. */
   protected finishRestore(inner: Restoring, head: SnapshotHead): void {
     inner.end(head.sequence, 0);
   }

@@ -3,8 +3,9 @@
  *
  * The leader keeps a speculative copy of the state, which includes uncommitted changes. All waiting requests run on
  * that copy in turn, and their changes form one log entry. When the entry is committed, all replicas, including the
- * leader, replay its changes, and the leader answers its clients. Meanwhile the leader computes the next entries. So
- * reads never see uncommitted changes. Lost entries need no rollback, because the leader simply drops the copy.
+ * leader, replay the entry's changes, and the leader answers the clients. Meanwhile the leader computes the next
+ * entries. Reads use the committed state, so they never see uncommitted changes. Lost entries need no rollback, because
+ * the leader simply drops the copy.
  *
  * No failure here can make a command take effect twice, because `changes_entry.ts` decides whether an entry takes
  * effect. An entry that has no effect is called *void*. The commands of a void entry run again on a new copy.
@@ -48,9 +49,9 @@ const thresholds = defineThresholds("leaderRuns", {
  */
 const maxMs = 5;
 
-/** Number of void entries that a request must have been in before it gets an entry to itself. */
+/** After a request has been in this many void entries, it gets an entry to itself. */
 const isolateAfterRuns = 2;
-/** Maximum number of times that a request runs. If all these entries are void, the request is refused. */
+/** Maximum number of times that a request runs. If its entry is void every time, the request is refused. */
 const maxRuns = 8;
 
 /** Interval, in milliseconds, between checks of whether the replicas have compared their states. */
@@ -81,7 +82,7 @@ interface SpeculativeState<Command, Result> {
   readonly term: number;
   /** The id of the last entry that was computed on the copy. */
   last: number;
-  /** The cluster time that was passed to the last commands, in milliseconds. */
+  /** The cluster time that was passed to the most recent commands, in milliseconds. */
   timeMs: number;
   /** When to recreate the copy, in monotonic milliseconds. */
   renewAtMs: number;
@@ -104,11 +105,16 @@ export interface SpeculativeExecutorOptions<Command, Result, Query, Answer> {
   readonly random: Random;
   /** Emits events for operators. */
   readonly emit: OpenedRaft["tell"];
-  /** How long all members must have supported speculative entries before the first one is proposed, in milliseconds. */
+  /**
+   * How long all members must have supported speculative entries before the leader proposes the first such entry, in
+   * milliseconds.
+   */
   readonly upgradeAfterMs: number;
 }
 
-/** Runs clients' commands on the leader, and answers them once their entry has taken effect. */
+/**
+ * Runs clients' commands on the leader, and answers the clients once the entry with their commands has taken effect.
+ */
 export class SpeculativeExecutor<Command, Result, Query, Answer> {
   readonly #options: SpeculativeExecutorOptions<Command, Result, Query, Answer>;
   #waiting: Request<Command, Result>[] = [];
@@ -116,14 +122,17 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
   #retries: Request<Command, Result>[] = [];
   #speculative: SpeculativeState<Command, Result> | null = null;
   #isBeginning = false;
-  /** The last index at which the replicas had to compare their states and agreed. */
+  /** The last log index at which the replicas compared their states and found that they agreed. */
   #agreedIndex = 0;
   /** The number of entries in flight. It is at most `thresholds.maxEntries`. */
   #entries = 0;
   /** Requests in flight, by session. */
   readonly #inFlight = new Map<number, Set<Request<Command, Result>>>();
   #isScheduled = false;
-  /** Collects the changes of an entry. Reused, because allocating a writer takes longer than a small command. */
+  /**
+   * Collects the changes of an entry. The writer is reused, because allocating a new writer takes longer than running a
+   * small command.
+   */
   readonly #changes = new CborWriter(4096);
   /** Memory for the changes of entries in flight. */
   readonly #pool = new Pool();
@@ -138,7 +147,7 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
     this.#options = options;
   }
 
-  /** Executes a client's commands. Passes session and token commands straight to the log. */
+  /** Executes a client's commands. Token commands and requests to open a session go straight to the log. */
   submitDecoded(
     command: SessionCommand<Command>,
     entry: Uint8Array,
@@ -180,7 +189,7 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
     if (node.clusterVersion < changesVersion) return this.#handleOldCluster();
     if (node.clusterVersion < deduplicationVersion) this.#requestVersion(deduplicationVersion);
     const speculative = this.#speculative;
-    // In a new term, another node may have been the leader in the meantime.
+    // If the term has changed, another node may have been the leader since the copy was created.
     if (speculative === null || speculative.term !== node.readableState.currentTerm) return this.#begin();
     if (this.#entries >= thresholds.maxEntries || !this.#isAgreed()) return;
     if (clock.monotonicMs() >= speculative.renewAtMs && !this.#renew(speculative)) return;
@@ -193,8 +202,8 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
   }
 
   /**
-   * Proposes a `begin` entry, and copies the state once it is applied. The copy then includes all entries that are now
-   * in the log.
+   * Proposes a `begin` entry, and copies the state once that entry is applied. The copy then includes the effects of
+   * all entries that were in the log when this method was called.
    */
   #begin(): void {
     if (this.#isBeginning) return;
@@ -214,7 +223,7 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
           timeMs: 0,
           renewAtMs: clock.monotonicMs() + thresholds.renewMs,
         };
-        // All earlier entries are decided by now, so the requests of all void entries are in #retries.
+        // All earlier entries have an outcome by now, so the requests of all void entries are in #retries.
         this.#waiting = [...this.#retries.splice(0), ...this.#waiting];
       } else if (outcome.kind === "notDone") this.#refuseAll(outcome);
       else this.#refuseAll({ kind: "notDone", reason: "timeout", leader: replica.node.leader });
@@ -228,7 +237,7 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
 
   /**
    * Whether this replica's state is known to match the state of the majority. Replicas that executed commands
-   * themselves may have diverged, so the leader must not build on its state before this check passes.
+   * themselves may have diverged, so the leader must not run commands on its state until this check passes.
    */
   #isAgreed(): boolean {
     const { sessions: { compareAt, hasRunOldCommands }, replica, clock } = this.#options;
@@ -282,8 +291,8 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
         const results = isAccepted(known, position) ? this.#runAll(speculative, request, size) : [];
         const [ran, rest] = split(request, results.length);
         isFull ||= rest !== null || request.runs >= isolateAfterRuns;
-        // The remaining commands must run before any other request of this client. The client will ask for their
-        // results.
+        // The remaining commands must run before any other request of this client. The client will request the results
+        // of those commands later.
         if (rest !== null && position.session > 0) later.push(rest);
         size.commands += commands.length;
         batches.push({ ...ran.position, results });
@@ -401,7 +410,8 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
 
   /**
    * Handles requests while any member runs an older release. The commands themselves then go into the log, and every
-   * replica executes them. This continues for some time after the upgrade, so that members can be rolled back.
+   * replica executes them. This continues for `upgradeAfterMs` after the upgrade, so that members can still be rolled
+   * back to the older release.
    */
   #handleOldCluster(): void {
     const { replica, clock } = this.#options;
@@ -423,8 +433,8 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
   }
 
   /**
-   * Proposes the commands themselves, and stops before the first command that some replicas cannot execute. The client
-   * resends the remaining commands.
+   * Proposes the commands themselves rather than their changes. Stops before the first command that some replicas
+   * cannot execute. The client resends the remaining commands.
    */
   #proposeCommands({ position, command, entry, callback }: Request<Command, Result>): void {
     const { sessions: { inner, known, commandCodec }, replica } = this.#options;
@@ -442,7 +452,10 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
 
 const withoutSession = { session: 0, firstSerial: 0, lowestSerial: 0 } as const;
 
-/** Splits a request after its first `count` commands, if it has more. Each command is in exactly one of the two parts. */
+/**
+ * If a request has more than `count` commands, splits it after the first `count`. Each command is in exactly one of the
+ * two parts.
+ */
 function split<Command, Result>(
   request: Request<Command, Result>,
   count: number,
@@ -454,7 +467,8 @@ function split<Command, Result>(
     ...request,
     position: { ...position, endSerial: firstSerial },
     command: { ...command, commands: command.commands.slice(0, count) } as ClientCommand<Command>,
-    // Report a refusal as "unknown". The client would apply it to the whole request, but the second part may still run.
+    // Report a refusal as "unknown". The client would take a refusal to mean that no command of the request was
+    // executed, but the second part may still run.
     callback: (outcome) => callback(isRefusal(outcome) ? { kind: "unknown", reason: "timeout" } : outcome),
   };
   const rest: Request<Command, Result> = {

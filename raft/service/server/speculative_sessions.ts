@@ -1,6 +1,6 @@
 /**
- * The replica's side of speculative execution (`speculation.ts`): applies the entries of `changes_entry.ts`, and tracks the
- * upgrade from a cluster in which every replica executed the commands.
+ * The replica's side of speculative execution (`speculation.ts`). It applies the entries that `changes_entry.ts`
+ * defines, and tracks the upgrade from a cluster in which every replica executed the commands.
  *
  * @module
  */
@@ -25,7 +25,7 @@ import { Sessions } from "./sessions.ts";
 /** {@link Sessions} for a machine whose commands run only on the leader. */
 export class SpeculativeSessions<Command, Result, Query, Answer>
   extends Sessions<Command, Result, Query, Answer, SpeculativeEntry<Result>> {
-  /** Also encodes the leader's entries. */
+  /** Encodes the leader's speculative entries as well as clients' commands. */
   override readonly commandCodec: LogCodec<Command, Result> = new LogCodec(this.protocol, this.inner.protocol.result);
   /** The id of the last speculative entry. It is reset to 0 by a command that runs on every replica. */
   #lastId = 0;
@@ -41,8 +41,8 @@ export class SpeculativeSessions<Command, Result, Query, Answer>
   emit: Tell | undefined;
 
   /**
-   * Whether this replica has executed commands itself since it last restored a snapshot. Its program may have differed
-   * from that of other replicas.
+   * Whether this replica has executed commands itself since it last restored a snapshot. If so, it may have executed
+   * them with a different version of the program than other replicas did.
    */
   get hasRunOldCommands(): boolean {
     return this.#ranIndex > 0;
@@ -65,7 +65,8 @@ export class SpeculativeSessions<Command, Result, Query, Answer>
       case "begin":
         this.advanceTime(clusterTimeMs);
         this.hasOldState = this.#lastId === 0 && this.inner.isInitialized === true;
-        // Replicas may have run old commands with different programs, so compare their states before building on them.
+        // Replicas may have run old commands with different versions of the program, so compare their states before
+        // running new commands.
         if (this.inner.isInitialized === true) this.compareAt = index;
         this.#lastId = command.id;
         return { kind: "changes", results: [] };

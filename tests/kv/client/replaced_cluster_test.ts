@@ -87,5 +87,5 @@ test("a client with the addresses of two clusters watches the cluster that it wr
     await clerk.put("key", "value");
     assertEquals((await watch.next()).value?.kind, "put");
   }
-  assertEquals(warnings.filter((message) => message.includes("addresses of one cluster")).length, 8);
+  assertEquals(warnings.filter((message) => message.includes("addresses from only one cluster")).length, 8);
 });

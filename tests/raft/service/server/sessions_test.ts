@@ -245,7 +245,7 @@ Deno.test("Sessions: an incomplete or invalid snapshot changes nothing", async (
   assertThrows(
     () => load(other, sessions, end, inner),
     ShapeError,
-    "this is not a snapshot of a served machine, or it is of an",
+    "this is not a snapshot of a served machine, or it is from an",
   );
   const chunks = ReadableStream.from([head, sessions]);
   await assertRejects(() => machine.restore(chunks), ShapeError, "the snapshot lacks sessions");
