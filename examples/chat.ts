@@ -1,6 +1,6 @@
 /**
- * A chat with three servers. Users can talk to each other whichever server they use, and no message is lost when a
- * server fails.
+ * A chat with three servers. Users can talk to each other even if they use different servers, and no message is lost
+ * when a server fails.
  *
  *     deno task example chat
  *     open http://127.0.0.1:8001 and http://127.0.0.1:8002

@@ -56,7 +56,7 @@ const queue = await replicate({
 });
 
 async function work(): Promise<void> {
-  // Check the next due time with a read first, because a read, unlike `take`, does not write to the log.
+  // Read the next due time before calling `take`, because `take` writes to the log and a read does not.
   const next = await queue.read(({ jobs }) => jobs.keys().next().value ?? "never");
   const job = parseInt(next) <= Date.now() ? await queue.call.take() : null;
   if (job === null) return await new Promise((resolve) => setTimeout(resolve, 200));
@@ -68,7 +68,7 @@ async function work(): Promise<void> {
     .catch(() => null);
   await response?.body?.cancel();
   await (response?.ok ? queue.call.accepted(job.key) : queue.call.failed(job.key));
-  console.log(`${id}: ${job.url} ${response?.ok ? "accepted" : "failed"} after ${job.tries + 1} tries`);
+  console.log(`${id}: ${job.url} ${response?.ok ? "accepted the job" : "failed"} after ${job.tries + 1} tries`);
 }
 
 Deno.serve({ hostname: "127.0.0.1", port: 8000 + Number(id.slice(1)) }, async (request) => {

@@ -1,5 +1,5 @@
 /**
- * A rate limiter that allows each client ten requests in ten seconds, counted across three web servers.
+ * A rate limiter that allows each client ten requests in ten seconds. Three web servers share the counts.
  *
  *     deno task example limiter
  *     for i in 1 2 3 4 5 6; do curl 127.0.0.1:8001; curl 127.0.0.1:8002; done

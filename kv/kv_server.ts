@@ -26,7 +26,7 @@ export type MemoryServerOptions =
   & ConstructorParameters<typeof MemoryPlatform>[0];
 
 /**
- * The options of the only member of an in-memory cluster. The port in `peers` is 0, because otherwise the node would
+ * The options for the single member of an in-memory cluster. The port in `peers` is 0, because otherwise the node would
  * wait for other nodes to connect.
  */
 const memoryServer = { id: "n1", listen: "127.0.0.1:1", peers: { n1: "127.0.0.1:0" }, dataDir: "n1" };
@@ -57,7 +57,7 @@ export class KvServer implements AsyncDisposable {
   /** The server's address, `HOST:PORT`. If the configured port was 0, it contains the port that the system assigned. */
   readonly address: string;
   /**
-   * The underlying service. `service.read` reads this server's own replica, without a request.
+   * The underlying service. `service.read` reads this server's own replica, without a network request.
    *
    * @internal
    */

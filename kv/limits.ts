@@ -17,7 +17,8 @@ export const maxValueBytes = 1024 * 1024;
 export const keepVersionsSince = 6;
 
 /**
- * Memory overhead per key, in addition to its key and value bytes; measured by `tests/bench/key_memory.ts`. Replicated.
+ * Memory overhead per key, in addition to the bytes of the key and its value. `tests/bench/key_memory.ts` measures it.
+ * Replicated.
  */
 export const keyOverheadBytes = 144;
 
@@ -34,7 +35,10 @@ export const largestNumber = 2 ** 48;
 /** Maximum number of comparisons and writes in a transaction, counting both branches. Replicated. */
 export const maxTransactionOperations = 128;
 
-/** Maximum number of keys that one command deletes. The limit keeps a command to a few milliseconds. Replicated. */
+/**
+ * Maximum number of keys that one command deletes. With this limit, a command takes at most a few milliseconds.
+ * Replicated.
+ */
 export const maxDeletedKeys = 10_000;
 
 /** Minimum and maximum lease duration of a lock, in milliseconds of cluster time. Replicated. */
@@ -59,7 +63,7 @@ export const maxWaitingWatches = 10_000;
  */
 export const clerkWatchWaitMs = 5_000;
 
-/** Maximum bytes of changes that a Clerk requests per answer. An answer with a single change may exceed it. */
+/** Maximum bytes of changes that a Clerk requests per answer. An answer with a single change may exceed this limit. */
 export const clerkWatchBytes = 1024 * 1024;
 
 /** Minimum and maximum TTL of a lease, in milliseconds of cluster time: 0.1 s and 31 days. Replicated. */
@@ -87,12 +91,12 @@ export const maxPageKeys = 10_000;
  */
 export const maxPageBytes = 4 * 1024 * 1024;
 
-/** Maximum number of keys that one `sizes` query visits. The limit keeps a query to a few milliseconds. */
+/** Maximum number of keys that one `sizes` query visits. With this limit, a query takes at most a few milliseconds. */
 export const maxSizedKeys = 10_000;
 
 /** Thresholds of a store's snapshot. A frame is one CBOR value, so it must stay below 65,536 items. */
 export const snapshotThresholds = defineThresholds("kvSnapshot", {
-  /** Target size of a frame, in bytes; a single large value may exceed it. */
+  /** Target size of a frame, in bytes; a single large value may exceed this size. */
   frameBytes: { normal: 64 * 1024, tiny: 16 },
   /** Maximum entries per frame. Each entry is three CBOR items. */
   frameEntries: { normal: 4096, tiny: 1 },

@@ -17,7 +17,7 @@
  *
  * | command | bytes | returns |
  * |---|---|---|
- * | put | `[1, key, value]` | the key's new version; a new key starts at 1, or above the versions of all deleted keys |
+ * | put | `[1, key, value]` | the key's new version; a new key starts at 1 or, with monotonic key versions, above the versions of all deleted keys |
  * | append | `[2, key, value]` | the key's new version |
  * | putIfVersion | `[3, key, value, version]`; version 0 expects a missing key | the key's new version |
  * | delete | `[4, key]` | 1 if the key existed, otherwise 0 |
@@ -42,8 +42,8 @@
  * | the key has this version (a missing key has version 0) | `[1, key, version]` |
  * | the key exists and has this value | `[2, key, value]` |
  *
- * A result is the number that the command returns, or a failure. A command that fails changes nothing. The form
- * `[9, value, version]` is the result of a command that returns a value.
+ * A result is the number that the command returns, or a failure. A command that fails changes nothing. If a command
+ * returns a value instead of a number, its result is `[9, value, version]`.
  *
  * | failure | bytes |
  * |---|---|
@@ -82,9 +82,9 @@
  * ranges and entries, and `kv/operations/connect.ts` defines the order of their fields. Each range of a query has a
  * `limit`, and these limits must add up to at most 1,000.
  *
- * A range contains the keys that start with `prefix`, from `from` (inclusive) up to `to` (exclusive). If `to` is null,
- * there is no upper bound. Keys are ordered by UTF-16 code units. With `keysOnly`, every value is "". To get the next
- * page, send the `cursor` of the previous page. `index` is the number of commands that the store has executed.
+ * A range contains the keys that start with `prefix` and lie between `from` (inclusive) and `to` (exclusive). If `to`
+ * is null, there is no upper bound. Keys are ordered by UTF-16 code units. With `keysOnly`, every value is "". To get
+ * the next page, send the `cursor` of the previous page. `index` is the number of commands that the store has executed.
  *
  * A client watches by long polling: it sends the same query repeatedly, each time with the `index` and `offset` of the
  * previous answer. To get only future changes, start with both set to 0. A deleted key has version 0 and value "". An
@@ -117,8 +117,8 @@ export const kvProtocol: Protocol<Operation, Outcome, KvQuery, KvAnswer> = {
 };
 
 /**
- * Returns the keys and prefixes that an access token must cover. For leases the list is empty, which requires an
- * unrestricted token, because revoking a lease can delete any key.
+ * Returns the keys and prefixes that an access token must cover. For lease operations and lease queries the list is
+ * empty, so they require an unrestricted token. The reason is that revoking a lease can delete any key.
  */
 function scopeOf(item: Operation | KvQuery): readonly string[] {
   if (!isQuery(item)) return scopeOfOperation(item);

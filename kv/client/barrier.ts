@@ -5,7 +5,7 @@
  * | key | meaning |
  * |---|---|
  * | `barrier/NAME/in/ID` | a participant that has entered and not left |
- * | `barrier/NAME/open` | exists from when all participants have entered until all have left; its value identifies the round |
+ * | `barrier/NAME/open` | created once all participants have entered, deleted once all have left; its value identifies the round |
  *
  * No participant enters while the barrier is open, so rounds do not overlap. Only a participant that has entered can
  * open the barrier, and only a participant that knows the current round can close it. A delayed request therefore
@@ -26,8 +26,8 @@ const withdrawTimeoutMs = 5_000;
 /**
  * One participant of a barrier.
  *
- * If a participant dies between entering and leaving, the others wait for it indefinitely. Pass a timeout to
- * {@link leave}, and {@link clear} the barrier when a participant is known to be dead.
+ * If a participant dies between entering and leaving, the others wait for it indefinitely. To recover from that, pass a
+ * timeout to {@link leave}, and call {@link clear} when a participant is known to be dead.
  *
  * @example Two programs start and finish together
  * ```ts
@@ -72,8 +72,8 @@ export class Barrier {
   /**
    * Enters the barrier and waits for the other participants. Waits indefinitely unless `timeoutMs` is set.
    *
-   * On failure, rejects with a {@link ClerkError}, such as "timeout". If its code is "unknown", this participant may
-   * have entered. With any other code, it has not entered.
+   * On failure, rejects with a {@link ClerkError}, for example with the code "timeout". If the code is "unknown", this
+   * participant may have entered. With any other code, it has not entered.
    */
   async enter(options: CallOptions = {}): Promise<void> {
     if (this.#round !== null) throw this.#invalid("enter", "this participant has already entered; leave first");

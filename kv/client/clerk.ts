@@ -95,8 +95,8 @@ export class StoreCalls extends KeyCalls {
 
   /**
    * Grants a lease and returns its id. `ttlMs` is the TTL in milliseconds of cluster time, from 100 to 2,678,400,000.
-   * Keys that are put with the lease are deleted atomically when the lease is revoked or expires. The caller must renew
-   * the lease with {@link keepLeaseAlive}, or use {@link lease}, which renews automatically.
+   * Keys that are attached to the lease are deleted atomically when the lease is revoked or expires. The caller must
+   * renew the lease with {@link keepLeaseAlive}, or use {@link lease}, which renews automatically.
    */
   grantLease(ttlMs: number, options: CallOptions = {}): Promise<number> {
     return this.execute({ kind: "grantLease", ttlMs }, options, numberOf);
@@ -168,7 +168,7 @@ export class StoreCalls extends KeyCalls {
     toResult: ToResult<Result>,
   ): Promise<Result> {
     if (!this.#hasSessions && operation.kind !== "putIfVersion") {
-      const reason = "a Clerk without sessions can only read and putIfVersion; create one with sessions";
+      const reason = "a Clerk without sessions can only read and call putIfVersion; create a Clerk with sessions";
       return Promise.reject(new ClerkError("invalid", `Cannot ${operationText(operation)}: ${reason}`));
     }
     return this.#service.execute(operation, options, toResult);
@@ -227,9 +227,10 @@ export class StoreCalls extends KeyCalls {
  * executed exactly once, even if it is sent several times. Calls may run concurrently; to order two writes, await the
  * first one.
  *
- * A call times out after 10 seconds unless `timeoutMs` is set. Calls that wait for other clients, such as a watch, a
- * lock or a barrier, have no timeout by default. Calls fail with a {@link ClerkError}. The code "unknown" means that a
- * write may have been executed. Any other code means that it was definitely not executed.
+ * A call times out after 10 seconds unless `timeoutMs` is set. Calls that wait for other clients, such as watching
+ * keys, acquiring a lock or entering a barrier, have no timeout by default. Calls fail with a {@link ClerkError}. The
+ * code "unknown" means that a write may have been executed. Any other code means that the write was definitely not
+ * executed.
  *
  * @example A single-node cluster and a Clerk
  * ```ts
@@ -279,10 +280,10 @@ export class Clerk extends StoreCalls implements AsyncDisposable {
   }
 
   /**
-   * Yields all keys that start with `prefix`, in order and with their values, from a consistent snapshot taken after
-   * the call. If a follower is available, it serves the snapshot. The server discards the snapshot if it receives no
-   * request for it for 30 seconds. If the cluster uses access tokens, this call requires the `read` right for the
-   * prefix.
+   * Yields all keys that start with `prefix`, in order and with their values. They come from a consistent snapshot that
+   * is taken after the call starts. If a follower is available, it serves the snapshot. The server discards the
+   * snapshot after 30 seconds without a request for more data. If the cluster uses access tokens, this call requires
+   * the `read` right for the prefix.
    */
   async *snapshot({ prefix = "", signal, onOpenKvEntry }: SnapshotOptions = {}): AsyncGenerator<RangeEntry> {
     const limits = { signal: anyOf(this.#closing.signal, signal), clusterName: this.#clusterName, token: this.#token };
@@ -319,7 +320,7 @@ export class Clerk extends StoreCalls implements AsyncDisposable {
     const mutations = entries.map(setMutationOf);
     return this.execute({ kind: "connectWrite", checks: [], mutations }, options, (outcome, operation) => {
       if (typeof outcome !== "number" && outcome.kind === "refused") {
-        throw new ClerkError("storeFull", `Cannot write for Deno.openKv: ${outcome.message}`);
+        throw new ClerkError("storeFull", `Cannot write to the Deno.openKv table: ${outcome.message}`);
       }
       done(outcome, operation);
     });
@@ -371,7 +372,7 @@ export class Clerk extends StoreCalls implements AsyncDisposable {
 function checkedServers(addresses: readonly string[]): readonly string[] {
   if (!Array.isArray(addresses) || addresses.some((address) => typeof address !== "string")) {
     const given = describeType(addresses);
-    throw new ClerkError("invalid", `Cannot create a Clerk: the servers are ${given}; give an array of HOST:PORT`);
+    throw new ClerkError("invalid", `Cannot create a Clerk: the server list is ${given}; give an array of HOST:PORT`);
   }
   if (addresses.length > 0) return [...addresses];
   throw new ClerkError("invalid", "Cannot create a Clerk without servers: give at least one HOST:PORT");

@@ -15,7 +15,7 @@ import { poll } from "./shared_time.ts";
 import { key as keyLimits } from "../operations/operation.ts";
 import { describeType, textProblem } from "../../raft/encoding/fields.ts";
 
-/** Prefix of the names of an election's lock and key. */
+/** The prefix that is added to an election's name to form its lock name and its key. */
 const prefix = "election/";
 
 /** The leader of an election, as other clients see it. */
@@ -123,7 +123,7 @@ export class Election {
     for (let former = await this.#clerk.lockState(name, options); former.token !== 0;) {
       const proclaimed = parse((await this.#clerk.getValue(name, options)).value);
       const { token } = await this.#clerk.lockState(name, options);
-      // Tokens are unique: if the token is the same before and after the read, this leader held the lock throughout.
+      // Tokens are unique. If the token is unchanged after reading the key, this leader held the lock throughout.
       if (token === former.token) return proclaimed?.token === token ? proclaimed : null;
       former = { ...former, token };
     }
@@ -159,11 +159,11 @@ export class Election {
     else if (token !== 0 && now >= this.#lease.sinceMs + remainingMs) await this.#clerk.releaseLock(name, 1, limits);
   }
 
-  /** The state of the leader's lock at the last poll, and the time since which it has been unchanged. */
+  /** The state of the leader's lock at the last poll, and the time at which that state was first seen. */
   #lease = { token: 0, remainingMs: 0, sinceMs: 0 };
 }
 
-/** The leadership of an election that this client has won. It lasts until the client resigns or loses its lock. */
+/** This client's leadership after winning an election. It lasts until the client resigns or loses its lock. */
 export class Leadership implements AsyncDisposable {
   /** The fencing token, which protected resources should check. It is greater than the tokens of all former leaders. */
   readonly token: number;

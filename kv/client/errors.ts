@@ -31,7 +31,7 @@ export type ClerkErrorCode =
   | "storeFull"
   /** Not executed: the value to increment is not a decimal integer. */
   | "notANumber"
-  /** Not executed: the absolute value of the result would exceed 2^48. */
+  /** Not executed: the absolute value of the incremented number would exceed 2^48. */
   | "outOfRange"
   /** Not sent to a server: the keys of the transaction belong to different shards. */
   | "crossShard"
@@ -77,12 +77,12 @@ export class ClerkError extends Error {
  * was replaced.
  */
 export class CompactedError extends ClerkError {
-  /** The first log index from which a server still has all changes. */
+  /** The earliest log index from which a watch can still start. */
   readonly firstIndex: number;
 
   /** Created by the Clerk. */
   constructor(index: number, firstIndex: number, isReplaced = false) {
-    const reason = isReplaced ? replacedMessage : "the servers have forgotten those changes";
+    const reason = isReplaced ? replacedMessage : "the servers have discarded those changes";
     super(
       "compacted",
       `Cannot watch from index ${index}: ${reason}; watch from ${firstIndex} or later, or ask for a snapshot`,
@@ -97,12 +97,12 @@ const failureMessages: Readonly<Record<WriteFailure, string>> = {
   valueTooLarge: "the value would exceed 1 MiB",
   storeFull: "the store is full; delete keys first (balsa sizes shows which prefixes are large)",
   notANumber: "its value is not a whole number in decimal digits",
-  outOfRange: "the number would exceed plus or minus 281474976710656",
+  outOfRange: "the absolute value of the result would exceed 281474976710656",
   unknownLease: "the lease does not exist or has ended",
   leaseFull: "the lease already has 10000 keys",
 };
 
-/** Returns the error for an operation that failed or had an unexpected kind of result. */
+/** Returns the error for an operation that failed or that returned an unexpected kind of result. */
 export function operationError(failure: Exclude<Outcome, number>, operation: Operation): ClerkError {
   const attempt = `Cannot ${operationText(operation)}`;
   switch (failure.kind) {
@@ -115,7 +115,7 @@ export function operationError(failure: Exclude<Outcome, number>, operation: Ope
     default:
       return new ClerkError(
         "invalid",
-        `${attempt}: the server returned the unexpected result ${failure.kind}`,
+        `${attempt}: the server returned an unexpected result of kind ${failure.kind}`,
       );
   }
 }

@@ -9,7 +9,10 @@ import { valuesEqual } from "../values.ts";
 
 const missing: ReadResult = { value: "", version: 0 };
 
-/** Yields the key's value and version, initially and after each change. `createWatch` must start with a snapshot. */
+/**
+ * Yields the key's value and version, initially and after each change. `createWatch` must return a watch whose first
+ * event is a snapshot.
+ */
 export async function* follow(createWatch: () => Watch): AsyncIterableIterator<ReadResult> {
   await using watch = createWatch();
   let last: ReadResult | null = null;

@@ -8,8 +8,8 @@ import type { ReadResult } from "../state/store.ts";
 import { describeType } from "../../raft/encoding/fields.ts";
 
 /**
- * Serializes `value` as JSON; `key` is for error messages. Throws a {@link ClerkError} if JSON cannot represent the
- * value.
+ * Serializes `value` as JSON. `key` is only used in error messages. Throws a {@link ClerkError} if JSON cannot
+ * represent the value.
  */
 export function toJson(key: string, value: unknown): string {
   const attempt = `Cannot put ${typeof key === "string" ? `${JSON.stringify(key)} ` : ""}as JSON`;

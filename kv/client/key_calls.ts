@@ -1,5 +1,5 @@
 /**
- * The calls for keys and locks that `Clerk` and `ShardClerk` share.
+ * The key and lock methods, which are shared by `Clerk` and `ShardClerk`.
  *
  * @module
  */
@@ -80,7 +80,7 @@ export abstract class KeyCalls {
   }
 
   /**
-   * Sets a key to `value`, serialized as JSON. Fails with "invalid" if JSON cannot represent the value, such as
+   * Sets a key to `value`, serialized as JSON. Fails with "invalid" for a value that JSON cannot represent, such as
    * undefined, a function, a bigint or a circular object. As in `JSON.stringify`, undefined properties are omitted.
    *
    * @example Storing and reading an object
@@ -111,8 +111,8 @@ export abstract class KeyCalls {
   /**
    * Replaces the value of a key if the key's version is `version`. Pass version 0 to create a missing key. With a
    * session, the write is executed exactly once, even if it was sent several times. The result is "maybe" only if the
-   * outcome cannot be known. That happens if the session has expired, or if the call timed out, was aborted or had its
-   * Clerk closed after the write was sent.
+   * outcome cannot be known. That happens if the session has expired. It also happens if, after the write was sent, the
+   * call times out, the call is aborted, or the Clerk is closed.
    *
    * @example A counter without lost updates
    * ```ts
@@ -264,8 +264,8 @@ export abstract class KeyCalls {
 
   /**
    * Returns the memory usage of keys, grouped by prefix, largest first. Each group's prefix ends at the first separator
-   * after `prefix`. Keys without a separator are counted under `prefix` itself. Each request covers only a few thousand
-   * keys, so the result may or may not include concurrent writes.
+   * after `prefix`. Keys without a separator are counted under `prefix` itself. The keys are counted in several
+   * requests of a few thousand keys each, so the result may or may not include concurrent writes.
    *
    * @example Finding the largest prefixes
    * ```ts
@@ -293,9 +293,9 @@ export abstract class KeyCalls {
   }
 
   /**
-   * Tries once to acquire the lock `name` for `leaseMs` of cluster time. Most programs should use `Lock`, which retries
-   * until it succeeds and renews the lease. If this fails with "unknown", the lock may be held under an unknown token
-   * until the lease expires.
+   * Tries once to acquire the lock `name` for `leaseMs` of cluster time. Most programs should use `Lock`, which renews
+   * the lease and retries until the lock is acquired. If this call fails with "unknown", the lock may be held under an
+   * unknown token until the lease expires.
    */
   acquireLock(name: string, leaseMs: number, options: CallOptions = {}): Promise<AcquireResult> {
     return this.execute({ kind: "acquireLock", name, leaseMs }, options, acquireResult);
@@ -361,9 +361,9 @@ export abstract class KeyCalls {
    * connections break or the leader changes. The watch requests more changes only after the consumer has taken all
    * earlier changes, so a slow consumer delays only itself.
    *
-   * If the consumer falls so far behind that all servers have discarded the next change, it gets a `CompactedError`, or
-   * a snapshot if the options request one. A server keeps at most 65,536 changes or 32 MiB of changes. It has no
-   * changes from before the last snapshot that it restored.
+   * If the consumer falls so far behind that all servers have discarded the next change, the consumer gets a
+   * `CompactedError`, or a snapshot if the options request one. A server keeps at most 65,536 changes or 32 MiB of
+   * changes. When a server restores a snapshot, it discards all earlier changes.
    *
    * The iteration rejects with "aborted" when the signal is aborted, and with "closed" when the Clerk is closed.
    * Changes that are made before `started` resolves may be missed.
@@ -399,8 +399,8 @@ export abstract class KeyCalls {
 
   /**
    * Follows a key: yields its value and version initially and then once after each change, in order. A missing key is
-   * "" with version 0. If a slow consumer falls so far behind that the servers have discarded changes, it skips to the
-   * current value. To follow several keys, use {@link watch}.
+   * "" with version 0. If a slow consumer falls so far behind that the servers have discarded changes, the iteration
+   * skips to the current value. To follow several keys, use {@link watch}.
    *
    * The iteration rejects with "aborted" when the signal is aborted, and with "closed" when the Clerk is closed.
    *

@@ -8,8 +8,8 @@
  * remembers the largest token it has seen and rejects smaller ones (Kleppmann 2016, "How to do distributed locking").
  * If the resource is a set of keys in this store, compare the token in a transaction.
  *
- * The lease runs in cluster time, which advances with the entries of the log. See `renewed_lease.ts` for how the holder
- * measures it.
+ * The lease is measured in cluster time, which advances with the entries of the log. See `renewed_lease.ts` for how the
+ * holder tracks the lease with its own clock.
  *
  * @module
  */
@@ -113,8 +113,8 @@ export class Lock {
   }
 
   /**
-   * Returns the result of the attempt. Rejects immediately when the signal is aborted, and then releases the lock in
-   * the background.
+   * Returns the result of the attempt. Rejects immediately when the signal is aborted. If the attempt still succeeds
+   * after that, the lock is released in the background.
    */
   #orAborted(
     acquiring: Promise<AcquireResult>,
@@ -143,7 +143,7 @@ export class Lock {
   }
 
   #aborted(signal: AbortSignal): ClerkError {
-    const text = `Cannot acquire lock ${JSON.stringify(this.name)}: its signal was aborted`;
+    const text = `Cannot acquire lock ${JSON.stringify(this.name)}: the signal was aborted`;
     return new ClerkError("aborted", text, { cause: signal.reason });
   }
 }

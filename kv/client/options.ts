@@ -26,7 +26,8 @@ export const defaultAttemptTimeoutMs = 2_000;
 /** Settings of a Clerk; all have defaults. */
 export interface ClerkOptions {
   /**
-   * The cluster's name. The Clerk refuses servers of a cluster with another name. By default, it accepts any cluster.
+   * The cluster's name. The Clerk refuses servers that report a different cluster name. By default, it accepts any
+   * cluster.
    */
   readonly clusterName?: string;
   /**
@@ -47,7 +48,8 @@ export interface ClerkOptions {
   /** Closes the Clerk when aborted. */
   readonly signal?: AbortSignal | undefined;
   /**
-   * Called about once a second while calls are waiting for an answer. The argument gives the reason. Must not throw.
+   * Called about once a second while calls are waiting for an answer. The argument says why they are waiting. The
+   * callback must not throw.
    */
   readonly onWaiting?: (state: ClientWaiting) => void;
   /** The network to use. Defaults to the real network. */
@@ -75,8 +77,8 @@ export interface CallOptions {
   /** Cancels the call when aborted. */
   readonly signal?: AbortSignal | undefined;
   /**
-   * If this call is part of a longer call, the time at which the timeout started, in monotonic milliseconds. Defaults
-   * to the current time.
+   * If this call is part of a longer call, this is the time at which the longer call's timeout started, in monotonic
+   * milliseconds. Defaults to the current time.
    *
    * @internal
    */
@@ -184,7 +186,10 @@ export interface Page<Entry> {
   readonly entries: readonly Entry[];
   /** The cursor for the next page; null on the last page. */
   readonly cursor: string | null;
-  /** The number of commands that the store had executed. Pages with the same index show the same state. */
+  /**
+   * The number of commands that the store had executed when the page was read. Pages with the same index show the same
+   * state.
+   */
   readonly index: number;
 }
 
@@ -192,7 +197,7 @@ export interface Page<Entry> {
 export type TransactionComparison =
   /** The key has this version. A missing key has version 0. */
   | { readonly key: string; readonly version: number }
-  /** The key exists and has this value, of the same type. */
+  /** The key exists and has this value. A string never equals bytes. */
   | { readonly key: string; readonly value: string | Uint8Array }
   /** The key is missing. */
   | { readonly key: string; readonly absent: true };
@@ -222,7 +227,10 @@ export function transactionOf(transaction: Transaction): TransactionOperation {
   const isObject = (item: unknown): boolean => typeof item === "object" && item !== null;
   if (!isObject(transaction)) {
     const given = describeType(transaction);
-    throw new ClerkError("invalid", `Cannot run the transaction: it is ${given}; give an object with compare and then`);
+    throw new ClerkError(
+      "invalid",
+      `Cannot run the transaction: it is ${given}; give an object with the fields compare and then`,
+    );
   }
   const { compare = [], then = [], else: otherwise = [] } = transaction;
   for (const [name, part] of Object.entries({ compare, then, else: otherwise })) {
@@ -251,9 +259,7 @@ export function checkedTimeout(timeoutMs: unknown): number {
   if (typeof timeoutMs === "number" && timeoutMs > 0) return timeoutMs;
   throw new ClerkError(
     "invalid",
-    `Cannot use the timeout: timeoutMs is ${
-      describeNumber(timeoutMs)
-    }; give a positive number of milliseconds, or Infinity`,
+    `Invalid timeout: timeoutMs is ${describeNumber(timeoutMs)}; give a positive number of milliseconds, or Infinity`,
   );
 }
 

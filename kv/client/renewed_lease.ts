@@ -11,7 +11,7 @@ import type { CallOptions } from "./options.ts";
 import type { Clock, Timer } from "../../raft/ports/clock.ts";
 import type { ClusterScope } from "../../raft/service/client/cluster_scope.ts";
 
-/** The fraction of a lease's duration after which the lease is renewed. The remaining time is left for retries. */
+/** A lease is renewed once this fraction of its duration has passed. The remaining time is left for retries. */
 const renewalShare = 1 / 3;
 
 interface RenewedLeaseOptions {
@@ -57,16 +57,16 @@ export abstract class RenewedLease implements AsyncDisposable {
 
   /**
    * The milliseconds until the lease expires unless it is renewed, according to this client's clock. Another client may
-   * then acquire the lock, so the protected work must have finished by then. Keeps counting down after the lease is
-   * lost or released.
+   * then acquire the lock, so the protected work must have finished by then. The value keeps counting down after the
+   * lease is lost or released.
    */
   get remainingMs(): number {
     return Math.max(0, this.#expiresAtMs - this.#options.clock.monotonicMs());
   }
 
   /**
-   * Aborted if the lease is lost before {@link release}. The protected work must then stop, and the attached keys are
-   * deleted.
+   * Aborted if the lease is lost before {@link release} is called. The protected work must then stop. The cluster
+   * deletes any keys that are attached to the lease.
    */
   get signal(): AbortSignal {
     return this.#lost.signal;
@@ -110,13 +110,13 @@ export abstract class RenewedLease implements AsyncDisposable {
     const { clock, durationMs, renew, scope } = this.#options;
     const sentAtMs = clock.monotonicMs();
     const timeoutMs = this.#expiresAtMs - sentAtMs;
-    if (timeoutMs <= 0) return this.#lose("its lease has expired");
+    if (timeoutMs <= 0) return this.#lose("the lease has expired");
     try {
       const isHeld = await renew({ timeoutMs, scope });
       if (this.#isReleased) return;
       if (!isHeld) {
         this.#expiresAtMs = -Infinity;
-        return this.#lose("its lease had expired before it was renewed");
+        return this.#lose("the lease expired before it could be renewed");
       }
       this.#expiresAtMs = sentAtMs + durationMs;
       this.#scheduleRenewal();
@@ -146,7 +146,7 @@ export interface LeaseClerk {
 }
 
 /**
- * A lease from `Clerk.lease`. Keys that are put with its id exist as long as the lease is held. {@link release} deletes
+ * A lease from `Clerk.lease`. Keys that are attached to the lease exist as long as it is held. {@link release} deletes
  * them.
  */
 export class HeldLease extends RenewedLease {

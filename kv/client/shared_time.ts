@@ -1,5 +1,5 @@
 /**
- * Timeouts and polling for calls that consist of several requests. All requests share one deadline.
+ * Timeouts and polling for calls that consist of several requests. All requests of a call share one deadline.
  *
  * @module
  */
@@ -32,11 +32,11 @@ const maxPauseMs = 250;
 
 /** Options of {@link poll}. */
 export interface PollOptions extends CallOptions {
-  /** The attempted action, which completes "Cannot …" in error messages. */
+  /** A verb phrase for the attempted action. It follows "Cannot" in error messages. */
   readonly attempt: string;
   /** The reason to report if the call times out. */
   readonly timeoutReason: string;
-  /** Returns the latest time for the next check, in monotonic milliseconds. */
+  /** Returns the time by which the next check must start, in monotonic milliseconds. */
   readonly nextMs?: () => number;
 }
 
@@ -51,7 +51,7 @@ export async function poll<Found>(
   const pauses = new Backoff(minPauseMs, maxPauseMs, random);
   for (;;) {
     if (signal?.aborted) {
-      throw new ClerkError("aborted", `Cannot ${attempt}: its signal was aborted`, { cause: signal.reason });
+      throw new ClerkError("aborted", `Cannot ${attempt}: the signal was aborted`, { cause: signal.reason });
     }
     if (clock.monotonicMs() >= sinceMs + timeoutMs) {
       throw new ClerkError("timeout", `Cannot ${attempt}: ${timeoutReason}`);

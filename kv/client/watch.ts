@@ -1,5 +1,5 @@
 /**
- * Watching keys: their changes as an async iterator.
+ * A watch provides the changes of keys as an async iterator.
  *
  * The state of a watch is a position in the log. All changes before that position have been delivered. The watch can
  * request later changes from any server, and does so only after the consumer has taken all earlier changes. Lost
@@ -78,7 +78,7 @@ export type WatchEvent =
     readonly index: number;
   };
 
-/** The result of reading changes at a position that belongs to a cluster that has been replaced. */
+/** The result of reading changes when the position belongs to a cluster that has since been replaced. */
 interface ReplacedReading {
   readonly kind: "compacted";
   /** The current position in the new cluster. */
@@ -99,7 +99,7 @@ export const fromNow: WatchPosition = { index: 0, offset: 0 };
 
 /** See `KeyCalls.watch`. */
 export class Watch implements AsyncIterableIterator<WatchEvent>, AsyncDisposable {
-  /** Resolves when the watch has started, with the first log index whose changes it reports. */
+  /** Resolves when the watch has started. The result is the first log index from which the watch reports changes. */
   readonly started: Promise<number>;
   readonly #source: WatchSource;
   readonly #snapshot: "never" | "ifCompacted" | "first";
@@ -111,7 +111,10 @@ export class Watch implements AsyncIterableIterator<WatchEvent>, AsyncDisposable
   /** The received events. The events from position `#at` onward have not been yielded yet. */
   #events: WatchEvent[] = [];
   #at = 0;
-  /** Settles when the latest call of {@link next} settles. Each call waits for it, so that calls run one at a time. */
+  /**
+   * Settles when the latest call of {@link next} settles. Each new call waits for this promise, so that calls run one
+   * at a time.
+   */
   #lastCall: Promise<unknown>;
   #isDone = false;
 
@@ -229,8 +232,8 @@ function problemOf({ isPrefix, key }: WatchSelection, fromIndex: number | undefi
 }
 
 /**
- * Maximum number of attempts to read a snapshot. An attempt fails if the servers discard the changes that were made
- * between two pages.
+ * Maximum number of attempts to read a snapshot. An attempt fails if keys change between the reads of two pages and the
+ * servers have already discarded those changes.
  */
 const maxAttempts = 5;
 
@@ -245,9 +248,9 @@ export interface WatchedState {
 /**
  * Reads a consistent snapshot of the watched keys, page by page. `ask` reads changes, and `range` reads a page.
  *
- * Other clients may write between two pages, so the pages may show different states. To bring all pages up to the
- * latest state, this function replays the intervening changes from the history. A page may already contain some of
- * those changes, which is harmless because the last change of each key wins.
+ * Other clients may write between the reads of two pages, so the pages may show different states. To bring all pages up
+ * to the latest state, this function replays the intervening changes from the history. A page may already contain some
+ * of those changes, which is harmless because the last change of each key wins.
  */
 export async function readWatched(
   ask: WatchSource["ask"],
@@ -269,7 +272,7 @@ async function readOnce(
   signal: AbortSignal,
 ): Promise<WatchedState | null> {
   // Send a prefix even for a single key, because the server checks access tokens against the prefix. For a key of the
-  // maximum size, omit the upper bound. It would be too long, and no other key can start with such a key.
+  // maximum size, omit the upper bound: the bound would be too long, and no other key can start with such a key.
   const keys = { prefix: key, ...(isPrefix || utf8Bytes(key) === maxKeyBytes ? {} : { to: `${key}\0` }) };
   const pages: Page<RangeEntry>[] = [];
   for (let cursor: string | null = null;;) {

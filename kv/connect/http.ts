@@ -6,8 +6,8 @@
  * | status | meaning | Deno's observed reaction |
  * |---|---|---|
  * | 200 | success, or a check failed | continues |
- * | 403 | the token of `balsa connect` does not allow the call | throws the message |
- * | 409 | the outcome of a write is unknown | throws; after a 5xx it would retry the write |
+ * | 403 | the access token that `balsa connect` uses does not allow the call | throws the message |
+ * | 409 | the outcome of a write is unknown | throws (a 5xx status would make it retry the write) |
  * | 422 | the request is invalid or was rejected | throws the message |
  * | 429 | too many watches on one connection | throws the message |
  * | 503 | definitely not executed | retries every 250 ms, indefinitely |
@@ -129,7 +129,10 @@ export interface WatchStep {
 }
 
 const thresholds = defineThresholds("connectGateway", {
-  /** The number of keys whose values are fetched per query. Even values of the maximum size fit into one answer. */
+  /**
+   * The number of keys whose values are fetched per query. The values fit into one answer even if all have the maximum
+   * size.
+   */
   keysPerFetch: { normal: 32, tiny: 1 },
 });
 
@@ -297,7 +300,8 @@ export function connectHandler(
     if ("status" in watch) return responseTo(watch);
     const release = watches.acquire(JSON.stringify(origin?.remoteAddr));
     if (release === null) {
-      const reason = `A program can have ${maxWatches} watches: watch several keys in one call, or close some.`;
+      const reason =
+        `A program can have at most ${maxWatches} watches: watch several keys in one call, or close some watches.`;
       return responseTo({ status: 429, body: reason });
     }
     return new Response(ReadableStream.from(untilCancelled(watchFrames(store, watch), release)), {
@@ -359,7 +363,7 @@ function untilCancelled(frames: AsyncGenerator<Uint8Array>, release: () => void)
   return {
     [Symbol.asyncIterator]: () => ({
       next() {
-        // The frames never end, except with an error.
+        // The generator can end only by throwing an error.
         return frames.next().catch((error) => {
           release();
           throw error;

@@ -27,7 +27,7 @@ import type { OpenKvEntry } from "../state/open_kv/table.ts";
 
 /** Settings of a {@link KvMachine}; only tests change the defaults. */
 export type KvMachineOptions = StoreOptions & LockTableOptions & LeaseTableOptions & WatchHistoryOptions & {
-  /** The clock for computing the remaining time of leases in answers, and for the timeouts of watches. */
+  /** The clock that times out watches and computes the remaining lease times that answers report. */
   readonly clock?: Clock;
   /** The number of bytes of keys and values that fit into the memory of this process. */
   readonly fitBytes?: number;
@@ -56,7 +56,7 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
   readonly history: WatchHistory;
   /** The watches that are waiting for changes. */
   readonly waiting: Waiting<KvQuery, KvAnswer>;
-  /** Called after each command and each restore, as long as there are leases or keys with an expiry time. */
+  /** Called after each command and each restore, as long as any lease exists or any key has an expiry time. */
   onLeases: (() => void) | null = null;
   readonly #options: KvMachineOptions;
   readonly #state: State;
@@ -70,7 +70,7 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
     this.waiting = new WaitingWatches(this.history, this.#state.clock);
   }
 
-  /** Replaces the clock. The local clock may be wrong, so a running node sets this to its `ClusterClock`. */
+  /** Replaces the clock. The local clock may be wrong, so a running node uses its `ClusterClock` instead. */
   set clock(clock: Clock) {
     this.#state.clock = clock;
   }
@@ -152,8 +152,8 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
   }
 
   /**
-   * Returns a snapshot of the current state, without expired locks. The time taken does not depend on the number of
-   * keys, because the slices are encoded lazily.
+   * Returns a snapshot of the current state, without expired locks. The duration of this call does not depend on the
+   * number of keys, because the slices are encoded lazily.
    */
   snapshot(): Iterable<Uint8Array> {
     const { store, locks, leases, table, clusterTimeMs } = this.#state;
@@ -192,8 +192,8 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
         const { index, ...restored } = reader.end();
         Object.assign(this.#state, restored, { table: tableReader?.end() ?? new ConnectTable() });
         restored.store.changes = this.history;
-        // After a backup is restored, clients may have seen changes that no longer exist, so their watches must not
-        // resume.
+        // When a backup is restored, clients may have seen changes that the backup does not contain, so their watches
+        // must not resume.
         this.history.restart(sequence - index < skippedNumbers ? index : sequence);
         this.#notifyExpirer();
       },
@@ -300,9 +300,9 @@ export async function contentsOf({ chunks }: Backup): Promise<BackupContents | n
 }
 
 /**
- * Streams the keys of a backup that start with `prefix`, in order and with their values, without keeping them in
- * memory. Afterwards, calls `onOpenKvEntry` for each key that was written through `Deno.openKv`. Throws if the backup
- * belongs to a different state machine.
+ * Streams a backup's keys that start with `prefix`, in order and with their values, without keeping them in memory.
+ * Afterwards, calls `onOpenKvEntry` for each key that was written through `Deno.openKv`. Throws if the backup belongs
+ * to a different state machine.
  */
 export async function* entriesOf(
   { chunks }: Backup,

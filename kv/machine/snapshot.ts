@@ -21,9 +21,9 @@
  * equals `maxStoreBytes`, `quota` is omitted too. Releases before cluster version 6 ignore `deletedVersion`, so they
  * can open new backups. Frames are about 64 KiB.
  *
- * The reader accepts chunks of any size. It rejects anything that the writer would not have written, except for
- * different frame sizes. The storage layer uses checksums to detect corrupt bytes. The hash detects a snapshot whose
- * bytes are intact but whose contents are wrong.
+ * The reader accepts chunks of any size. It rejects anything that the writer would not have written, except that it
+ * accepts frames of other sizes. The storage layer uses checksums to detect corrupt bytes. The hash detects a snapshot
+ * whose bytes are intact but whose contents are wrong.
  *
  * @module
  */
@@ -312,7 +312,7 @@ export class SnapshotReader {
     this.#kind = entriesFrame;
     if (version !== formatVersion) {
       throw new ShapeError(
-        `the snapshot has format ${formatValue(version)}; this version of Balsa reads ${formatVersion}`,
+        `the snapshot has format ${formatValue(version)}; this version of Balsa reads format ${formatVersion}`,
       );
     }
   }

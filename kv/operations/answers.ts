@@ -100,7 +100,7 @@ interface ChangesAnswer extends WatchPosition {
 /** This server has already discarded the requested changes. */
 interface CompactedAnswer {
   readonly kind: "compacted";
-  /** The first command whose changes the server still has. */
+  /** The sequence number of the first command whose changes the server still has. */
   readonly firstIndex: number;
 }
 
@@ -264,9 +264,8 @@ export function mergedSizes(lists: Iterable<readonly PrefixSize[]>): PrefixSize[
 const numbersBytes = 32;
 
 /**
- * The minimum size that is counted for a CBOR item. This makes the byte limit of a reply also limit the number of
- * items. All answers in a reply together stay below 65,536 items, which a client needs in order to skip the reply to a
- * cancelled call.
+ * The minimum size that is counted for a CBOR item. With this minimum, the byte limit of a reply also keeps the total
+ * number of items in its answers below 65,536. A client relies on that bound to skip the reply to a cancelled call.
  */
 const itemBytes = 64;
 

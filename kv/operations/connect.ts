@@ -66,7 +66,7 @@ export const connectWrite: OperationDefinition<ConnectWrite> = {
   since: 0,
   scope: "store",
   maxResultBytes: 0,
-  verb: "write for Deno.openKv",
+  verb: "write to the Deno.openKv table",
   fields: (io, it) => ({
     kind: "connectWrite",
     checks: io.list(it.checks, check, checks),

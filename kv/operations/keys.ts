@@ -127,7 +127,7 @@ export const deletePrefix: OperationDefinition<DeletePrefix> = {
   apply: ({ store, leases }, it) => store.deletePrefix(it.prefix, it.limit, (deleted) => leases.attach(deleted, 0)),
 };
 
-/** Adds to the decimal integer that a key holds; a missing key counts as 0. Returns the sum. */
+/** Adds `by` to the decimal integer that a key holds; a missing key counts as 0. Returns the sum. */
 export interface Increment {
   /** The kind of operation. */
   readonly kind: "increment";

@@ -45,7 +45,7 @@ export const keepLeaseAlive: OperationDefinition<KeepLeaseAlive> = {
   since: 0,
   scope: "store",
   maxResultBytes: 0,
-  verb: "keep alive lease",
+  verb: "renew lease",
   names: "lease",
   fields: (io, it) => ({ kind: "keepLeaseAlive", lease: io.integer(it.lease, lease) }),
   apply: ({ leases }, it, { clusterTimeMs }) => leases.keepAlive(it.lease, clusterTimeMs) ? 0 : unknownLease,
@@ -89,7 +89,7 @@ export const expireLeases: OperationDefinition<ExpireLeases> = {
   since: 0,
   scope: "store",
   maxResultBytes: 0,
-  verb: "end leases",
+  verb: "expire leases",
   fields: () => ({ kind: "expireLeases" }),
   apply(state, _it, { clusterTimeMs }) {
     const keys = state.leases.expire(clusterTimeMs);

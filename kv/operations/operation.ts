@@ -1,7 +1,7 @@
 /**
- * The `OperationDefinition` type, and the limits of fields that several operations share. Each operation is defined in
- * one place, which gives its type, its fields with their limits, and its effect. The encoding, the validation of
- * arguments and the keys that select its shard are derived from that definition.
+ * The `OperationDefinition` type, and the limits of fields that several operations share. Each operation has a single
+ * definition, which gives its type, its fields with their limits, and its effect. Three things are derived from that
+ * definition: the operation's encoding, the validation of its arguments, and the keys that select its shard.
  *
  * @module
  */
@@ -50,8 +50,9 @@ export function describe({ verb, names = "key" }: Described, item: { readonly ki
 export interface OperationDefinition<Item extends { readonly kind: string }, Result extends Outcome = NumericOutcome>
   extends Definition<Item>, Described {
   /**
-   * The first cluster version that supports the operation, or 0 if the first release already had it. A new operation
-   * needs a new cluster version (see `raft/core/version.ts`). Otherwise it would reach replicas that cannot decode it.
+   * The first cluster version that supports the operation, or 0 if the first release (commit 88bbc65) already had it. A
+   * new operation needs a new cluster version (see `raft/core/version.ts`). Otherwise the operation would reach
+   * replicas that cannot decode it.
    */
   readonly since: number;
   /**
@@ -74,8 +75,9 @@ export interface OperationDefinition<Item extends { readonly kind: string }, Res
    */
   readonly leaderOnly?: true;
   /**
-   * Executes the operation and returns its outcome. It must be deterministic, must not throw, and must change nothing if it
-   * fails. After deleting a key it must detach the key from its lease with `leases.attach(key, 0)`.
+   * Executes the operation and returns its outcome. This method must be deterministic, must not throw, and must change
+   * nothing if the operation fails. After deleting a key, it must detach the key from its lease with
+   * `leases.attach(key, 0)`.
    */
   apply(state: KvState, item: Item, context: CommandContext): Result;
 }
@@ -84,7 +86,7 @@ export interface OperationDefinition<Item extends { readonly kind: string }, Res
 export const key: TextLimits = { name: "the key", least: 1, most: maxKeyBytes, isKey: true };
 /** The limits of a lock name. A field with these limits selects the shard. */
 export const lockName: TextLimits = { name: "the name", least: 1, most: maxKeyBytes, isKey: true };
-/** The limits of a key prefix or a range bound. Both may be empty. */
+/** The limits of a key prefix or a range bound. Either may be an empty string. */
 export const prefix: TextLimits = { name: "the prefix", least: 0, most: maxKeyBytes };
 /** The limits of a value. */
 export const value: TextLimits = { name: "the value", least: 0, most: maxValueBytes, advice: ", or use putJson" };

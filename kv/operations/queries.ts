@@ -132,7 +132,7 @@ interface SizesQuery {
 const sizes: QueryDefinition<SizesQuery> = {
   kind: "sizes",
   code: 9,
-  verb: "add up the sizes of the keys",
+  verb: "add up the sizes of the keys with prefix",
   names: "prefix",
   fields: (io, it) => ({
     kind: "sizes",
@@ -158,7 +158,7 @@ const lock: QueryDefinition<LockQuery> = {
   answer({ locks, clusterTimeMs }, it) {
     const held = locks.held(it.name, clusterTimeMs);
     if (held === null) return { kind: "lock", token: 0, remainingMs: 0 };
-    // If the restored snapshot had no cluster time, `clusterTimeMs` may be earlier than the time the lock was acquired.
+    // If the restored snapshot had no cluster time, `clusterTimeMs` may be earlier than the lock's acquisition time.
     const remainingMs = Math.min(held.leaseMs, held.expiresAtMs - clusterTimeMs);
     return { kind: "lock", token: held.token, remainingMs };
   },
@@ -211,14 +211,14 @@ const leases: QueryDefinition<LeasesQuery> = {
 };
 
 /**
- * Reads the changes of a key, or of all keys with a prefix, starting at a position. Index 0 only returns the current
- * position. A client sends this query repeatedly, each time with the position from the previous answer. This provides
- * backpressure, and lets the client resume on any other node.
+ * Reads the changes of a key, or of all keys with a prefix, starting at a position. With index 0, the answer contains
+ * only the current position. A client sends this query repeatedly, each time with the position from the previous
+ * answer. This provides backpressure, and lets the client resume on any other node.
  */
 export interface WatchQuery extends WatchSelection, WatchPosition {
   /** The kind of query. */
   readonly kind: "watch";
-  /** The maximum size of the answer in bytes. An answer with a single change may exceed it. */
+  /** The maximum size of the answer in bytes. An answer with a single change may exceed this size. */
   readonly maxBytes: number;
 }
 

@@ -50,7 +50,7 @@ export const keepVersions: OperationDefinition<KeepVersions> = {
   scope: "store",
   maxResultBytes: 0,
   leaderOnly: true,
-  verb: "keep versions",
+  verb: "enable monotonic key versions",
   fields: (io, it) => ({ kind: "keepVersions", above: io.integer(it.above, above) }),
   apply({ store }, it) {
     store.keepVersions(it.above);

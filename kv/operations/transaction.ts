@@ -37,7 +37,7 @@ interface VersionIs {
   readonly version: number;
 }
 
-/** The key exists and has this value, of the same type. */
+/** The key exists and has this value. A string never equals bytes. */
 interface ValueIs {
   readonly kind: "value";
   readonly key: string;
@@ -131,7 +131,7 @@ function transact(state: KvState, it: Transaction, context: CommandContext): Num
   return holds ? 1 : 0;
 }
 
-/** Reports a key that was written several times as a single change, or as no change if its entry is unchanged. */
+/** If a key was written several times, reports only one change for it, or no change if its entry ends up unchanged. */
 function mergeChanges(
   store: Store,
   changes: StoreChanges,

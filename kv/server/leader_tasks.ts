@@ -32,8 +32,8 @@ interface LeaseExpirerOptions {
 
 /**
  * Deletes the keys of expired leases promptly: when the earliest lease expires, the leader proposes `expireLeases`. The
- * cluster time at execution determines which leases have expired, so a proposal that is early, duplicated or from a
- * former leader is harmless.
+ * cluster time at execution determines which leases have expired, so a proposal is harmless even if it is early, is
+ * duplicated or comes from a former leader.
  *
  * The timer runs on every member, since any member may be the leader when the timer fires. The timer is stopped while
  * there are no leases.
@@ -103,7 +103,7 @@ const youngGenerationBytes = 96 * mebibyte;
 const programBytes = 16 * mebibyte;
 /**
  * The fraction of memory that is used for keys. The rest is reserved for overwritten values, which stay in memory until
- * no snapshot uses them and they are garbage collected.
+ * they are garbage collected. That can happen only once no snapshot uses them.
  */
 const keysShare = 0.6;
 
@@ -169,7 +169,7 @@ interface VersionUpgraderOptions {
   readonly propose: (above: number, onSettled: () => void) => void;
   readonly clock: Clock;
   /**
-   * How long all members must have supported the cluster version before it is raised. Defaults to
+   * How long all members must have supported the new cluster version before the cluster switches to it. Defaults to
    * {@link defaultUpgradeAfterMs}.
    */
   readonly upgradeAfterMs?: number | undefined;
@@ -208,7 +208,8 @@ export class VersionUpgrader {
       else if (failure !== null) retryAfter(Math.min(upgradeCheckMs, Math.max(retryMs, upgradeAfterMs)));
       else {
         const above = due() ?? 0;
-        // Retry later in case the entry is lost. If keys were deleted just before the entry, retry immediately.
+        // Retry later in case the entry is lost. If keys were deleted just before the entry was applied, retry
+        // immediately.
         propose(above, () => retryAfter(due() === above ? retryMs : 0));
       }
     });

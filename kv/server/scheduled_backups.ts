@@ -1,7 +1,7 @@
 /**
- * Scheduled backups. A backup is named after the cluster and its due time, which is a multiple of the interval and
- * therefore the same on all servers. Servers that share a directory save each backup only once, and a restarted server
- * skips a backup that already exists.
+ * Scheduled backups. A backup's name consists of the cluster id and the backup's due time. The due time is a multiple
+ * of the interval, and is therefore the same on all servers. Servers that share a directory save each backup only once,
+ * and a restarted server skips a backup that already exists.
  *
  * Several clusters may share a directory, too. A file belongs to the cluster whose id is in its header, regardless of
  * the file name. The scheduler never saves one cluster's state under the name of another cluster, and never deletes
@@ -104,7 +104,7 @@ export class BackupScheduler {
     await mkdir(directory, { recursive: true, mode: 0o700 });
     const node = encodeURIComponent(this.#options.id);
     const partial = `${directory}/saving-${cluster}-${node}`;
-    // Earlier releases left the cluster id out of the name.
+    // Earlier releases did not include the cluster id in the name of a partial backup.
     for (const path of [partial, `${directory}/saving-${node}`]) await deletePartial(path, cluster);
     const found = await this.#ownBackups(cluster);
     await this.#findNewest(found.sort(newestFirst));
@@ -133,7 +133,7 @@ export class BackupScheduler {
       if (clusterId === cluster) return;
       await rm(path, { force: true });
       throw new BackupError(
-        `Cannot save a backup of cluster ${cluster}: it came from ${node} of cluster ${clusterId}; check the members' addresses`,
+        `Cannot save a backup of cluster ${cluster}: the state came from ${node} of cluster ${clusterId}; check the members' addresses`,
       );
     };
     await saveFrom([address]).catch(async (error) => {
@@ -145,8 +145,8 @@ export class BackupScheduler {
   }
 
   /**
-   * Returns the names of this cluster's backups. Earlier releases could save another cluster's state under this
-   * cluster's name. This method renames such a file, so that it is not counted, deleted or restored by accident.
+   * Returns the names of this cluster's backups. In earlier releases, another cluster's state was sometimes saved under
+   * this cluster's name. This method renames such a file, so that it is not counted, deleted or restored by accident.
    */
   async #ownBackups(cluster: string): Promise<string[]> {
     const { directory } = this.#schedule;

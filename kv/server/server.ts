@@ -1,5 +1,5 @@
 /**
- * Starts the store's state machine as a replicated service, with the background tasks of its leader.
+ * Starts the store's state machine as a replicated service, together with the leader's background tasks.
  *
  * @module
  */
@@ -20,7 +20,7 @@ export type KvServerOptions = ServiceOptions & {
   readonly backups?: BackupSchedule | undefined;
   /**
    * Delay, in milliseconds, before monotonic key versions are enabled after an upgrade from a release without them.
-   * Defaults to 10 minutes. The delay starts once all members run the new release. Until it ends, members can be
+   * Defaults to 10 minutes. The delay starts once all members run the new release. Until the delay ends, members can be
    * downgraded.
    */
   readonly upgradeAfterMs?: number | undefined;
@@ -45,7 +45,7 @@ export interface LeaderContext {
 export interface RoleContext {
   /** Returns the store. This is a function because restoring a snapshot replaces the store. */
   readonly store: () => Store;
-  /** Returns the service, or null if it has not started yet. The first request can arrive before it has started. */
+  /** Returns the service, or null while it is still starting. The first request can arrive during that time. */
   readonly service: () => KvService | null;
 }
 
@@ -63,7 +63,7 @@ export interface RunningKvService {
   readonly tasks: readonly BackgroundTask[];
 }
 
-/** Starts a server of the store. If `createRole` is given, the server takes the role that it returns. */
+/** Starts a server of the store. `createRole`, if given, creates the server's role. */
 export async function startKvService(
   options: KvServerOptions,
   createRole?: (context: RoleContext) => ServerRole,

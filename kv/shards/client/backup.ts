@@ -11,10 +11,11 @@
  * acknowledged writes, and no two groups serve a shard at the same time. So each shard is taken from the first group
  * that is seen serving it, and the groups of the newest configuration are polled until no shard is missing.
  *
- * **Restore.** The backup acts as the first group of the new store, {@link backupGroup}. It serves no clients, and
- * hands its shards over to the joining groups like any group that leaves. The joining groups therefore need no special
- * code: a shard is complete before it is served, and calls for the other shards wait. The configurations record the
- * progress. If the restore is interrupted, the groups wait until the same backup is served again at the same address.
+ * **Restore.** The backup acts as the first group of the new store, with the id {@link backupGroup}. It serves no
+ * clients, and hands its shards over to the joining groups like any group that leaves. The joining groups therefore
+ * need no special code: a shard is served only once it is complete, and calls for incomplete shards wait. The
+ * configurations record the progress. If the restore is interrupted, the groups wait until the same backup is served
+ * again at the same address.
  *
  * @module
  */
@@ -156,7 +157,7 @@ async function* allShards(
     else {
       const count = first.shards.length - merged.shards.size;
       throw new BackupError(
-        `${count} shards are moving between groups without progress; see: balsa shards status`,
+        `${count} shards are stuck moving between groups; see: balsa shards status`,
       );
     }
   }
@@ -250,8 +251,8 @@ export interface RestoreShardsOptions
   /** The groups of the new store. Their servers must be running with empty data directories. */
   readonly groups: Groups;
   /**
-   * The address of this machine, `HOST:PORT`, from which the groups fetch the shards. Required unless all groups are
-   * local.
+   * The address, `HOST:PORT`, at which the groups can reach this machine to fetch the shards. Required unless all
+   * groups run on this machine.
    */
   readonly listen?: string | undefined;
   /** Called about once a second with the groups that are waiting, and what they are waiting for. */
@@ -272,7 +273,9 @@ export async function restoreShardsBackup(
   const limits: CallOptions = { signal };
   // With TLS certificates, this program authenticates as a node, and nodes need no access token.
   if (backup.configuration.tokens.length > 0 && token === undefined && tls === undefined) {
-    throw new BackupError("Cannot restore a store that has access tokens without a token that has the admin right");
+    throw new BackupError(
+      "Cannot restore the store: it uses access tokens, so you need a token that has the admin right",
+    );
   }
   await using controller = new ShardController(controllers, clientOptionsOf(options));
   const initial = await initializeStore(backup, controllers, controller, options);
@@ -293,7 +296,7 @@ export async function restoreShardsBackup(
     await controller.settled(0, { timeoutMs: Infinity, signal, onWaiting });
     await released(controller, options);
   }
-  // The backup group never returns, so no group may wait for it.
+  // The backup group is gone for good, so no group may wait for it.
   return changed(await controller.giveUp(backupGroup, limits));
 }
 
@@ -342,7 +345,7 @@ async function initializeStore(
   );
 }
 
-/** Waits until every group has recorded that the backup no longer needs to keep its shards. */
+/** Waits until every group has recorded that the backup no longer needs to keep that group's shards. */
 async function released(
   controller: ShardController,
   { signal, onWaiting, platform = realPlatform }: RestoreShardsOptions,
@@ -351,7 +354,9 @@ async function released(
     const reports = await controller.statuses(undefined, { signal });
     const late = reports.filter(({ latest }) => latest === null || latest.obligations > 0);
     if (late.length === 0) return;
-    if (polls % 5 === 0) onWaiting?.(late.map(({ group }) => waitFor(group, "it has yet to confirm its shards")));
+    if (polls % 5 === 0) {
+      onWaiting?.(late.map(({ group }) => waitFor(group, "it has not yet confirmed that it received its shards")));
+    }
     await sleep(platform.clock, pollMs, signal);
   }
 }
@@ -423,15 +428,15 @@ class BackupSource {
     const [oldest = key] = this.#copies.keys();
     if (this.#copies.size > thresholds.maxCopies) this.#copies.delete(oldest);
     const chunk = this.#readers.read(await copy, offset);
-    if (chunk === null) throw new Error(`shard ${shard} has no byte ${offset}`);
+    if (chunk === null) throw new Error(`shard ${shard} has no data at offset ${offset}`);
     if (chunk.isLast) this.#copies.delete(key);
     return chunkReply(chunk);
   }
 
   async #read(shard: number, frozenAt: number, begin: number): Promise<LostShard> {
     const hosted = await shardFromSnapshot(this.#backup.chunks(begin));
-    // Clients may still hold sequence numbers that the original store, or an earlier restore of this backup, issued
-    // after the backup was taken.
+    // Clients may still hold sequence numbers that were issued after the backup was taken, either by the original store
+    // or by a store that was restored from this backup earlier.
     const { configuration, info } = this.#backup;
     hosted.resumeAt(restoredSequence(this.#store, configuration.shards.length, hosted.sequence, info.clusterTimeMs));
     return { shard, frozenAt, to: noGroup, hosted };

@@ -88,7 +88,10 @@ Deno.test("shared backups: if another cluster answers at a member's address, its
   await using clusters = await twoClusters();
   const { a, b } = clusters;
   const events = await clusters.schedule(a, b.server.address);
-  assertMatch(events.join(), new RegExp(`^backupFailed: .* cluster ${a.id}: it came from n1 of cluster ${b.id}`));
+  assertMatch(
+    events.join(),
+    new RegExp(`^backupFailed: .* cluster ${a.id}: the state came from n1 of cluster ${b.id}`),
+  );
   assertEquals(await clusters.contents(), {});
 });
 

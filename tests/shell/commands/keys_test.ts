@@ -345,7 +345,7 @@ Deno.test("watch prints changes as lines, JSON Lines or terminal text, until its
   assertEquals(compacted.code, 1);
   assertStringIncludes(
     compacted.notes,
-    "Cannot watch from index 1: the servers have forgotten those changes; watch from",
+    "Cannot watch from index 1: the servers have discarded those changes; watch from",
   );
 });
 
