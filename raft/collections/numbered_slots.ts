@@ -1,5 +1,5 @@
 /**
- * A ring buffer that maps ascending numbers to items, which are removed roughly in insertion order.
+ * A ring buffer that maps ascending numbers to items. It suits items that are removed roughly in insertion order.
  *
  * Unlike a Map it creates no garbage. A Map that is used as a queue also burdens the garbage collector, because its
  * discarded hash tables keep each other, and their old items, alive.
@@ -19,7 +19,7 @@ export class NumberedSlots<Item> {
    * The item with number n is stored at index n modulo the length, which is a power of two. Empty slots are undefined.
    */
   #slots: (Item | undefined)[] = new Array(minSlots).fill(undefined);
-  /** All items have numbers in [#first, #end). Unless the buffer is empty, #first has an item. */
+  /** All items have numbers in [#first, #end). Unless the buffer is empty, there is an item with number #first. */
   #first = 0;
   #end = 0;
   #size = 0;

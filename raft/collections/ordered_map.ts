@@ -6,8 +6,8 @@
  * on its path once, and shares all other nodes with the view. A view never changes; once it is dropped, the garbage
  * collector frees the nodes that only the view referenced.
  *
- * Deletion is top-down. Before it descends into an underfull node, it merges that node with a sibling or rebalances the
- * two. As a result, no node below the root becomes empty, and deletion needs no second pass.
+ * Deletion is top-down. Before a deletion descends into an underfull node, it merges that node with a sibling or
+ * rebalances the two. As a result, no node below the root becomes empty, and deletion needs no second pass.
  *
  * Keys are ordered by UTF-16 code units, as `<` compares strings. This order is the same on every machine, regardless
  * of locale. For keys outside the Basic Multilingual Plane, it differs from the order of their UTF-8 bytes.
@@ -77,8 +77,8 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
   /** The value that {@link set} replaced. */
   #previous: Item | undefined = undefined;
   /**
-   * The position at which {@link get} last found a key, if that leaf may be changed in place. If the next {@link set}
-   * is for the same key, it skips the descent. The position is valid until the next change.
+   * The position at which {@link get} last found a key, provided that the key's leaf may be changed in place. If the
+   * next {@link set} is for the same key, it skips the descent. The position is valid until the next change.
    */
   #foundLeaf: Leaf<Item> | null = null;
   #foundKey = "";
@@ -187,8 +187,8 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
   }
 
   /**
-   * Returns the child that covers `key`, after ensuring that this map owns the child and that its width is at least
-   * two. This map must own `branch`, which must have at least two children.
+   * Returns the child that covers `key`, after ensuring that this map owns the child and that the child's width is at
+   * least two. This map must own `branch`, which must have at least two children.
    */
   #childForDeletion(branch: Branch<Item>, key: string): Node<Item> | null {
     const { separators, children } = branch;
@@ -307,7 +307,10 @@ function lowerBound(keys: readonly string[], key: string): number {
   return low;
 }
 
-/** Returns the index of the first element > `key`; in a branch, that is the child for the key. */
+/**
+ * Returns the index of the first element > `key`. For a branch's separators, this is the index of the child that covers
+ * `key`.
+ */
 function upperBound(keys: readonly string[], key: string): number {
   let low = 0;
   let high = keys.length;

@@ -5,11 +5,11 @@
  * transit, so the same timeout works within one rack and across three continents. Only steps that take a round trip need
  * more time between distant nodes, and each node measures the round trip when it needs it:
  *
- * - The PreVote phase measures how long a quorum takes to reply. For the RequestVote phase, the candidate adds twice that
- *   time to its election timeout and widens the random range by the same amount. Otherwise candidates would preempt each
- *   other forever. The measurement is capped at the duration of the fastest election that this node has won, because
- *   voters may have been unreachable for part of the PreVote. The cap is reset when an election times out, because the
- *   nearby voters that made the earlier election fast may be gone.
+ * - The PreVote phase measures how long a quorum takes to reply. For the RequestVote phase, the candidate adds twice
+ *   that time to its election timeout and widens the timeout's random range by the same amount. Otherwise candidates
+ *   would preempt each other forever. Voters may have been unreachable for part of the PreVote, so the measurement is
+ *   capped at the duration of the fastest election that this node has won. The cap is reset when an election times out,
+ *   because the nearby voters that made the earlier election fast may be gone.
  * - The duration of the election predicts how long the first replies to the new leader will take. CheckQuorum allows the
  *   leader that much extra time.
  *
@@ -66,7 +66,10 @@ export interface RaftConfig {
    * Must be at least 1.
    */
   readonly maxApplyBytes: number;
-  /** Maximum size, in bytes, of the compacted entries that stay in memory for followers that lag slightly. May be 0. */
+  /**
+   * Maximum size, in bytes, of the compacted entries that stay in memory for followers that lag slightly. The limit may
+   * be 0.
+   */
   readonly maxRetainedBytes: number;
   /** Returns a random number for election timeouts: uniform in [0, 1). */
   readonly random: () => number;

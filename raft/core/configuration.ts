@@ -56,7 +56,7 @@ export function jointConfiguration(current: Configuration, next: Membership): Co
   });
 }
 
-/** Returns C_new for C_old,new. */
+/** Returns C_new, the configuration that follows the joint configuration C_old,new. */
 export function leaveJoint(current: Configuration): Configuration {
   invariant(isJoint(current), "only a joint configuration can be left");
   return withMembersOnly({ ...current, outgoing: [] });
@@ -79,7 +79,7 @@ export function isVoter(configuration: Configuration, member: NodeId): boolean {
   return configuration.voters.includes(member) || configuration.outgoing.includes(member);
 }
 
-/** Returns all members, voters and learners, sorted. */
+/** Returns all members (both voters and learners), sorted. */
 export function membersOf(configuration: Configuration): NodeId[] {
   return sortedUnique([...configuration.voters, ...configuration.outgoing, ...configuration.learners]);
 }
@@ -125,7 +125,10 @@ export class ConfigurationHistory {
 
   /** Activates `configuration`, starting at `index`. */
   append(index: LogIndex, configuration: Configuration): void {
-    invariant(index > this.activeIndex, `configuration at ${index} after one at ${this.activeIndex}`);
+    invariant(
+      index > this.activeIndex,
+      `a configuration at index ${index} cannot follow the one at index ${this.activeIndex}`,
+    );
     this.#steps.push({ index, configuration });
   }
 

@@ -1,5 +1,5 @@
 /**
- * Figure 2, "Followers": responds to candidates and leaders, and campaigns when it hears from neither.
+ * Figure 2, "Followers": a follower responds to candidates and leaders, and campaigns when it hears from neither.
  *
  * @module
  */
@@ -22,8 +22,8 @@ const campaignSpacingTicks = 2;
 
 /**
  * Forgets a leader as soon as its connections close, without waiting for the election timeout. Closed connections
- * suggest that the leader's process has exited. Does nothing while the leader may still rely on a lease. The voters
- * campaign one after another, in the order of their ids, to avoid a split vote.
+ * suggest that the leader's process has exited. This function does nothing while the leader may still rely on a lease.
+ * To avoid a split vote, the remaining voters campaign one after another, in the order of their ids.
  *
  * A node that has not seen the connections close keeps waiting and does not vote. So a false positive on one node
  * changes nothing. A false positive on a majority only replaces a healthy leader with another leader.
@@ -76,7 +76,8 @@ function mustYield(state: RaftState, request: PreVote): boolean {
 export function handlePreVote(state: RaftState, request: PreVote): void {
   const isSilent = hasLiveLeader(state);
   if (isSilent && request.term > state.currentTerm) {
-    // A rejection would not help the candidate, and this node may be about to notice that the leader is gone.
+    // Do not reply: a rejection would not help the candidate, and this node may be about to notice that the leader is
+    // gone.
     state.unansweredPreVote = request;
     return;
   }
@@ -142,8 +143,8 @@ export function handleAppendEntries(state: RaftState, request: AppendEntries): v
 
 /**
  * Reports to the leader that the logs match up to `index`. The reply to new entries waits until they are durable. The
- * reply to a heartbeat is sent immediately and acknowledges only entries that are already durable, so that a slow fsync
- * does not delay it.
+ * reply to a heartbeat is sent immediately, so that a slow fsync does not delay it. That reply acknowledges only
+ * entries that are already durable.
  */
 function acknowledge(state: RaftState, to: NodeId, index: number, mustPersist: boolean, readRound: number): void {
   const { log, effects } = state;

@@ -11,8 +11,8 @@ export class InvariantError extends Error {
 }
 
 /**
- * Throws {@link InvariantError} unless `condition` holds. In per-entry checks, pass `message` as a function: formatting
- * it costs more than the check.
+ * Throws {@link InvariantError} unless `condition` holds. In checks that run for every log entry, pass `message` as a
+ * function, because formatting the message costs more than the check.
  */
 export function invariant(condition: boolean, message: string | (() => string)): asserts condition {
   if (!condition) throw new InvariantError(`Invariant broken: ${typeof message === "string" ? message : message()}`);

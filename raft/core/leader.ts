@@ -1,7 +1,7 @@
 /**
- * Figure 2, "Leaders": accepts proposals, replicates its log to the followers, advances the commit index, and steps
- * down when it no longer hears from a quorum (CheckQuorum, thesis section 6.2). It also handles membership changes
- * (thesis section 4.3) and leadership transfer (3.10).
+ * Figure 2, "Leaders": a leader accepts proposals, replicates its log to the followers, advances the commit index, and
+ * steps down when it no longer hears from a quorum (CheckQuorum, thesis section 6.2). It also handles membership
+ * changes (thesis section 4.3) and leadership transfer (3.10).
  *
  * @module
  */
@@ -164,11 +164,12 @@ export function handleAppendEntriesReply(state: RaftState, reply: AppendEntriesR
     confirmReads(state, leadership);
   }
   if (!reply.success) return handleRejection(state, progress, reply);
-  // A reply beyond the end of this log cannot be genuine.
+  // A reply whose matchIndex is beyond the end of this log cannot be genuine.
   if (reply.matchIndex > log.last.index) return;
   const hasAdvanced = progress.matched(reply.matchIndex);
   if (progress.state === "probe") {
-    // A heartbeat sent before the probe may have had a zero prevLog, so its reply does not show where the logs match.
+    // A heartbeat sent before the probe may have had a zero prevLog. The reply to such a heartbeat does not show where
+    // the logs match.
     if (reply.matchIndex > 0 || progress.nextIndex === 1) progress.becomeReplicate();
   } else if (progress.pendingSnapshot !== null) {
     // Go back to probing if the snapshot is installed (even if the log has been compacted further since), or if the
@@ -242,8 +243,8 @@ function sendChunk(state: RaftState, progress: Progress): void {
  * that the previous chunk took, whichever is longer, and it backs off exponentially. Otherwise a link that needs
  * seconds per chunk would carry almost nothing but duplicates.
  *
- * An unresponsive follower that has not stored any chunk gets the latest snapshot instead, because the entries after an
- * older snapshot may be compacted by the time the follower is back.
+ * If the follower is unresponsive and has not stored any chunk, the transfer restarts with the latest snapshot, because
+ * the entries after an older snapshot may be compacted by the time the follower is back.
  */
 function tickSnapshot(state: RaftState, progress: Progress): void {
   const { pendingSnapshot } = progress;
@@ -355,7 +356,7 @@ export function transferLeader(state: RaftState, to: NodeId): void {
   sendTimeoutNow(state);
 }
 
-/** Sends TimeoutNow to the transfer target once it has the whole log. */
+/** Sends TimeoutNow to the transfer target once the target has the whole log. */
 function sendTimeoutNow(state: RaftState): void {
   const { leadership } = state;
   const transfer = leadership?.transfer;

@@ -8,9 +8,9 @@
  * duration of the lease depends on clock drift: see {@link RaftConfig.clockDriftBound}.
  *
  * The quiet period delays the next election, even though a follower can often detect that its leader has died
- * (`peerGone` in `message.ts`). So a leader requests the quiet period only while it serves lease reads. To do so, it
- * sets `usesLease` in its AppendEntries, and counts only rounds that started after the first such message. A follower
- * that has seen the flag waits for the full period, even if its leader dies.
+ * (`peerGone` in `message.ts`). So a leader requests the quiet period only while it serves lease reads. It makes the
+ * request by setting `usesLease` in its AppendEntries, and only rounds that started after the first such message count
+ * towards the lease. A follower that has seen the flag waits for the full period, even if its leader dies.
  *
  * Two events invalidate a lease early:
  *
@@ -18,9 +18,9 @@
  *   (thesis 3.10). The message may arrive late, so the leader has no lease for the rest of the term.
  * - A configuration change is appended to the log. The lease then needs a quorum of the new configuration.
  *
- * The core has no clock. The driver passes the time with each tick and each read. A round that starts between two ticks
- * is given the time of the earlier tick, which shortens the lease and is therefore safe. But a read must supply the
- * *current* time, because ticks do not reveal that the process was suspended.
+ * The core has no clock. The driver supplies the time with each tick and each read. A round that starts between two
+ * ticks is given the time of the earlier tick, which shortens the lease and is therefore safe. But a read must supply
+ * the *current* time, because ticks do not reveal that the process was suspended.
  *
  * @module
  */
@@ -62,8 +62,8 @@ export function leaseDurationMs({ electionTimeoutTicks, tickMs, clockDriftBound 
 }
 
 /**
- * Returns the index that this node must have applied to serve a read locally at `nowMs`; null if it has no lease.
- * `nowMs` must have been read from the clock after the read arrived.
+ * Returns the index that this node must have applied to serve a read locally at `nowMs`; null if the node has no lease.
+ * The caller must obtain `nowMs` from the clock after the read request has arrived.
  */
 export function leaseIndex({ role, config, log, leadership }: RaftState, nowMs: number): LogIndex | null {
   if (role !== "leader" || leadership === null || leadership.hasSentTimeoutNow) return null;

@@ -17,7 +17,10 @@ import { ConfigurationHistory } from "./configuration.ts";
 import { invariant } from "./invariant.ts";
 import type { Configuration, Entry, EntryId, LogIndex, SnapshotMeta, Term } from "./types.ts";
 
-/** Returns the size of an entry's command in bytes; 0 for other kinds of entry. The byte limits count this size. */
+/**
+ * Returns the size of an entry's command in bytes; 0 for other kinds of entry. The byte limits in RaftConfig apply to
+ * this size.
+ */
 export function entryBytes(entry: Entry): number {
   return entry.kind === "command" ? entry.data.length : 0;
 }
@@ -108,7 +111,7 @@ export class RaftLog {
     return this.#configurations.activeIndex;
   }
 
-  /** Returns the configuration that was active at `index`, for a snapshot taken there. */
+  /** Returns the configuration that was active at `index`. A snapshot taken at that index stores this configuration. */
   configurationAt(index: LogIndex): Configuration {
     return this.#configurations.at(index);
   }
@@ -187,8 +190,8 @@ export class RaftLog {
   }
 
   /**
-   * Appends a leader's entries on a follower (Figure 2, AppendEntries, receiver 3 and 4). Truncates only on a term
-   * conflict, because a delayed message must not delete entries that a later message appended.
+   * Appends a leader's entries on a follower (Figure 2, AppendEntries, receiver steps 3 and 4). Truncates the log only
+   * on a term conflict, because a delayed message must not delete entries that a later message appended.
    */
   reconcile(entries: readonly Entry[]): void {
     for (const entry of entries) {
@@ -201,7 +204,7 @@ export class RaftLog {
   #truncateFrom(index: LogIndex): void {
     invariant(
       index > this.#commitIndex,
-      `a committed entry conflicts with a leader's: index ${index}, commitIndex ${this.#commitIndex}`,
+      `a committed entry conflicts with a leader's entry: index ${index}, commitIndex ${this.#commitIndex}`,
     );
     this.#entries.length = index - this.firstIndex;
     this.#configurations.truncateFrom(index);
@@ -211,7 +214,7 @@ export class RaftLog {
 
   /** Raises commitIndex; never lowers it. */
   commitTo(index: LogIndex): void {
-    invariant(index <= this.last.index, `commitIndex ${index} would pass the last entry ${this.last.index}`);
+    invariant(index <= this.last.index, `commitIndex ${index} would exceed the last index ${this.last.index}`);
     this.#commitIndex = Math.max(this.#commitIndex, index);
   }
 
@@ -234,7 +237,10 @@ export class RaftLog {
 
   /** Records that the state machine has applied all entries up to `index`. */
   applied(index: LogIndex): void {
-    invariant(index <= this.#handedOut, `applied ${index}: only ${this.#handedOut} was handed out`);
+    invariant(
+      index <= this.#handedOut,
+      `index ${index} was applied, but entries were handed out only up to index ${this.#handedOut}`,
+    );
     this.#lastApplied = Math.max(this.#lastApplied, index);
   }
 
@@ -264,12 +270,15 @@ export class RaftLog {
     if (this.termAt(last.index) === last.term) this.#persistedIndex = Math.max(this.#persistedIndex, last.index);
   }
 
-  /** Drops the entries that this node's own snapshot covers, except the last `maxRetainedBytes`. */
+  /** Drops the entries that this node's own snapshot covers, but keeps the newest `maxRetainedBytes` bytes of them. */
   compactTo(snapshot: SnapshotMeta, maxRetainedBytes: number): void {
     const { index } = snapshot.last;
     if (index <= this.#snapshot.last.index) return;
     invariant(index <= this.#lastApplied, `snapshot at ${index} is ahead of lastApplied ${this.#lastApplied}`);
-    invariant(this.contains(snapshot.last), `snapshot at ${index} has term ${snapshot.last.term}: not the log's`);
+    invariant(
+      this.contains(snapshot.last),
+      `snapshot at ${index} has term ${snapshot.last.term}, which does not match the log`,
+    );
     this.#snapshot = snapshot;
     // Drop all entries up to the snapshot, except the newest entries that fit into maxRetainedBytes.
     let count = index - this.#base.index;

@@ -1,5 +1,6 @@
 /**
- * All messages between nodes, following Figures 2 and 13 of the paper and the thesis, and all events of the core.
+ * All messages between nodes and all events of the core. The messages follow the thesis and Figures 2 and 13 of the
+ * paper.
  *
  * Messages are one-way and independent: any of them may be lost, delayed, duplicated or reordered without harm. So
  * every reply is self-contained, and no message depends on an earlier one on the same connection.
@@ -82,8 +83,8 @@ export interface AppendEntries extends MessageHeader {
    */
   readonly readRound: number;
   /**
-   * Whether the leader uses a lease. If so, the receiver must not vote or campaign for an election timeout
-   * (`lease.ts`).
+   * Whether the leader uses a lease. If so, the receiver must neither vote nor campaign until one election timeout has
+   * passed (see `lease.ts`).
    */
   readonly usesLease: boolean;
 }
@@ -231,7 +232,7 @@ export type RaftEvent =
   }
   /** A snapshot received from the leader is complete, verified and on stable storage. */
   | { readonly type: "snapshotReceived"; readonly from: NodeId; readonly snapshot: SnapshotMeta }
-  /** The snapshot of a SnapshotSend has been deleted: start over with the latest one. */
+  /** The snapshot that a SnapshotSend refers to has been deleted: start over with the latest snapshot. */
   | { readonly type: "snapshotUnavailable"; readonly to: NodeId; readonly snapshot: EntryId }
   /**
    * The connections of `peer` were closed, so its process has probably exited. This guess may be wrong, and safety does

@@ -21,8 +21,8 @@ export interface PendingSnapshot {
   /** Ticks since a chunk was last sent. */
   idleTicks: number;
   /**
-   * Ticks since the chunk at nextOffset was first sent. Unlike idleTicks, a resend does not reset it. It is 0 while the
-   * follower is unresponsive.
+   * Ticks since the chunk at nextOffset was first sent. Unlike idleTicks, this count is not reset by a resend. It is 0
+   * while the follower is unresponsive.
    */
   chunkTicks: number;
   /** Ticks that the previous chunk took. */

@@ -141,13 +141,13 @@ export class Raft {
     return this.#state.ticksSinceLeader;
   }
 
-  /** Ticks until this node sends its next heartbeat; null unless leader. */
+  /** Ticks until this node sends its next heartbeat; null unless this node is the leader. */
   get ticksToHeartbeat(): number | null {
     const { leadership, config } = this.#state;
     return leadership === null ? null : config.heartbeatTicks - leadership.heartbeatElapsedTicks;
   }
 
-  /** Index of the no-op that this leader appended at the start of its term; null unless leader. */
+  /** Index of the no-op that this leader appended at the start of its term; null unless this node is the leader. */
   get firstIndexOfTerm(): LogIndex | null {
     return this.#state.leadership?.firstIndex ?? null;
   }
@@ -246,7 +246,7 @@ export class Raft {
   /**
    * Appends the first entry of this node's cluster, unless the log already has it. All initial members bootstrap with
    * the same entry at index 1, term 1, so no leader has to send it. After disaster recovery into a single-node cluster,
-   * the entry is appended to the end of the node's old log.
+   * the new cluster's first entry is appended to the end of the node's old log.
    */
   #bootstrap(entry: ConfigurationEntry): void {
     const state = this.#state;
@@ -323,7 +323,7 @@ export interface RaftStatus {
   readonly configuration: Configuration;
   /** Index of the active configuration's entry. */
   readonly configurationIndex: LogIndex;
-  /** Bytes of commands proposed and not committed; 0 unless leader. */
+  /** Bytes of commands proposed and not committed; 0 unless this node is the leader. */
   readonly uncommittedBytes: number;
   /** The target of the leadership transfer in progress, or null. */
   readonly transferTarget: NodeId | null;

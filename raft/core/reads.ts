@@ -72,7 +72,7 @@ export class ReadIndexQueue {
     this.#waiting = [];
   }
 
-  /** Removes and returns the reads of all rounds up to `round`, which a quorum has confirmed. */
+  /** Removes and returns the reads of all rounds up to `round`. A quorum must have confirmed that round. */
   confirm(round: number): ConfirmedRead[] {
     const confirmed: ConfirmedRead[] = [];
     while (this.#rounds[0] !== undefined && this.#rounds[0].number <= round) {
@@ -95,7 +95,7 @@ export class ReadIndexQueue {
 
 /** Start times of the latest heartbeat rounds, for leader leases (thesis section 6.4.1). */
 export class RoundTimes {
-  /** Each distinct start time with the first round that started at that time, in ascending order. */
+  /** Pairs of a distinct start time and the first round that started at that time, in ascending order. */
   readonly #times: { readonly round: number; readonly startMs: number }[] = [];
   readonly #capacity: number;
 
@@ -104,7 +104,7 @@ export class RoundTimes {
     this.#capacity = capacity;
   }
 
-  /** Adds the latest round. */
+  /** Records the start time of the latest round. */
   note(round: number, startMs: number): void {
     // All rounds between two ticks have the same time.
     if (this.#times.at(-1)?.startMs === startMs) return;

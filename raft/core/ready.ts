@@ -154,7 +154,8 @@ export class Effects {
   }
 
   /**
-   * Asks the driver to replace the stored log and the state machine with a received snapshot, to match the core's log.
+   * Asks the driver to replace the stored log and the state machine's state with a received snapshot, so that both
+   * match the core's log.
    */
   restore(snapshot: SnapshotMeta): void {
     this.#restoreSnapshot = snapshot;
@@ -169,10 +170,10 @@ export class Effects {
   /** Records that the write in flight is durable. */
   persisted(last: EntryId): void {
     const done = this.#inFlight;
-    invariant(done !== null, "a write was reported durable: none is in flight");
+    invariant(done !== null, "a write was reported durable, but no write is in flight");
     invariant(
       isSameEntry(done.last, last),
-      `a write up to ${last.index} was reported durable: the one in flight ends at ${done.last.index}`,
+      `a write up to ${last.index} was reported durable, but the write in flight ends at ${done.last.index}`,
     );
     this.#inFlight = null;
     this.#durable = done.hardState;

@@ -1,5 +1,5 @@
 /**
- * Figure 2, "State", and the only functions that change a node's role.
+ * A node's state (Figure 2, "State"), and the only functions that change a node's role.
  *
  * @module
  */
@@ -59,8 +59,8 @@ export interface LeaderState {
   /** Ticks since the last heartbeat. */
   heartbeatElapsedTicks: number;
   /**
-   * Remaining ticks until CheckQuorum applies to a new leader. The grace period allows for the first replies taking as
-   * long as the votes did.
+   * Remaining ticks until CheckQuorum applies to a new leader. This grace period is needed because the followers' first
+   * replies may take as long to arrive as their votes did.
    */
   graceTicks: number;
   /** Bytes of uncommitted commands; proposals are refused once this reaches RaftConfig.maxUncommittedBytes. */
@@ -124,7 +124,7 @@ export class RaftState {
   /**
    * Duration in ticks of the fastest election that this process has won with the votes of other nodes. If a PreVote
    * takes longer, the cause is probably not latency but voters that were unreachable or had just heard from a leader.
-   * The value is Infinity before the first win, and after an election that timed out.
+   * The value is Infinity before the first win, and is reset to Infinity when an election times out.
    */
   #minVoteTicks = Infinity;
   /** Votes in the current campaign, this node's own included. */
@@ -151,9 +151,9 @@ export class RaftState {
   }
 
   /**
-   * Whether this node may campaign. A node that the active configuration removes may still campaign until that
-   * configuration is known to be committed, because the node may have the only up-to-date log (thesis section 4.2.2).
-   * Such a node does not count its own vote.
+   * Whether this node may campaign. A node that has been removed from the active configuration may still campaign until
+   * that configuration is known to be committed, because the node may have the only up-to-date log (thesis section
+   * 4.2.2). Such a node does not count its own vote.
    */
   get isPromotable(): boolean {
     const { log, config } = this;
@@ -206,7 +206,8 @@ export class RaftState {
   /** Starts a PreVote: term and vote stay as they are (thesis section 9.6). */
   becomePreCandidate(): void {
     invariant(this.role !== "leader", "a leader does not campaign");
-    // The election timed out. Even if some voters answered, the rest of a quorum may be farther away than in earlier elections.
+    // If this node is still a candidate, its election has timed out. Even if some voters answered, the other voters
+    // needed for a quorum may be farther away than in earlier elections.
     if (this.role === "candidate") this.#minVoteTicks = Infinity;
     this.role = "preCandidate";
     this.leader = null;

@@ -6,9 +6,9 @@
  */
 
 /**
- * A member id: 1 to 64 characters, generated when a data directory is created and never changed. `n3#x7k20dm4q9ab`
- * identifies a data directory of the node named `n3`. Votes and acknowledgements are valid only for the directory that
- * stores them, so a node that has lost its disk rejoins with a new id.
+ * A member id: 1 to 64 characters, generated when a data directory is created. The id never changes. For example,
+ * `n3#x7k20dm4q9ab` identifies a data directory of the node named `n3`. Votes and acknowledgements are valid only for
+ * the directory that stores them, so a node that has lost its disk rejoins with a new id.
  */
 export type NodeId = string;
 
@@ -66,7 +66,8 @@ export interface Configuration {
   /** Address of each member, `HOST:PORT`. The core does not use it. */
   readonly addresses: ReadonlyMap<NodeId, string>;
   /**
-   * Addresses that members no longer use, newest first. Lets a node detect that an address it was given is outdated.
+   * Addresses that members no longer use, newest first. With this list, a node can detect that an address it was given
+   * is outdated.
    */
   readonly formerAddresses: readonly string[];
   /** The cluster version: all members support log entries up to this version; see `version.ts`. */
@@ -79,8 +80,8 @@ export type Entry = CommandEntry | NoOpEntry | ConfigurationEntry;
 /** The fields common to every kind of {@link Entry}. */
 export interface EntryHeader extends EntryId {
   /**
-   * The leader's clock when it created the entry, in milliseconds since the Unix epoch. This is only a hint. The state
-   * machine takes the running maximum, so that cluster time never goes backwards.
+   * The leader's wall-clock time when it created the entry, in milliseconds since the Unix epoch. This is only a hint.
+   * The state machine takes the running maximum, so that cluster time never goes backwards.
    */
   readonly clusterTimeMs: number;
 }
@@ -117,7 +118,9 @@ export interface ConfigurationEntry extends EntryHeader {
   readonly recoveredAtMs?: number;
 }
 
-/** The persistent state of Figure 2 without the log. It must be durable before a message depends on it. */
+/**
+ * The persistent state of Figure 2 without the log. It must be durable before any message that depends on it is sent.
+ */
 export interface HardState {
   /** Latest term this node has seen; only grows. */
   readonly currentTerm: Term;

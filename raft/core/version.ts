@@ -14,20 +14,22 @@
  * this if all members, including learners, are reachable and support the version. The version never decreases, and a
  * node that does not support the version cannot join.
  *
- * The version is in the log because only the leader that received the hellos knows what the members support, and members that
- * are down report nothing. A new leader, a node that was offline and a node that starts from a snapshot all read the version
- * before they encounter anything newer. The version is deliberately not raised as soon as all members support a higher
- * version, so that each node can be downgraded as long as no new feature is in use.
+ * The version is in the log because only the leader that received the hellos knows what the members support, and
+ * members that are down report nothing. A new leader, a node that was offline and a node that starts from a snapshot
+ * all read the version before they encounter anything newer. The leader deliberately does not raise the version as
+ * soon as all members support a higher one. This delay allows each node to be downgraded as long as no new feature is
+ * in use.
  *
- * **A node that encounters a higher version than it supports** still stores entries and votes, so it still counts towards the
- * quorum. But it applies nothing from that entry on, serves no clients, gives up leadership, and reports which version
- * is required. This happens if an operator downgrades a node after a new feature was used, which the version in the
- * member's earlier hello cannot rule out.
+ * **A node that encounters a higher version than it supports** continues to store entries and to vote, so it still
+ * counts towards the quorum. But it applies nothing from the entry that raised the version onwards, serves no clients,
+ * gives up leadership, and reports which version is required. This happens if an operator downgrades a node after a new
+ * feature was used. Checking the version in the member's earlier hello cannot prevent such a downgrade.
  *
- * Everything that is new since the last release shares one version, {@link currentVersion}. An operation states its version
- * in `since` (see CONTRIBUTING.md). For any other new format:
- * - a state that uses no new feature must have the same snapshot as before, byte for byte, and the same digest;
- * - a new message is sent only to a peer whose hello announces that version.
+ * Everything that is new since the last release shares one version, {@link currentVersion}. An operation states its
+ * version in `since` (see CONTRIBUTING.md). For any other new format:
+ * - a state that uses no new feature must have the same digest and, byte for byte, the same snapshot as in the last
+ *   release;
+ * - a new message is sent only to a peer whose hello announces the version that introduced the message.
  *
  * @module
  */

@@ -46,11 +46,11 @@ export interface HealthSample {
   readonly certificate: CertificateExpiry | null;
   /** The node's wall clock, in milliseconds since the Unix epoch. */
   readonly wallMs: number;
-  /** The store's quota, and the size that fits in this node's memory, in bytes; null without a store. */
+  /** The store's quota, and the largest store size that fits in this node's memory, in bytes; null without a store. */
   readonly store: { readonly quotaBytes: number; readonly fitBytes: number } | null;
   /**
-   * Time of the newest scheduled backup (0 if there is none) and the backup interval, in milliseconds; null if backups
-   * are not scheduled.
+   * Time of the newest scheduled backup (0 if there is none) and the backup interval, both in milliseconds; null if
+   * backups are not scheduled.
    */
   readonly backup: { readonly newestMs: number; readonly everyMs: number } | null;
 }
@@ -76,7 +76,7 @@ export function warningsOf(sample: HealthSample): readonly (readonly [EventName,
     warnings.push([
       "directoryDeleted",
       "The data directory was deleted. This node's writes will be lost when it stops. If the other members still have their " +
-      "directories, restart it to recover the state from them. If not, save the state first with balsa snapshot save",
+      "directories, restart this node to recover the state from them. Otherwise, save the state first with balsa snapshot save",
     ]);
   }
   if (slowestWriteMs >= slowWriteMs) {
@@ -99,13 +99,13 @@ export function warningsOf(sample: HealthSample): readonly (readonly [EventName,
     warnings.push([
       "clockWrong",
       `This machine's clock is ${seconds(Math.abs(offsetMs))} ${offsetMs > 0 ? "ahead of" : "behind"} ` +
-      "the majority's; synchronize it, for example with chrony. Until then the cluster uses the other members' time",
+      "the clocks of the majority; synchronize it, for example with chrony. Until then the cluster uses the other members' time",
     ]);
   }
   if (clusterTimeAheadMs > tolerableOffsetMs) {
     warnings.push([
       "clusterTimeAhead",
-      `Cluster time is ${seconds(clusterTimeAheadMs)} ahead of the clocks, because of a wrong clock. ` +
+      `Cluster time is ${seconds(clusterTimeAheadMs)} ahead of the members' clocks, because a clock was wrong. ` +
       "Leases and locks last 10 % longer until the clocks have caught up",
     ]);
   }
@@ -115,8 +115,8 @@ export function warningsOf(sample: HealthSample): readonly (readonly [EventName,
     warnings.push([
       "certificateExpires",
       `The certificate ${hasExpired ? "expired" : "expires"} on ${expiry}: ` +
-      `${hasExpired ? "no" : "after that no"} node or client can connect to this node. ` +
-      "Replace its files, or those of its certificate authority; the node reloads them without a restart",
+      `${hasExpired ? "no" : "after that, no"} node or client can connect to this node. ` +
+      "Replace the files of the certificate or of its certificate authority; the node reloads them without a restart",
     ]);
   }
   if (store !== null && store.quotaBytes > memoryTolerance * store.fitBytes) {
@@ -134,7 +134,7 @@ export function warningsOf(sample: HealthSample): readonly (readonly [EventName,
       : `The newest backup is from ${formatMinute(backup.newestMs)}`;
     warnings.push([
       "backupOld",
-      `${age}, though this node should save one every ${hours(backup.everyMs)}; see its log for the reason`,
+      `${age}, though this node should save one every ${hours(backup.everyMs)}; see the node's log for the reason`,
     ]);
   }
   return warnings;

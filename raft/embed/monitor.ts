@@ -39,8 +39,8 @@ const checkIntervalMs = 60_000;
 export type ClusterStatusSource = (signal: AbortSignal) => Promise<object> | null;
 
 /**
- * Time, in milliseconds, for which the cluster status is cached. Caching keeps the load constant however many browsers
- * have the status page open.
+ * Time, in milliseconds, for which the cluster status is cached. Caching keeps the load constant no matter how many
+ * browsers have the status page open.
  */
 const statusLifetimeMs = 1_000;
 
@@ -93,14 +93,14 @@ export class Monitor implements AsyncDisposable {
   }
 
   /**
-   * Starts the HTTP server. Call it before opening the data directory, which can take a long time. Rejects if it cannot
-   * listen.
+   * Starts the HTTP server. Call this method before opening the data directory, because opening it can take a long
+   * time. Rejects if the server cannot listen.
    */
   async serve(address: string): Promise<void> {
     this.#http = await serveHttp(address, (request) => handleRequest(request, this.#httpSources));
     this.tell?.(
       "httpListening",
-      `shows the cluster on http://${this.#http.address}; serves /livez, /readyz and /metrics`,
+      `serves the status page at http://${this.#http.address}, as well as /livez, /readyz and /metrics`,
     );
   }
 
@@ -181,7 +181,7 @@ export class Monitor implements AsyncDisposable {
 
 /**
  * The default for `onEvent`: writes the events that need attention to the console. Connection events are omitted,
- * because connections close whenever a node restarts, and a refused caller receives the reason itself.
+ * because connections close whenever a node restarts, and a caller that is refused is told the reason directly.
  */
 function warnOnConsole(event: NodeEvent): void {
   const isRoutine = event.level === "info"

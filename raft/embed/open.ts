@@ -46,7 +46,8 @@ export const realPlatform: Platform = {
 };
 
 /**
- * The oldest supported Deno. Earlier versions cannot lock a file, or panic when an OpenTelemetry meter is requested.
+ * The oldest supported Deno version. Earlier versions either cannot lock a file or panic when an OpenTelemetry meter is
+ * requested.
  */
 export const oldestDeno = "2.7.5";
 
@@ -264,8 +265,9 @@ export async function servePort<Request>(
 }
 
 /**
- * Returns the address that a node advertises to other members. This is its own entry in `--peers` if that has a fixed
- * port, and its listening address otherwise. Returns an empty string instead of a listening address for all interfaces.
+ * Returns the address that a node advertises to other members. This is the node's own entry in `--peers` if that entry
+ * has a fixed port, and its listening address otherwise. If the listening address would be used but is a wildcard such
+ * as 0.0.0.0, the result is an empty string.
  */
 function announcedAddress(own: string | undefined, listening: string): string {
   if (own !== undefined && parseAddress(own).port !== 0) return own;
@@ -274,8 +276,9 @@ function announcedAddress(own: string | undefined, listening: string): string {
 
 /**
  * Derives the timeouts of peer connections from the election timeout. To elect a leader soon after a partition heals,
- * nodes must reconnect within a few election timeouts. They therefore abandon and retry connection attempts at that
- * pace. Waiting for TCP would take longer than an election, because TCP retransmits a lost SYN only after 1 s and 3 s.
+ * nodes must reconnect within a few election timeouts. They therefore abandon a connection attempt after at most three
+ * election timeouts, and retry. Waiting for TCP to retry would take longer than an election, because TCP retransmits a
+ * lost SYN only after 1 s and 3 s.
  */
 function peerLimits(
   timeoutMs: number,

@@ -20,7 +20,7 @@ import { checkDirectory } from "../storage/directory.ts";
 
 /** Options of one node of a cluster. */
 export interface NodeOptions {
-  /** This node's name: 1 to 48 visible ASCII characters without "#", unique in its cluster. */
+  /** This node's name, which must be unique in its cluster: 1 to 48 visible ASCII characters other than "#". */
   readonly id: string;
   /** The `HOST:PORT` address on which this node listens for other nodes and for clients. */
   readonly listen: string;
@@ -29,7 +29,8 @@ export interface NodeOptions {
    * dials it. This node's own entry is the address that the other nodes dial. All nodes must list the same names.
    *
    * After the bootstrap, these addresses are only initial contacts, because the log records the members and their
-   * addresses. However, an address that no member has ever had, such as the address of a proxy, is always used.
+   * addresses. However, if no member has ever had one of these addresses (for example, because it belongs to a proxy),
+   * this node keeps dialing that address.
    */
   readonly peers?: Readonly<Record<string, string>> | undefined;
   /**
@@ -48,8 +49,8 @@ export interface NodeOptions {
    */
   readonly tls?: TlsOptions | undefined;
   /**
-   * Allows a node without `tls` to listen on an address that other machines can reach, although there is no
-   * authentication.
+   * Allows a node without `tls` to listen on an address that other machines can reach. Such a node does not
+   * authenticate its callers.
    */
   readonly insecure?: boolean | undefined;
   /** Heartbeat interval and election timeout. Use the same values on all nodes. */
@@ -89,7 +90,7 @@ export function validateNodeOptions(options: NodeOptions): void {
   const names = Object.keys(peers);
   for (const name of [id, ...names]) {
     if (!/^[\x21\x22\x24-\x7e]{1,48}$/.test(name)) {
-      fail(`the name ${JSON.stringify(name)} is not made of 1 to 48 visible ASCII characters without "#"`);
+      fail(`the name ${JSON.stringify(name)} must consist of 1 to 48 visible ASCII characters other than "#"`);
     }
   }
   if (join !== undefined) {
@@ -107,7 +108,7 @@ export function validateNodeOptions(options: NodeOptions): void {
       names.length === 0
         ? "neither `peers` nor `join` is given; list the nodes of a new cluster with their addresses, including this " +
           "one, or give the address of a node of a running cluster"
-        : `\`peers\` names ${names.join(", ")}; add ${id} and its HOST:PORT, or use another \`id\``,
+        : `\`peers\` lists only ${names.join(", ")}; add ${id} and its HOST:PORT, or use another \`id\``,
     );
   }
   for (const [name, address] of Object.entries(peers)) {
@@ -170,7 +171,8 @@ function validateTiming(id: string, timing: Timing): void {
   if (tickMs > 0 && areTicks && heartbeatTicks >= 1 && electionTimeoutTicks > 2 * heartbeatTicks) return;
   throw new NodeOptionsError(
     `Cannot start node ${id}: timing is tickMs ${tickMs}, heartbeatTicks ${heartbeatTicks}, electionTimeoutTicks ` +
-      `${electionTimeoutTicks}; ticks must be positive integers, and the election timeout must exceed two heartbeats`,
+      `${electionTimeoutTicks}; tick counts must be positive integers, and the election timeout must exceed two ` +
+      "heartbeat intervals",
   );
 }
 
@@ -179,8 +181,8 @@ function validateTiming(id: string, timing: Timing): void {
 /** The result of checking a node's options against its host. */
 export interface NodeFindings {
   /**
-   * Problems that would keep the node from starting or serving, each paired with its option. Each message says what to
-   * do next.
+   * Problems that would keep the node from starting or serving, each paired with the option that causes it. Each
+   * message says what to do next.
    */
   readonly problems: readonly (readonly [option: string, problem: string])[];
   /** Informational notes that are not problems. */
@@ -236,7 +238,9 @@ function checkCertificate({ id, peers = {} }: NodeOptions, tls: TlsOptions): str
   const isTrusted = chain.some((one) =>
     authorities.some(({ certificate, publicKey }) => one.checkIssued(certificate) && one.verify(publicKey))
   );
-  if (!isTrusted) throw new Error(`No authority in ${tls.ca} has signed ${tls.cert}; give the files of one cluster`);
+  if (!isTrusted) {
+    throw new Error(`No authority in ${tls.ca} has signed ${tls.cert}; give files that belong to the same cluster`);
+  }
   const [own] = chain;
   const address = peers[id];
   const problem = own === undefined || address === undefined
@@ -257,7 +261,9 @@ async function checkDataDirectory({ id, dataDir, clusterName = "balsa" }: NodeOp
   return meta === null ? `${dataDir} has no data: the node would start empty` : `${dataDir} has the data of ${id}`;
 }
 
-/** Returns `path`, or its nearest existing ancestor. Throws if this process cannot write there. */
+/**
+ * Returns `path` if it exists, and otherwise its nearest existing ancestor. Throws if this process cannot write there.
+ */
 async function writableFolder(path: string, wanted = path): Promise<string> {
   const found = await stat(path).catch((error) => error);
   const isMissing = found instanceof Error && "code" in found && /^(?:ENOENT|ENOTDIR)$/.test(String(found.code));
@@ -270,7 +276,10 @@ async function writableFolder(path: string, wanted = path): Promise<string> {
   throw new Error(`Cannot write to ${path}: ${problem}. Let this user write there, or give another directory`);
 }
 
-/** Throws unless the address belongs to this host. A port in use is not an error, because this node may be running. */
+/**
+ * Throws unless the address belongs to this host. A port in use is not an error, because this node may already be
+ * running.
+ */
 async function checkListening(address: string): Promise<string | void> {
   const isBusy = (error: unknown): boolean => /the port is in use/.test(messageOf(error));
   try {

@@ -1,6 +1,6 @@
 /**
- * Replicates a state machine: commands go through the log, every node applies them in the same order, and their callers get
- * the results.
+ * Replicates a state machine: commands go through the log, every node applies them in the same order, and the caller of
+ * each command gets its result.
  *
  * @module
  */
@@ -70,7 +70,7 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
   readonly #driver: StateMachineDriver<Command, Result, Query, Answer>;
   readonly #leaderWatch: LeaderWatch;
   readonly #raiseVersion: MembersPort["raiseVersion"];
-  /** Opened by {@link start}, and closed with this object. */
+  /** The resources that {@link start} opened. They are closed when this object is disposed of. */
   #opened: AsyncDisposable | null = null;
 
   private constructor(ports: NodePorts, options: MachineOptions<Command, Result, Query, Answer>) {
@@ -206,18 +206,19 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
   }
 
   /**
-   * A variant of {@link submitWith} for servers that have already decoded the command, which avoids decoding it again.
-   * `command` must equal the result of decoding `encoded`, and must not change afterwards. The outcome is reported as
-   * unknown as soon as this node loses its quorum, so that clients can retry on another node. A large command gets a
-   * longer timeout, because a timeout would make its client resend it.
+   * A variant of {@link submitWith} for servers that have already decoded the command. It avoids decoding the command
+   * again. `command` must equal the result of decoding `encoded`, and must not change afterwards. The outcome is
+   * reported as unknown as soon as this node loses its quorum, so that clients can retry on another node. A large
+   * command gets extra time, because its client would resend the whole command after a timeout.
    */
   submitDecoded(command: Command, encoded: Uint8Array, callback: SubmitCallback<Result>): void {
     this.#submit(encoded, command, callback, this.#settings.timeoutMs + encoded.length / slowestBytesPerMs);
   }
 
   /**
-   * Raises the cluster version, provided that all members have been known to support `version` for `understoodForMs`.
-   * Resolves to null on success, or to the reason for the failure. Works only on the leader.
+   * Raises the cluster version, provided that all members' support for `version` has been known for at least
+   * `understoodForMs` milliseconds. Resolves to null on success, or to the reason for the failure. Works only on the
+   * leader.
    */
   async raiseVersion(version: number, understoodForMs = 0): Promise<VersionObstacle | null> {
     return version <= this.node.clusterVersion ? null : await this.#raiseVersion(version, understoodForMs);
@@ -256,8 +257,8 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
   }
 
   /**
-   * Queries the machine. Works on every node that knows a leader. Rejects with {@link NotDoneError} if no leader confirmed the
-   * read in time, and with any error that the machine's `query` throws.
+   * Queries the machine. Works on every node that knows a leader. Rejects with {@link NotDoneError} if no leader
+   * confirmed the read in time. If the machine's `query` throws, rejects with that error.
    */
   async read(query: Query, options: ReadOptions = {}): Promise<Answer> {
     const { consistency = "linearizable", signal, timeoutMs = this.#settings.timeoutMs } = options;

@@ -11,11 +11,11 @@ import { CborError, type CborValue, maxDepth, maxItems } from "./cbor_value.ts";
 const utf8Decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /**
- * Decodes ASCII, a subset of Latin-1. For 100 bytes it is more than twice as fast as TextDecoder, including the ASCII
- * check.
+ * Decodes ASCII, a subset of Latin-1. For 100 bytes, the ASCII check and this function together are more than twice as
+ * fast as TextDecoder.
  */
 const { latin1Slice } = Buffer.prototype;
-/** Longer strings skip the ASCII check and use TextDecoder, whose fixed cost matters less for them. */
+/** Strings of more bytes than this skip the ASCII check and use TextDecoder, whose fixed cost matters less for them. */
 const maxAsciiBytes = 1024;
 
 /** Major types (RFC 8949 section 3.1). */
@@ -47,7 +47,10 @@ export interface CborReaderOptions {
   readonly copyBytes?: boolean;
 }
 
-/** A cursor over CBOR bytes. Each method throws a {@link CborError} if the next item has a different type. */
+/**
+ * A cursor over CBOR bytes. Each method throws a {@link CborError} if the next item is not of the type that the method
+ * reads.
+ */
 export class CborReader {
   readonly #bytes: Uint8Array;
   readonly #copyBytes: boolean;

@@ -18,8 +18,9 @@ export type CborValue =
 export const maxDepth = 16;
 
 /**
- * Maximum number of items in an array, and in a whole value, counting array elements and map keys and values. A
- * one-byte item takes about forty bytes on the heap, so this limits the memory that a hostile frame can consume.
+ * Maximum number of items in one array, and also in a whole value. Each array element, map key and map value counts as
+ * an item. A one-byte item takes about forty bytes on the heap, so this maximum limits the memory that a hostile frame
+ * can consume.
  */
 export const maxItems = 65_536;
 

@@ -49,8 +49,8 @@ export class CborWriter {
   }
 
   /**
-   * Starts an array and writes its first item. `tag` is 24 times the item count plus the first item. Both must be below
-   * 24.
+   * Starts an array and writes its first item. `tag` is `24 * itemCount + firstItem`. The item count and the first item
+   * must both be below 24.
    */
   tag(tag: number): void {
     this.#reserve(2);
@@ -288,12 +288,12 @@ const maxPooledBytes = 4 * 1024;
 
 /**
  * A bump allocator for the many small byte arrays of the hot path: commands and frames. Allocating a `Uint8Array` with
- * its own buffer takes almost a microsecond, and collecting it takes longer; a view into a larger buffer costs a tenth
- * of that.
+ * its own buffer takes almost a microsecond, and garbage-collecting it takes even longer; a view into a larger buffer
+ * costs a tenth of that.
  *
- * Arrays from a pool share a chunk, and each of them keeps the whole chunk alive. So use one pool per lifetime: one for
- * frames, which are short-lived, and another for commands, which stay in the log together. Otherwise a 100-byte command
- * allocated among a thousand frames would retain 64 KiB.
+ * Arrays from a pool share a chunk, and each of them keeps the whole chunk alive. So use separate pools for arrays with
+ * different lifetimes: one for frames, which are short-lived, and another for commands, which stay in the log together.
+ * Otherwise a 100-byte command allocated among a thousand frames would retain 64 KiB.
  */
 export class Pool {
   #chunk: Uint8Array<ArrayBuffer> = new Uint8Array(0);

@@ -1,12 +1,12 @@
 /**
  * Two non-cryptographic checksums. An attacker can construct collisions for both.
  *
- * Data that is stored or sent is protected by a CRC-32. Balsa uses the variant of zlib, Ethernet and PNG (polynomial
- * 0x04C11DB7), because Deno implements it natively. It takes 0.2 µs for 9 KiB, compared with 10 µs for a table-driven
- * CRC-32C in TypeScript.
+ * Data that is stored or sent is protected by a CRC-32. Balsa uses the same variant as zlib, Ethernet and PNG
+ * (polynomial 0x04C11DB7), because Deno implements it natively. It takes 0.2 µs for 9 KiB, compared with 10 µs for a
+ * table-driven CRC-32C in TypeScript.
  *
- * The digest that replicas use to compare their states mixes 32-bit words into a 32-bit state, using the rounds and the
- * finalizer of MurmurHash3 (Austin Appleby, public domain).
+ * Replicas compare their states by means of a digest. The digest mixes 32-bit words into a 32-bit accumulator, using
+ * the rounds and the finalizer of MurmurHash3 (Austin Appleby, public domain).
  *
  * @module
  */

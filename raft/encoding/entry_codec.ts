@@ -84,7 +84,9 @@ export function readEntry(reader: CborReader): Entry {
   reader.expectArray(5);
   const index = readPosition(reader);
   const term = readPosition(reader);
-  if (index === 0 || term === 0) throw new CborError(`Cannot decode an entry: index ${index}, term ${term}`);
+  if (index === 0 || term === 0) {
+    throw new CborError(`Cannot decode an entry: index ${index}, term ${term}; both must be at least 1`);
+  }
   const kind = reader.unsigned();
   const clusterTimeMs = reader.unsigned();
   switch (kind) {
@@ -116,8 +118,8 @@ const maxAddressLength = 261;
 const impliedVersion = 3;
 
 /**
- * Bits of a member's `votes` field. The first marks a current voter (of C_new during joint consensus), and the second a
- * voter of C_old.
+ * Bits of a member's `votes` field. The first bit marks a current voter (during joint consensus, a voter of C_new). The
+ * second bit marks a voter of C_old.
  */
 const votesNow = 1;
 const votedBefore = 2;
@@ -165,7 +167,7 @@ export function readConfiguration(reader: CborReader): Configuration {
     addresses.set(member, readAddress(reader));
     const votes = reader.unsigned();
     if (votes > demoted) {
-      throw new CborError(`Cannot decode a configuration: ${votes} as a member's votes`);
+      throw new CborError(`Cannot decode a configuration: a member's votes field has the invalid value ${votes}`);
     }
     if ((votes & votesNow) !== 0) voters.push(member);
     if ((votes & votedBefore) !== 0 || votes === demoted) outgoing.push(member);

@@ -91,8 +91,8 @@ function surrogateProblem(text: string, { name }: TextLimits, otherwise: string)
 }
 
 /**
- * Returns a number that exceeds `maxBytes` if and only if {@link utf8Bytes} does. The length is usually enough to decide,
- * because each code unit takes one to three bytes.
+ * Returns a number that exceeds `maxBytes` if and only if the result of {@link utf8Bytes} does. The string's length is
+ * usually enough to decide, because each code unit takes one to three bytes.
  */
 function textSize(text: string, maxBytes: number): number {
   const { length } = text;

@@ -1,6 +1,6 @@
 /**
- * Encodes the lineage of a cluster that was not bootstrapped empty, but recovered from another cluster's data directory
- * or restored from its backup.
+ * Encodes the lineage of a cluster that did not start empty, but was recovered from another cluster's data directory or
+ * restored from another cluster's backup.
  *
  * ```text
  * origin   = [isBegun, [cluster id, …]]        the predecessor clusters, oldest first
@@ -31,11 +31,11 @@ export function writeOrigin(writer: CborWriter, { isBegun, formerIds }: ClusterO
   for (const id of formerIds) writer.text(id);
 }
 
-/** Reads an origin. Throws a {@link CborError}. */
+/** Reads an origin. Throws a {@link CborError} if the origin is invalid. */
 export function readOrigin(reader: CborReader): ClusterOrigin {
   reader.expectArray(2);
   const isBegun = reader.boolean();
   const count = reader.array();
-  if (count > maxFormerIds) throw new CborError(`${count} former clusters`);
+  if (count > maxFormerIds) throw new CborError(`Cannot accept ${count} former clusters: ${maxFormerIds} is the limit`);
   return { isBegun, formerIds: Array.from({ length: count }, () => reader.text()) };
 }

@@ -24,7 +24,7 @@ import {
 
 /** The encoding of one type of item. */
 export interface Shape<Item> {
-  /** Writes one CBOR item. Throws a {@link ShapeError} that says what to correct. */
+  /** Writes one CBOR item. If the item is invalid, throws a {@link ShapeError} that says what to correct. */
   write(to: CborWriter, item: Item): void;
   /** Reads one item. Throws a {@link ShapeError} or a `CborError` for anything that {@link write} cannot produce. */
   read(from: CborReader): Item;
@@ -45,8 +45,8 @@ export interface ListLimits {
 }
 
 /**
- * A visitor for the fields of an item. Each method receives the field's current value, and returns its value in the
- * resulting item.
+ * A visitor for the fields of an item. Each method receives a field's current value, and returns the value that the
+ * field will have in the resulting item.
  */
 export interface Fields {
   /** A string. */

@@ -34,7 +34,7 @@ export function frameOf(writer: CborWriter, write: () => void): Uint8Array {
 export class FrameReader {
   readonly #onFrame: (item: CborValue) => void;
   readonly #onRest: (bytes: Uint8Array) => void;
-  /** The bytes received so far of an incomplete frame, including its length prefix. */
+  /** The bytes of an incomplete frame that have been received so far, including the frame's length prefix. */
   #rest = new Uint8Array(0);
   #hasEnded = false;
   /**

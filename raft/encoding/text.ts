@@ -18,8 +18,8 @@ export interface TextOptions {
   /** Maximum size of a line in bytes; {@link maxTextBytes} by default. */
   readonly maxLineBytes?: number;
   /**
-   * Called for each chunk with invalid bytes, which are then decoded as U+FFFD. Without this callback, invalid bytes
-   * are an error.
+   * Called for each chunk that contains invalid bytes. Those bytes are then decoded as U+FFFD. Without this callback,
+   * invalid bytes are an error.
    */
   readonly onInvalid?: (() => void) | undefined;
 }
@@ -32,7 +32,7 @@ export class TextError extends Error {
 
 const lineFeed = 10;
 
-/** Yields the lines of the input in batches. The source may reuse each block once the next one is requested. */
+/** Yields the lines of the input in batches. The source may reuse a block's buffer once the next block is requested. */
 export async function* readLines(
   blocks: AsyncIterable<Uint8Array>,
   { maxLineBytes = maxTextBytes, onInvalid }: TextOptions = {},

@@ -29,7 +29,10 @@ const usageErrors: readonly (readonly [words: readonly string[], ...messages: st
   [["start", "--port", "70000"], "a whole number from 1 to 65535"],
   [["start", "now"], "No arguments allowed"],
   [nodeWords, "Missing required option"],
-  [[...nodeWords, "--id", "n9", "--listen", "127.0.0.1:1", "--peers", "n1=a:1,n2=b:2"], "--peers names n1, n2; add n9"],
+  [
+    [...nodeWords, "--id", "n9", "--listen", "127.0.0.1:1", "--peers", "n1=a:1,n2=b:2"],
+    "--peers lists only n1, n2; add n9",
+  ],
   [[...nodeWords, "--id", "n1", "--listen", "127.0.0.1", "--peers", "n1=a:1"], '"127.0.0.1" has no port'],
   [[...nodeWords, "--id", "n1", "--listen", "127.0.0.1:1", "--peers", "n1=a:1,n2"], '"n2" has no id'],
   [[...nodeWords, "--id", "n1", "--listen", "127.0.0.1:1"], "without --peers or --join"],

@@ -103,7 +103,7 @@ Deno.test("invalid options are refused with a message that says what to change",
   const cases: readonly (readonly [Partial<NodeOptions>, string])[] = [
     [
       { id: "n9", peers },
-      "Cannot start node n9: `peers` names n1, n2, n3; add n9 and its HOST:PORT, or use another `id`",
+      "Cannot start node n9: `peers` lists only n1, n2, n3; add n9 and its HOST:PORT, or use another `id`",
     ],
     [{ peers: {} }, "Cannot start node n1: neither `peers` nor `join` is given"],
     [{ id: "" }, "Cannot start a node: `id` is empty"],
@@ -113,7 +113,7 @@ Deno.test("invalid options are refused with a message that says what to change",
     [{ listen: "0.0.0.0:7001" }, "Cannot listen on 0.0.0.0:7001: without certificates there is no authentication"],
     [{ listen: "[::]:7001" }, "set `insecure` if the network is trusted"],
     [{ dataDir: "" }, "`dataDir` is empty"],
-    [{ timing: { heartbeatTicks: 12 } }, "the election timeout must exceed two heartbeats"],
+    [{ timing: { heartbeatTicks: 12 } }, "the election timeout must exceed two heartbeat intervals"],
     [{ timing: { clockDriftBound: 0.9 } }, "clockDriftBound is 0.9; it must be 1 or more"],
   ];
   try {

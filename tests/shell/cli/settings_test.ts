@@ -34,14 +34,14 @@ async function errorOf(
 }
 
 const cases: readonly (readonly [words: string, variables: Readonly<Record<string, string>>, message: string])[] = [
-  ["node --config node.conf", {}, "--peers names n1, n2; add n9"],
-  ["node --config=node.conf", {}, "--peers names n1, n2; add n9"],
-  ["--config node.conf node", {}, "--peers names n1, n2; add n9"],
-  ["node", { BALSA_CONFIG: "node.conf" }, "--peers names n1, n2; add n9"],
-  ["node --config node.conf", { BALSA_ID: "n8" }, "--peers names n1, n2; add n8"],
-  ["node --config node.conf", { BALSA_ID: "" }, "--peers names n1, n2; add n9"],
-  ["node --config node.conf --id n7", { BALSA_ID: "n8" }, "--peers names n1, n2; add n7"],
-  ["node --config node.conf --id=n7", { BALSA_ID: "n8" }, "--peers names n1, n2; add n7"],
+  ["node --config node.conf", {}, "--peers lists only n1, n2; add n9"],
+  ["node --config=node.conf", {}, "--peers lists only n1, n2; add n9"],
+  ["--config node.conf node", {}, "--peers lists only n1, n2; add n9"],
+  ["node", { BALSA_CONFIG: "node.conf" }, "--peers lists only n1, n2; add n9"],
+  ["node --config node.conf", { BALSA_ID: "n8" }, "--peers lists only n1, n2; add n8"],
+  ["node --config node.conf", { BALSA_ID: "" }, "--peers lists only n1, n2; add n9"],
+  ["node --config node.conf --id n7", { BALSA_ID: "n8" }, "--peers lists only n1, n2; add n7"],
+  ["node --config node.conf --id=n7", { BALSA_ID: "n8" }, "--peers lists only n1, n2; add n7"],
   ["node --config node.conf", { BALSA_MAX_RAFT_STATE: "-1" }, "Cannot use --max-raft-state -1"],
   ["node --config node.conf", { BALSA_MAX_RAFT_STATE: "much" }, "much"],
   [
@@ -107,7 +107,7 @@ Deno.test("settings: detects a directory that an earlier release created with qu
     };
     const found = await run([written]);
     assertStringIncludes(found, "Cannot use data in f, line 4: it means the directory /srv/a b, but a directory named");
-    assertStringIncludes(await run(["/srv/a b"]), "--peers names n2; add n1");
+    assertStringIncludes(await run(["/srv/a b"]), "--peers lists only n2; add n1");
   }
 });
 
@@ -158,7 +158,7 @@ Deno.test("settings: an error about a value says where the value was set", async
 
 Deno.test("settings: node --check is accepted only on the command line", async () => {
   const message = await errorOf("node --config f", { BALSA_CHECK: "1" }, { f: `${nodeFile}check = true\n` });
-  assertStringIncludes(message, "Cannot start node n9: --peers names n1, n2; add n9");
+  assertStringIncludes(message, "Cannot start node n9: --peers lists only n1, n2; add n9");
 });
 
 Deno.test("settings: the error for an unreadable file names the file", async () => {
