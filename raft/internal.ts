@@ -1,9 +1,9 @@
 /**
- * Internal entry point: the names of this layer that the shell needs and the root module does not export. `consoleLog` is here too,
- * so that the MapReduce processes need not load the key/value store.
+ * Internal entry point: the parts of this layer that the shell needs but the root module does not export. `consoleLog`
+ * is also exported here, so that the MapReduce processes need not load the key/value store.
  *
- * Unstable: it is not among the package's exports and may change in any release. If the shell needs another name, export it here
- * from the file that declares it, instead of publishing it in `mod.ts`.
+ * This module is unstable: it is not among the package's exports and may change in any release. If the shell needs
+ * another name, export it here from the file that declares it, instead of publishing it in `mod.ts`.
  *
  * @module
  */

@@ -51,7 +51,7 @@ export class Bootstrap {
   async promise({ round, names }: MemberRequest & { kind: "promise" }, leadsToFounder: boolean): Promise<MemberReply> {
     const { names: expected, options: { meta: file, address } } = this.#cluster;
     if (expected.join() !== names.join()) {
-      return refused(`its --peers have the names ${expected.join(", ")}, not ${names.join(", ")}`);
+      return refused(`its --peers list the names ${expected.join(", ")}, not ${names.join(", ")}`);
     }
     if (!leadsToFounder) return refused(`its --peers do not lead to ${round.founder}`);
     let answer: MemberReply = refused("");
@@ -71,7 +71,9 @@ export class Bootstrap {
   async hold({ draft }: MemberRequest & { kind: "hold" }): Promise<MemberReply> {
     const { voters } = draft.configuration;
     if (voters.map(nameOf).sort().join() !== this.#cluster.names.join()) {
-      return refused(`its --peers have the names ${this.#cluster.names.join(", ")}, which differ from the draft's`);
+      return refused(
+        `its --peers list the names ${this.#cluster.names.join(", ")}, which differ from the names in the draft`,
+      );
     }
     let answer: MemberReply = refused("");
     await this.#cluster.options.meta.update((meta) => {
@@ -125,7 +127,7 @@ export class Bootstrap {
       return {
         failure:
           `the cluster was bootstrapped before, and ${lost.map(nameOf).join(" and ")} have since lost their disks. ` +
-          `If ${intact} never served, start all nodes with empty directories`,
+          `If ${intact} never served clients, start all nodes with empty directories`,
       };
     }
     const held = await Promise.all(others.map((node) => requestOrRefusal(node, { kind: "hold", draft })));

@@ -60,7 +60,7 @@ export interface MembersClientOptions {
   readonly signal?: AbortSignal;
   /** Receives progress messages during a change. */
   readonly onProgress?: (text: string) => void;
-  /** Called after each failed attempt with the reason why the call has to wait. */
+  /** Called after each failed attempt. The argument says why the call has to wait. */
   readonly onWaiting?: (problem: string) => void;
 }
 
@@ -85,7 +85,7 @@ const pollMs = 50;
 /** Minimum interval between two reports on the same step of a change, in milliseconds. */
 const reportIntervalMs = 1_000;
 
-/** The steps of a change, in order. A change falls back to "none" if the leader fails before it is committed. */
+/** The steps of a change, in order. A change falls back to "none" if the leader fails before committing it. */
 const steps = { none: 0, started: 1, learner: 2, caughtUp: 3, done: 4 } as const;
 
 /** The progress of a change. */
@@ -148,7 +148,7 @@ export class MembersClient {
     await this.#change({ action: "move", name, address });
   }
 
-  /** Transfers leadership to a member, by default to any other voter. */
+  /** Transfers leadership to the member `name`. If no name is given, any other voter may take over. */
   async lead(name = ""): Promise<void> {
     const attempt = `transfer leadership${name === "" ? "" : ` to ${name}`}`;
     await this.#retryAtLeader(attempt, async (node) => {
@@ -213,7 +213,7 @@ export class MembersClient {
         using leader = await this.#leader();
         const result = await act(leader);
         if (result !== null) return result;
-        problem = "it is still in progress";
+        problem = "the change is still in progress";
       } catch (error) {
         if (error instanceof MembersError) throw error;
         problem = error instanceof Error ? error.message : String(error);
@@ -289,7 +289,7 @@ function listOf(node: NodeClient, about: About): MemberList {
   return { clusterName, clusterId, commitIndex, members };
 }
 
-/** Returns the error for a change that was not started. It is a {@link MembersError} if retrying cannot help. */
+/** Returns the error for a change that was not started. The error is a {@link MembersError} if retrying cannot help. */
 function errorOf(attempt: string, answer: MemberReply, outcome: MembersError["outcome"] = "notDone"): Error {
   if (answer.kind === "refused" && answer.leader === "") {
     return new MembersError(`Cannot ${attempt}: ${answer.reason}`, outcome);

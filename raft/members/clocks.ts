@@ -6,10 +6,10 @@
  * The members regularly query each other's wall clocks and use the median, called the *majority's time*. This lets a
  * node detect that its own clock is wrong.
  *
- * - If this node's clock differs from the majority's time by more than {@link toleranceMs}, it is clamped to that
- *   limit.
+ * - If this node's clock differs from the majority's time by more than {@link toleranceMs}, its readings are clamped
+ *   to within that tolerance.
  * - If cluster time is still ahead of the clocks, it advances at {@link pace} times the speed of the monotonic clock
- *   until they have caught up.
+ *   until the clocks have caught up.
  *
  * @module
  */
@@ -22,8 +22,8 @@ import type { Clock, Timer } from "../ports/clock.ts";
 const toleranceMs = 1_000;
 
 /**
- * Speed of cluster time relative to real time while it is ahead of the clocks. Leases then last slightly longer, which
- * does not harm their holders.
+ * Speed of cluster time relative to real time while cluster time is ahead of the clocks. Leases then last slightly
+ * longer, which does not harm their holders.
  */
 const pace = 0.9;
 
@@ -67,7 +67,7 @@ export class ClusterClock implements Clock {
 
   /** See {@link Clock.follow}. */
   follow(clusterTimeMs: number): void {
-    // This runs every few entries, and smaller differences do not matter.
+    // This runs every few entries, so ignore differences below the tolerance, which do not matter.
     if (clusterTimeMs < this.#latestMs + toleranceMs) return;
     this.#advanceTo(clusterTimeMs, this.#clock.monotonicMs());
     this.#trustedUntilMs = 0;
@@ -96,8 +96,8 @@ export class ClusterClock implements Clock {
 }
 
 /**
- * Interval for reading each member's clock, in milliseconds. Working clocks drift apart by at most a few milliseconds
- * per interval.
+ * Interval between two readings of a member's clock, in milliseconds. Working clocks drift apart by at most a few
+ * milliseconds per interval.
  */
 const refreshMs = 30_000;
 
@@ -114,7 +114,7 @@ export class MemberClocks {
     this.#cluster = cluster;
   }
 
-  /** Reads the clocks of voters that were not read recently. Call it once per election timeout and when voters change. */
+  /** Reads each voter's clock unless it was read recently. Call it once per election timeout and when voters change. */
   poll({ voters }: Configuration): void {
     const { id, options: { clock } } = this.#cluster;
     const nowMs = clock.monotonicMs();
@@ -128,7 +128,7 @@ export class MemberClocks {
   /**
    * Returns the majority's time in milliseconds since the Unix epoch. This is the median of the known clocks, so a
    * single wrong clock cannot determine it. If there are two middle values, the earlier value is used, because cluster
-   * time cannot go backwards. Returns null while the clocks of fewer than a majority of the voters are known.
+   * time cannot go backwards. Returns null until a majority of the voters' clocks are known.
    */
   majorityMs(): number | null {
     const { id, options: { clock } } = this.#cluster;

@@ -12,7 +12,7 @@
  * |---|---|---|
  * | a member of an active successor of its own cluster | at the address of a member of its own cluster | persists the successor's id, disconnects and waits |
  * | a former cluster that has a leader | at a contact, before its own cluster is active | waits, because the former cluster still works and nothing is lost yet |
- * | another successor of the same former cluster, which is active | at a contact, before its own cluster is active | waits |
+ * | another active successor of the same former cluster | at a contact, before its own cluster is active | waits |
  * | another successor, while neither successor is active | at a contact | activates its cluster if its own name sorts first, and otherwise waits |
  * | a former cluster without a leader, or no answer | | activates its cluster |
  *
@@ -24,8 +24,8 @@
  *   id. However, a node that has never reached the successor cannot know about it.
  * - *A cluster is recovered twice.* Each cluster stores the ids of all its predecessors, and the id of its successor if
  *   it knows of one.
- * - *Nodes run the first release.* Such nodes store none of these ids and ignore them in a helloReply, so their behaviour
- *   is unchanged. A cluster that was recovered with the first release has no recorded predecessors.
+ * - *Nodes run the first release (commit 88bbc65).* Such nodes store none of these ids and ignore them in a helloReply,
+ *   so their behaviour is unchanged. A cluster that was recovered with that release has no recorded predecessors.
  * - *A recovery is run by mistake while a majority is alive.* The new cluster waits, because it is not active yet.
  *
  * To return to the former cluster, an operator stops the new one and runs `balsa disk adopt` on each of the old directories.
@@ -86,12 +86,14 @@ export function reasonNotToStart(
   if (found === undefined) return "";
   const isCertain = found.isConfirmed === true;
   const what = formerIds.includes(found.clusterId)
-    ? `from which this directory comes, ${isCertain ? "is" : "may be"} alive`
+    ? `from which this data directory originates, ${isCertain ? "is" : "may be"} alive`
     : "which has the same origin and takes precedence";
   // This directory may hold the only remaining data, so advise emptying it only if the other cluster certainly works without it.
   const advice = isCertain ? `To join that cluster, start ${name} with an empty directory. ` : "";
-  return `${name} waits: cluster ${found.clusterId}, ${what}: ${nameOf(found.nodeId)} at ${found.address} is in it. ` +
-    `${advice}To continue with this cluster, stop those nodes first`;
+  return `${name} waits: cluster ${found.clusterId}, ${what}: ${
+    nameOf(found.nodeId)
+  } at ${found.address} is one of its members. ` +
+    `${advice}To continue with this node's cluster, stop the other cluster's nodes first`;
 }
 
 /**
@@ -102,6 +104,6 @@ export function continuedText({ memberId, clusterId }: Meta, next: ForeignNode, 
   const name = nameOf(memberId);
   const place = `${nameOf(next.nodeId)} at ${next.address}`;
   const state = leads === "" ? "" : ` (${leads})`;
-  return `${name} waits: these nodes are in two clusters. ${place} is in ${next.clusterId}, which continues ${clusterId}, the cluster of ` +
+  return `${name} waits: these nodes are in two clusters. ${place} is in cluster ${next.clusterId}, which continues ${clusterId}, the cluster of ` +
     `${name}${state}. Start ${name} with an empty directory, then run: balsa member add ${name} ${own || "HOST:PORT"}`;
 }

@@ -174,7 +174,7 @@ export class Discovery {
       this.#cluster.options.tell?.(
         "founded",
         `${names} ${names.includes(",") ? "are" : "is"} a new, empty cluster with id ${clusterId}. ` +
-          "If there should be data, stop all nodes, and check whether their data directories are the right ones",
+          "If you expected existing data, stop all nodes, and check whether their data directories are the right ones",
       );
     }
     this.#entered.resolve(firstEntry);
@@ -261,8 +261,8 @@ export class Discovery {
       this.#cluster.options.tell?.("twoClusters", this.#successorMessage);
     } else if (successorId !== "" && this.#successorMessage === "") {
       this.#successorMessage =
-        `${this.#name} waits: cluster ${successorId} continues its cluster, ${clusterId}, and none of its nodes answers. Start ` +
-        `those nodes; if they are permanently lost: balsa disk adopt DIR, with the directory of ${this.#name}`;
+        `${this.#name} waits: its cluster, ${clusterId}, was succeeded by cluster ${successorId}, whose nodes do not answer. Start ` +
+        `those nodes; if they are permanently lost, run: balsa disk adopt DIR, where DIR is the data directory of ${this.#name}`;
     }
     if (this.#successorMessage !== "") return this.#successorMessage;
     if (origin?.isBegun !== false) return "";
@@ -289,7 +289,7 @@ export class Discovery {
       await meta.update((now) => now.clusterId === "" ? { clusterId, origin, promised: null, draft: null } : null);
     } else if (membersOf(configuration).includes(memberId) && !await enterBootstrapped(meta, clusterId)) {
       // A voter has stored either the draft or the log, so this directory must have lost its data.
-      throw new LostDataError(memberId, `${nameOf(node.hello.nodeId)} knows it as a voter, and it is empty`);
+      throw new LostDataError(memberId, `${nameOf(node.hello.nodeId)} knows it as a voter, but the directory is empty`);
     }
   }
 
@@ -319,7 +319,7 @@ export class Discovery {
     if (other !== undefined) {
       const theirs = other.about.names.length === 0 ? "none" : other.about.names.join(", ");
       return `${name} waits: a new cluster needs the same --peers on all nodes; ` +
-        `here they are ${names.join(", ")}, on ${other.name} ${theirs}`;
+        `this node lists ${names.join(", ")}, but ${other.name} lists ${theirs}`;
     }
     const unexpected = found.find((contact) => nameOf(contact.node.hello.nodeId) !== contact.name);
     if (unexpected !== undefined) {
@@ -370,7 +370,7 @@ export class Discovery {
     }
     return `${name} waits: ${
       nameOf(nodeId)
-    } at ${address}, of cluster ${clusterId}, expects ${name} at this address, ` +
+    } at ${address}, a member of cluster ${clusterId}, expects ${name} at this address, ` +
       `and none of this node's contacts is in that cluster. ` +
       `If ${name} has lost its disk and belongs there, start it with: --join ${address}`;
   }
@@ -387,15 +387,15 @@ export class Discovery {
     const address = this.#cluster.options.address() || "HOST:PORT";
     const former = membersOf(configuration).find((id) => nameOf(id) === name);
     if (contact.about.leader === "") {
-      return `${name} waits: ${cluster} has no leader. Start more of its members; if most of their disks are lost, run on ` +
-        `one that has its data: balsa disk recover DIR --accept-loss`;
+      return `${name} waits: ${cluster} has no leader. Start more of its members; if most of their disks are lost, run this on ` +
+        `a member that still has its data: balsa disk recover DIR --accept-loss`;
     }
     if (former === undefined) {
       return `${name} waits: ${cluster} does not know ${name}; ${addText(configuration, [name, address])}`;
     }
     const formerAddress = configuration.addresses.get(former);
     return formerAddress === address
-      ? `${name} waits: ${cluster} is adding it in place of the directory that was at ${address}`
+      ? `${name} waits: ${cluster} is adding it in place of the member that previously ran at ${address}`
       : `${name} waits: ${cluster} has ${name} at ${formerAddress}; if this is its new address, run: balsa member move ${name} ${address}`;
   }
 

@@ -60,7 +60,7 @@ export class KnownCluster {
   protected transport: TcpTransport | null = null;
   /** The leader, and the latest configuration in this node's log. */
   protected view: ClusterView = { leader: null, configuration: emptyConfiguration };
-  /** Distinguishes this process from another one with the same member id. */
+  /** Distinguishes this process from any other process with the same member id. */
   readonly #run: number;
   /** Addresses of members, as reported by contacts. Used while this node has no configuration. */
   readonly #reported = new Map<NodeId, string>();
@@ -213,8 +213,8 @@ export class KnownCluster {
   }
 
   /**
-   * Returns the addresses of nodes that may know the cluster, keyed by name or address: the operator's contacts and all
-   * members.
+   * Returns the addresses of nodes that may know the cluster: the operator's contacts and all members. Each key is the
+   * node's name or its address.
    */
   contacts(): Readonly<Record<string, string>> {
     const contacts: Record<string, string> = { ...this.options.contacts };

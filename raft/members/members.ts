@@ -161,9 +161,9 @@ export class Members extends KnownCluster implements MembersPort {
     if (others.length === 0) return;
     tell?.(
       "peersNotMembers",
-      `the cluster has the members ${members.join(", ")}, and runs without ${
+      `the cluster has the members ${members.join(", ")}. This node's peers also list ${
         others.map(([name]) => name).join(", ")
-      } of this node's peers. To add them, ${addText(this.view.configuration, ...others)}`,
+      }. To add them, ${addText(this.view.configuration, ...others)}`,
     );
   }
 
@@ -192,7 +192,7 @@ export class Members extends KnownCluster implements MembersPort {
       if (own === "") this.#discovery.calledBy(hello);
       const message = own === ""
         ? `this directory is in no cluster yet`
-        : `this is cluster ${clusterName} with id ${own}, and ${nodeId} is in one with id ${clusterId}`;
+        : `this is cluster ${clusterName} with id ${own}, and ${nodeId} is in a cluster with id ${clusterId}`;
       return { errorCode: "wrongCluster", message };
     }
     const known = this.transport?.connected(nodeId);
@@ -202,7 +202,7 @@ export class Members extends KnownCluster implements MembersPort {
     }
     return {
       errorCode: "runsTwice",
-      message: `${nameOf(nodeId)} runs twice, also at ${known.hello.address}; stop one of them`,
+      message: `${nameOf(nodeId)} is already running at ${known.hello.address}; stop one of the two processes`,
     };
   }
 

@@ -72,8 +72,8 @@ export class MembershipManager {
   }
 
   /**
-   * A message that says a change is pending, if this node leads and its latest configuration is uncommitted or joint.
-   * Otherwise empty.
+   * A message saying that a change is pending. It is empty unless this node leads and its latest configuration is
+   * uncommitted or joint.
    */
   get pendingChange(): string {
     const status = this.#node.status();
@@ -214,12 +214,12 @@ export class MembershipManager {
     const { configuration } = this.#node.status();
     if (version < configuration.version) {
       return refused(
-        `${nameOf(nodeId)} runs version ${version}, and the cluster uses ${configuration.version}: ` +
-          "start it with a newer Balsa",
+        `${nameOf(nodeId)} runs version ${version}, and the cluster uses version ${configuration.version}: ` +
+          "start the node with a newer Balsa",
       );
     }
     if (nodeId === cluster.id && name !== nameOf(cluster.id)) {
-      return refused(`${address} is the leader, ${nameOf(cluster.id)}, itself`);
+      return refused(`${address} is the address of the leader, ${nameOf(cluster.id)}`);
     }
     if (nameOf(nodeId) !== name) return refused(`the node at ${address} is ${nameOf(nodeId)}, not ${name}`);
     if (theirs === "" || theirs === cluster.clusterId) return nodeId;
@@ -303,8 +303,8 @@ export class MembershipManager {
   }
 
   /**
-   * Returns the member id of the node at `address` if that node is in no cluster, or was removed from this cluster. No
-   * vote or acknowledgement of such a node still counts.
+   * Returns the member id of the node at `address` if that node is in no cluster, or was removed from this cluster. The
+   * cluster does not rely on any vote or acknowledgement of such a node.
    */
   #newcomerAt(address: string, members: readonly NodeId[], clusterVersion: number): NodeId | null {
     const { clusterId, options: { clock, electionTimeoutMs } } = this.#cluster;

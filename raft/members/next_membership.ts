@@ -50,7 +50,7 @@ export interface NextMembership {
 interface RefusedChange {
   /** The reason for the refusal, and what to do instead. */
   readonly refused: string;
-  /** Whether the only reason is that voters do not answer. */
+  /** Whether the change was refused only because voters do not answer. */
   readonly isUnreachable?: boolean;
 }
 
@@ -227,11 +227,11 @@ export function withVersion(
 /** Returns the message that explains why a node waits when it does not support the cluster version. */
 export function olderText(id: NodeId, version: number, configuration: Configuration): string {
   return `${nameOf(id)} waits: the cluster uses version ${configuration.version}, ` +
-    `and this Balsa understands ${version}. ` +
+    `and this Balsa only supports version ${version}. ` +
     "Start the node with a newer release. Until then it stores the entries that it receives, but serves nothing";
 }
 
-/** Returns the commands that add nodes, given as name and address, to a cluster. */
+/** Returns the commands that add `nodes` to a cluster. Each node is a pair of name and address. */
 export function addText(
   { addresses }: Configuration,
   ...nodes: readonly (readonly [name: string, address: string])[]

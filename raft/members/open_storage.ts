@@ -45,7 +45,7 @@ export interface OpenStorageOptions {
    * Addresses of the nodes that the operator named. The key is the node's name, or its address if the name is unknown.
    */
   readonly contacts: Readonly<Record<string, string>>;
-  /** The address on which the node listens, `HOST:PORT`, also during a repair. */
+  /** The address on which the node listens, `HOST:PORT`. The node also listens there during a repair. */
   readonly listen: string;
   /** The file system of the data directory. */
   readonly fileSystem: FileSystem;
@@ -80,7 +80,7 @@ export async function openStorage(options: OpenStorageOptions): Promise<FileStor
       storage = await FileStorage.setAsideAndOpen(open);
       tell?.(
         "damageFound",
-        `${error.message}. Its files are kept as damaged-…; the node starts with an empty directory and catches up from ` +
+        `${error.message}. The directory's files are kept as damaged-…; the node starts with an empty directory and catches up from ` +
           `the other members`,
       );
     }
@@ -180,7 +180,7 @@ async function repair(options: OpenStorageOptions, error: StorageError, damaged:
     if (missingEntries(known).length === 0 && !known.isTailUncertain) {
       const from = sources.size === 0
         ? "nothing else was lost"
-        : `repaired with copies of ${[...sources].sort().join(", ")}`;
+        : `repaired with copies from ${[...sources].sort().join(", ")}`;
       return await patch(options, error, known, `${lost}: ${from}`);
     }
     if (round.missing.length > 0 && await hasQuorumWithoutThisNode(others, clientOptions(options, hello))) {
@@ -190,7 +190,7 @@ async function repair(options: OpenStorageOptions, error: StorageError, damaged:
       if (round.missing.length > 0) throw refusal(options, error, noCopies(round.missing, [...answered].sort(), names));
       // Most likely nothing is missing. Also, this node's vote has no effect while so few members are running.
       const how =
-        `${error.message}. Too few others answered to determine whether it was acknowledged, so it is dropped`;
+        `${error.message}. Too few other members answered to determine whether the last write was acknowledged, so it is dropped`;
       return await patch(options, error, known, how);
     }
     await sleep(clock, roundPauseMs);
@@ -235,18 +235,18 @@ async function patch(
   // The old log is not worth keeping if it was only torn.
   const keepsOld = code === "corrupt";
   await writePatchedLog(fileSystem, damaged, keepsOld);
-  const kept = keepsOld ? ", and the old one is kept as damaged-…" : "";
+  const kept = keepsOld ? ", and the old log is kept as damaged-…" : "";
   tell?.("damageFound", `${how}: the log was rewritten up to entry ${damaged.last.index}${kept}`);
   return "openable";
 }
 
 function noCopies(missing: RepairRound["missing"], answered: readonly string[], names: readonly string[]): string {
   const silent = names.filter((name) => !answered.includes(name));
-  const who = answered.length === 0 ? "no member has answered" : `${answered.join(", ")} answered and cannot help`;
+  const who = answered.length === 0 ? "no member has answered" : `${answered.join(", ")} answered but cannot help`;
   const rest = silent.length === 0 || answered.length === 0 ? "" : `, ${silent.join(", ")} did not answer`;
   const what = `${describeMissing(missing)} may be committed and no intact copy was found: ${who}${rest}`;
-  return `${what}, and no member follows a leader: a majority may be damaged or down, and what is left here may be ` +
-    `needed. Start the others first.`;
+  return `${what}, and no member follows a leader: a majority may be damaged or down, and this node's remaining data may be ` +
+    `needed. Start the other members first.`;
 }
 
 function clientOptions(
@@ -309,7 +309,7 @@ async function waitUntilReplaceable(options: OpenStorageOptions, error: StorageE
     `None of ${names.join(", ")} led a majority within ${
       repairTimeoutMs / 1000
     } s, so a majority may be damaged or down, and ` +
-      `what is left here may be needed. Start the others first.`,
+      `this node's remaining data may be needed. Start the other members first.`,
   );
 }
 

@@ -18,7 +18,7 @@
  *          | [4, reason, number, leader's address, checksum]   refused: number is the latest promised round, or 0
  *          | [5, reason, checksum]                     busy: retry later
  *          | [7, currentTerm, [terms, …], held, checksum]      report: the node's log, and older logs separated from it by damage
- *          | [8, [entry, …], checksum]                 entries: as many consecutive entries from index first as the node has and a frame holds
+ *          | [8, [entry, …], checksum]                 entries: the node's consecutive entries from index first, as many as fit in a frame
  *          | [9, milliseconds since the Unix epoch, checksum]
  * round    = [number, founder's member id]             draft = [round, cluster id, configuration]
  * terms    = [[term, first, last], …]                  the terms that are known for certain, in ascending order
@@ -104,8 +104,8 @@ export interface About {
   /** The latest configuration in its log; null if there is none. */
   readonly configuration: Configuration | null;
   /**
-   * Why it waits, with the next step for the operator; "" if it does not wait. A leader waits while {@link configuration} is
-   * uncommitted or joint.
+   * Why the node waits, and what the operator should do next; "" if the node does not wait. A leader waits while
+   * {@link configuration} is uncommitted or joint.
    */
   readonly waiting: string;
   /** Highest index that it knows to be committed. */
@@ -442,7 +442,7 @@ export class NodeClient implements Disposable {
     });
   }
 
-  /** Connects. Returns the outcome of the dial if the node does not answer or refuses. */
+  /** Connects to a node. If the node does not answer or refuses the connection, returns the outcome of the dial. */
   static async dial(
     address: string,
     options: NodeClientOptions,
@@ -507,7 +507,7 @@ export function serveRequests(
       isAnswering = false;
       if (connection.isOpen) connection.send(encodeReply(found));
     } catch (error) {
-      connection.close(`cannot answer it: ${error instanceof Error ? error.message : error}`);
+      connection.close(`cannot answer the request: ${error instanceof Error ? error.message : error}`);
     }
   };
 }

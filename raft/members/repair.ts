@@ -1,5 +1,6 @@
 /**
- * Repairs a log with holes from other members' intact copies. Damaged members provide what they still have.
+ * Repairs a log that has holes, using other members' intact copies of the missing entries. Members whose own logs are
+ * damaged provide the entries that they still have.
  *
  * A node that knows the end of its log, its term and its vote knows exactly which entries are missing. Once it has
  * those entries again, it may vote and acknowledge as before. So the repair needs no quorum and no leader:
@@ -191,8 +192,8 @@ const maxReplyBytes = 1024 * 1024;
  * A log from which a node provides entries to members that have lost entries. It is either a running node's log, or the
  * readable part of a log that is itself being repaired.
  *
- * Providing an entry is not an acknowledgement. The damaged node accepts only entries that it had before, by the rule
- * of `storage/damaged_log.ts`, and counts no copy towards a quorum.
+ * Providing an entry is not an acknowledgement. The damaged node accepts only entries that it had before
+ * (`storage/damaged_log.ts` determines which these are), and counts no copy towards a quorum.
  */
 interface LogSource {
   /** Returns what is currently known of the log. */

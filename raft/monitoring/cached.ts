@@ -6,8 +6,8 @@
 import type { Clock } from "../ports/clock.ts";
 
 /**
- * Returns a function that calls `read` and caches its promise until `lifetimeMs` after the promise settles, so
- * concurrent callers share one call. A null result is not cached.
+ * Returns a function that calls `read` and caches its promise, so that concurrent callers share one call. The cached
+ * promise expires `lifetimeMs` after it settles. A null result is not cached.
  */
 export function cachedFor<Value>(
   lifetimeMs: number,

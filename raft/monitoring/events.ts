@@ -95,8 +95,8 @@ export interface EventLogOptions {
   /** The clock used to timestamp events and to rate-limit repeated events. */
   readonly clock: Clock;
   /**
-   * Called for each event. If it throws or returns a rejected promise, the event is written to the console and the node
-   * continues.
+   * Called for each event. If the callback throws or returns a rejected promise, the event is written to the console
+   * and the node continues.
    */
   readonly onEvent: (event: NodeEvent) => void;
 }
@@ -148,8 +148,9 @@ export class EventLog {
 }
 
 /**
- * Calls a listener supplied by the application. A listener must not crash the node, so an error that it throws is
- * written to the console, after the text from `describe`. `name` is the name of the option that supplied the listener.
+ * Calls a listener supplied by the application. A listener must not crash the node, so if it throws, the text from
+ * `describe` is written to the console, followed by the error. `name` is the name of the option that supplied the
+ * listener.
  */
 export function callListener(name: string, call: () => void, describe: () => string): void {
   // The listener may be async, and an unhandled rejection would terminate the process.

@@ -2,7 +2,7 @@
  * The metrics of a node. Each is defined once, with a name and unit that follow the Prometheus conventions. The
  * Prometheus endpoint, the OpenTelemetry export and the table in `docs/monitoring.md` all use these definitions.
  *
- * Recording is cheap: one addition, plus a search among sixteen buckets for a histogram. It performs no I/O.
+ * Recording is cheap and performs no I/O. It takes one addition, and a histogram also searches its sixteen buckets.
  *
  * @module
  */
@@ -113,7 +113,7 @@ export class NodeMetrics {
   ) as NodeInstruments;
   readonly #sources: ((instruments: NodeInstruments) => void)[] = [];
 
-  /** Calls `source` to set its gauges each time the metrics are read. */
+  /** Registers `source`, which is called to set its gauges each time the metrics are read. */
   onRead(source: (instruments: NodeInstruments) => void): void {
     this.#sources.push(source);
   }
@@ -356,8 +356,8 @@ interface BatchResult {
 
 /**
  * Exports metrics to OpenTelemetry until the result is disposed of, using the meter that Deno provides with
- * `OTEL_DENO=true`. The names are the same as for Prometheus, so the same dashboards and alerts work for both, given
- * the settings in `docs/monitoring.md`.
+ * `OTEL_DENO=true`. The names are the same as for Prometheus, so the same dashboards and alerts work for both, provided
+ * that the settings in `docs/monitoring.md` are used.
  */
 export function exportMetrics(metrics: NodeMetrics, node: string): Disposable {
   const meter = openMeter();

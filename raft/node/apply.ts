@@ -1,6 +1,6 @@
 /**
- * Applies committed entries to the state machine in order, and restores snapshots between them. It works in short
- * slices, so that a long backlog does not delay heartbeats.
+ * Applies committed entries to the state machine in order, and restores snapshots at their place in that order. Entries
+ * are applied in short slices, so that a long backlog does not delay heartbeats.
  *
  * @module
  */
@@ -17,7 +17,10 @@ import type { NodeContext } from "./context.ts";
 
 /** Maximum number of entries applied between two clock reads. Slices are smaller when the state machine is slow. */
 const maxSliceEntries = 256;
-/** Target duration of a slice, in milliseconds. The slice size is halved after a slower slice and doubled otherwise. */
+/**
+ * Target duration of a slice, in milliseconds. The slice size is halved after a slice that took longer than this, and
+ * doubled otherwise.
+ */
 const slowSliceMs = 1;
 
 /** Committed entries and snapshots that are not applied yet. */
@@ -51,8 +54,8 @@ export class ApplyQueue {
   }
 
   /**
-   * The last applied entry and the configuration in effect at that entry. While a slice is being applied, this is the
-   * last entry of the slice.
+   * The last applied entry and the configuration in effect at that entry. While a slice is being applied, the slice's
+   * last entry already counts as applied.
    */
   get applied(): SnapshotMeta {
     return { last: this.#last, configuration: this.#configuration };

@@ -3,7 +3,7 @@
  *
  * | the command is | outcome if its node stops now |
  * |---|---|
- * | queued: waiting for the next turn, the end of an election or log quota | certainly not done |
+ * | queued: waiting for the next turn, for an election to end, or for room in the log quota | certainly not done |
  * | in the log, in a slot identified by index *and* term | unknown: another node may have it and become leader |
  *
  * The entry applied at a slot's index decides the outcome. If that entry has the slot's term, the command was executed.
@@ -58,8 +58,8 @@ interface Submitted<Result, Command> {
   /** The command as stored in the log. */
   readonly encoded: Uint8Array;
   /**
-   * The decoded command, if the caller has it. A caller that provides it is serving a client that can retry on another
-   * node.
+   * The decoded command, if the caller has it. Passing it implies that the caller is serving a client that can retry on
+   * another node.
    */
   readonly command: Command | undefined;
   /** When it was submitted, and when it times out, in monotonic milliseconds. */
@@ -146,7 +146,7 @@ export class Commands<Result, Command = never> {
 
   /**
    * Proposes queued commands in order until `quotaBytes` are used up; the last command may exceed the quota. Returns an
-   * upper bound on the bytes that they occupy in the log.
+   * upper bound on the bytes that the proposed commands occupy in the log.
    */
   append(core: Pick<Raft, "propose">, clusterTimeMs: number, quotaBytes: number): number {
     const proposed: { readonly command: Submitted<Result, Command> | Proposed; readonly outcome: ProposalOutcome }[] =

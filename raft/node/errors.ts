@@ -76,7 +76,7 @@ const notDoneMessages: Readonly<Record<NotDoneReason, string>> = {
   notCaughtUp: "this node is not a member, or has not heard from a leader since it started; ask another node",
   stopped: "this node has stopped",
   aborted: "the signal was aborted before the command was proposed",
-  timeout: "no leader confirmed it in time; try again or ask another node",
+  timeout: "no leader confirmed the request in time; try again or ask another node",
 };
 
 const unknownMessages: Readonly<Record<UnknownReason, string>> = {
@@ -84,7 +84,7 @@ const unknownMessages: Readonly<Record<UnknownReason, string>> = {
   noQuorum: "the leader that proposed it lost its quorum",
   stopped: "this node stopped before the outcome was known",
   compacted: "a snapshot from the leader replaced that part of the log",
-  aborted: "the signal was aborted after it had been proposed",
+  aborted: "the signal was aborted after the command had been proposed",
 };
 
 /** The command was not executed and never will be, or the read was not served. Retrying is safe. */

@@ -75,8 +75,8 @@ export class LeaderContact {
 }
 
 /**
- * Whether a node was a leader or candidate of the current term and has lost contact with the quorum. Other nodes will
- * then learn the outcome of its uncommitted entries before it does.
+ * Whether a node was a leader or candidate of the current term and has lost contact with the quorum. Such a node learns
+ * the outcome of its uncommitted entries later than the other nodes do.
  */
 export function isCutOff(
   { id, role, leader, votedFor }: Pick<RaftStatus, "id" | "role" | "leader" | "votedFor">,

@@ -2,9 +2,9 @@
  * Writes the log, one batch at a time, and handles a full or stalled disk.
  *
  * A write that fails for lack of space is retried until it succeeds. An fsync is never retried; see
- * `storage/disk_space.ts`. Until the batch is durable, the node does nothing that relies on it: it does not acknowledge
- * or apply its entries, grant a vote, or count its own copy towards a quorum. Heartbeats and reads need no disk, so
- * they continue.
+ * `storage/disk_space.ts`. Until the batch is durable, the node does nothing that relies on it: the node does not
+ * acknowledge or apply the batch's entries, grant a vote, or count its own copy towards a quorum. Heartbeats and reads
+ * need no disk, so they continue.
  *
  * A leader with a full disk refuses new commands. A leader may be unable to write a batch, because its disk is full or
  * because the write takes {@link maxWriteTimeouts} election timeouts. If a quorum has stored that batch, the leader
@@ -79,8 +79,8 @@ export class LogWriter {
 
   #try(batch: PersistBatch): void {
     const { storage, fail } = this.#node;
-    // Write a microtask later: sockets also write in a microtask, and a disk that blocks must not delay the messages
-    // just sent.
+    // Start the write one microtask later. Sockets also write in a microtask, and a blocking disk must not delay the
+    // messages that were just sent.
     this.#writing = Promise.resolve().then(() => storage.write(batch)).then(
       () => {
         this.#writing = null;

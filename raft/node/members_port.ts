@@ -63,7 +63,7 @@ export interface MembersPort {
   readonly entered: Promise<ConfigurationEntry | null>;
   /** A message for operators: what the node is waiting for and what to do next. Empty for an active member. */
   readonly waiting: string;
-  /** Whether a successor cluster has replaced this one. If so, the node serves no requests. */
+  /** Whether a successor cluster has replaced this node's cluster. If so, the node serves no requests. */
   readonly isContinued?: boolean;
   /** Called once with the node, before it runs. */
   attach(node: ManagedNode): void;

@@ -7,9 +7,9 @@
  *     commands ─────────────────────────> propose ┘                         │
  *                                 └───────────── persisted, applied, chunks ┘
  *
- * The inbox queues events, and `commands.ts` queues commands. One *turn*, a microtask, passes them all to the core, so
- * that everything that arrives together is batched into one write and one message per follower. A turn is synchronous.
- * Disk writes and snapshots report their completion through the inbox.
+ * The inbox queues events, and `commands.ts` queues commands. A *turn* is a microtask that passes all queued events and
+ * commands to the core, so that everything that arrives together is batched into one write and one message per
+ * follower. A turn is synchronous. Disk writes and snapshots report their completion through the inbox.
  *
  * Failures are fail-stop. When a disk write fails, an invariant is broken or the state machine throws, the node
  * completes all pending calls, closes its transport and does nothing more.
@@ -230,8 +230,8 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
   }
 
   /**
-   * Calls back when reading the state machine is linearizable. The callback must read synchronously. Works on every
-   * node that knows a leader. Retries unanswered requests until `timeoutMs` has passed.
+   * Calls `callback` once a read of the state machine would be linearizable. The callback must read synchronously.
+   * Works on every node that knows a leader. Retries unanswered requests until `timeoutMs` has passed.
    */
   readIndex(callback: ReadIndexCallback, timeoutMs: number): void {
     if (this.#state !== "running") return callback({ kind: "refused", reason: "stopped", leader: null });
@@ -298,8 +298,8 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
   }
 
   /**
-   * Stores a snapshot of the applier. Once it is durable, the log drops the entries that it covers. Calls must not
-   * overlap. Resolves to false if the disk is full or the node has stopped.
+   * Stores a snapshot of the applier's state. Once the snapshot is durable, the entries that it covers are dropped from
+   * the log. Calls must not overlap. Resolves to false if the disk is full or the node has stopped.
    */
   async saveSnapshot(snapshot: SnapshotMeta, chunks: AsyncIterable<Uint8Array>): Promise<boolean> {
     return this.#state === "running" && await this.#exchange.save(snapshot, chunks);
@@ -367,7 +367,7 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
       return;
     }
     if (message.term > this.#raft.currentTerm + maxTermStep) {
-      const found = `its term is ${message.term}, this node's is ${this.#raft.currentTerm}`;
+      const found = `its term is ${message.term}, but this node's term is ${this.#raft.currentTerm}`;
       return this.#options.tell?.("messageRefused", `Refused ${message.type} from ${message.from}: ${found}`);
     }
     if (message.type === "AppendEntries" && message.term >= this.#raft.currentTerm) {
@@ -454,7 +454,8 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
       do {
         while (this.#raft.hasReady()) this.#processReady(this.#raft.takeReady());
         // A follower acknowledges new entries before it applies older entries, because callers are waiting for the
-        // acknowledgement. It applies them in the turn after the write, or in an earlier turn if the disk is slow.
+        // acknowledgement. It applies the older entries in the turn after the write, or in an earlier turn if the disk
+        // is slow.
         const { writing } = this.#writer;
         isDeferred = this.#raft.role !== "leader" && writing !== null && writing !== writingBefore;
         // Most turns apply nothing, and reading the clock costs as much as such a turn.
@@ -484,7 +485,7 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
 
   /**
    * Whether the log may contain entries that this node does not support (`core/version.ts`), or a successor cluster has
-   * replaced this one (`members/continued.ts`). If so, the node serves no clients.
+   * replaced this node's cluster (`members/continued.ts`). If so, the node serves no clients.
    */
   get isOutdated(): boolean {
     return this.clusterVersion > this.version || this.#options.members?.isContinued === true;

@@ -1,9 +1,10 @@
 /**
- * The driver's part of linearizable reads without a log entry (thesis section 6.4). Reads that arrive in one turn share
- * a round. An unanswered round is retried. A read is served once the state machine has applied its index.
+ * The driver's part of linearizable reads, which need no log entry (thesis section 6.4). Reads that arrive in one turn
+ * share a round. An unanswered round is retried. A read is served once the state machine has applied the entry at the
+ * read's index.
  *
  * A retry gets a *new* context. The reply to the old round may have been in transit while this process was paused and
- * other clients wrote. Mistaking it for the reply to the new round would allow a stale read.
+ * other clients wrote. Mistaking that reply for the reply to the new round would allow a stale read.
  *
  * @module
  */

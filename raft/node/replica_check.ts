@@ -6,11 +6,12 @@
  *
  * - If a majority has a different digest, this node has diverged and stops.
  * - If a majority agrees with this node, any member with a different digest has diverged and will detect that itself.
- * - If all voters have sent a digest and no digest has a majority, every node stops. This happens when two of two nodes
- *   differ, or when all three of three do.
- * - If the digests differ and the result depends on digests that are still missing, this node requests those at each
- *   election timeout. It stops if the result is still undecided after {@link maxUndecidedTimeouts} timeouts. Agreement
- *   with the majority at a later index also decides the result, because diverged states stay different.
+ * - If all voters have sent a digest and no digest has a majority, every node stops. This happens when the two nodes of
+ *   a two-node cluster differ, or when all nodes of a three-node cluster differ from each other.
+ * - If the digests differ and the result depends on digests that are still missing, this node requests the missing
+ *   digests at each election timeout. It stops if the result is still undecided after {@link maxUndecidedTimeouts}
+ *   timeouts. Agreement with the majority at a later index also decides the result, because diverged states stay
+ *   different.
  *
  * A node that receives a digest that differs from its own replies once with its own digest. In this way, a node that
  * was offline during the comparison learns the result later. Lost messages are harmless, because the next checkpoint
@@ -46,7 +47,7 @@ const kindWords: Readonly<Record<Entry["kind"], number>> = { command: 1, noop: 2
  * - A command that had a different result on one node, or was repeated or skipped there, is always detected.
  * - A diverged state is detected at the next checkpoint if the machine's `digest()` covers the difference. Otherwise it
  *   is detected as soon as it affects a result.
- * - Different commands are detected by their effects. If the machine has no `digest()`, their bytes are compared too.
+ * - Different commands are detected by their effects. If the machine has no `digest()`, the commands' bytes are also hashed.
  * - If the machine has `digest()`, a node immediately detects a snapshot that does not restore to the original state.
  *
  * A comparison does not detect a bug that affects all replicas equally, or wrong answers to queries. It also misses
@@ -112,7 +113,7 @@ export class DivergenceError extends Error {
         (verdict === "minority"
           ? "A majority has a different state, so this node stops serving. Restart it, so that it restores its " +
             "snapshot and replays its log. If it stops again, its snapshot is wrong too. In that case, move its data " +
-            "directory away and start it with an empty one. The other members then bring it up to date."
+            "directory away and start the node with an empty one. The other members then bring it up to date."
           : "No state has a majority, so the correct one is unknown, and every node stops. Keep copies of all data " +
             "directories. Find out which node is correct, and start the other nodes with empty directories."),
     );

@@ -46,7 +46,7 @@ Deno.test("one node grows to three: each node logs the command to run, and then 
   await nodes.untilLogged(
     "n1",
     new RegExp(
-      `runs without n2, n3 .*balsa member add n2 ${n2} --servers ${n1}; balsa member add n3 ${n3} --servers ${n1} `,
+      `peers also list n2, n3\\. .*balsa member add n2 ${n2} --servers ${n1}; balsa member add n3 ${n3} --servers ${n1} `,
     ),
   );
   await nodes.untilLogged("n2", new RegExp(`waiting: .*run: balsa member add n2 ${n2} `));

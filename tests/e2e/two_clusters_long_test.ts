@@ -28,7 +28,7 @@ Deno.test("two clusters: after a recovery, the old nodes stop serving, even whil
 
   for (const name of ["n1", "n2"]) machines.start(name);
   for (const name of ["n1", "n2"]) {
-    await machines.untilLogged(name, /error \S+ twoClusters: .*n3 at \S+ is in \w+, which continues/);
+    await machines.untilLogged(name, /error \S+ twoClusters: .*n3 at \S+ is in cluster \w+, which continues/);
   }
   assertEquals([await readByMany(machines), await clerk.get("color")], [["green"], "green"]);
   const check = await machines.balsa("status", "--check", ...machines.serversFlag(...names));
@@ -39,7 +39,7 @@ Deno.test("two clusters: after a recovery, the old nodes stop serving, even whil
   for (const name of ["n1", "n2"]) machines.start(name);
   await machines.untilLogged(
     "n1",
-    /waiting: n1 waits: cluster \w+ continues its cluster, \w+, and none of its nodes answers/,
+    /waiting: n1 waits: its cluster, \w+, was succeeded by cluster \w+, whose nodes do not answer/,
   );
   const failed = await machines.balsa("get", "color", "--timeout", "2000", ...machines.serversFlag(...names));
   assertEquals([failed.code, failed.out], [1, ""]);
@@ -63,7 +63,7 @@ Deno.test("two clusters: a node recovered by mistake waits while the original cl
   await machines.stop("n3");
   await machines.balsaOk("disk", "recover", machines.dataDir("n3"), "--accept-loss");
   machines.start("n3");
-  await machines.untilLogged("n3", /n3 waits: cluster \w+, from which this directory comes, is alive/);
+  await machines.untilLogged("n3", /n3 waits: cluster \w+, from which this data directory originates, is alive/);
   await machines.put("color", "green", "n1", "n2");
   assertEquals(await readByMany(machines), ["green"]);
 

@@ -111,7 +111,7 @@ Deno.test("during a rolling upgrade with one rollback, no call fails, and a new 
   await until("n3 to report that it is waiting", async () => (await statusOf(nodes, "n3")).waiting !== "");
   assertMatch(
     (await statusOf(nodes, "n3")).waiting,
-    new RegExp(`uses version ${newer}, and this Balsa understands ${older}`),
+    new RegExp(`uses version ${newer}, and this Balsa only supports version ${older}`),
   );
   await replace("n3");
   await load.stop();

@@ -25,7 +25,7 @@ Deno.test("using the address or data directory of a node with the same name in a
   }
   await machines.untilLogged(
     "n1",
-    /Cannot send to peer n2.*this is cluster balsa with id .*, and n1.* is in one with id/,
+    /Cannot send to peer n2.*this is cluster balsa with id .*, and n1.* is in a cluster with id/,
   );
   for (const name of ["n1", "n3"]) {
     await machines.stop(name);
@@ -48,7 +48,7 @@ Deno.test("using the address or data directory of a node with the same name in a
   assertMatch(refused.log, /it belongs to node n3 of cluster balsa/);
   await others.stop("n2");
   machines.start("n2", { data: `../${others.directory.split("/").at(-1)}/n2` });
-  await machines.untilLogged("n2", /this is cluster balsa with id|is in one with id/);
+  await machines.untilLogged("n2", /this is cluster balsa with id|is in a cluster with id/);
   machines.start("n3");
   assertEquals(await machines.get("color", "n1", "n3"), "green");
   await machines.stop("n2");

@@ -127,9 +127,9 @@ Deno.test("nodes whose --peers have different names do not bootstrap, and report
     await world.start("n3", { id: "n3", listen: n3, peers: { n2, n3 } });
     await world.simulation.sleep(5_000);
     assertEquals(world.ledClusters.size, 0);
-    const both = "a new cluster needs the same --peers on all nodes; here they are";
-    assertStringIncludes(world.status("n1")?.waiting ?? "", `${both} n1, n2, n3, on n3 n2, n3`);
-    assertStringIncludes(world.status("n3")?.waiting ?? "", `${both} n2, n3, on n2 n1, n2, n3`);
+    const both = "a new cluster needs the same --peers on all nodes; this node lists";
+    assertStringIncludes(world.status("n1")?.waiting ?? "", `${both} n1, n2, n3, but n3 lists n2, n3`);
+    assertStringIncludes(world.status("n3")?.waiting ?? "", `${both} n2, n3, but n2 lists n1, n2, n3`);
     world.kill("n3");
     await world.start("n3", world.flagsWith("n3"));
     await untilBootstrapped(world, "the list is corrected");
@@ -204,7 +204,7 @@ Deno.test("if two of three disks are lost while one node holds a draft, the node
     assertEquals(world.leader(), null);
     assertStringIncludes(
       world.status("n1")?.waiting ?? "",
-      "n1 and n3 have since lost their disks. If n2 never served, start all nodes with empty directories",
+      "n1 and n3 have since lost their disks. If n2 never served clients, start all nodes with empty directories",
     );
     world.kill("n2");
     world.empty("n2");

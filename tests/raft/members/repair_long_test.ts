@@ -69,7 +69,7 @@ Deno.test("three nodes with different damaged entries repair each other without 
     assertEquals(await world.values("log"), world.names.map(() => expected));
     assertEquals(world.names.map((id) => world.status(id)?.memberId), memberIds);
     for (const id of world.names) {
-      assert(world.reports.some((line) => line.startsWith(`${id}: `) && /repaired with copies of n\d/.test(line)));
+      assert(world.reports.some((line) => line.startsWith(`${id}: `) && /repaired with copies from n\d/.test(line)));
       const files = world.simulation.process(id).disk.list(dataDir);
       assert(files.some((name) => /^damaged-\d+-wal-/.test(name)), files.join(", "));
     }
@@ -118,7 +118,7 @@ Deno.test("nodes that all lost the same entry refuse to start, report the entry 
       assertMatch(message, /wal-\d+\.log is damaged at offset \d+/);
       assertMatch(
         message,
-        /entry \d+ may be committed and no intact copy was found: n\d, n\d answered and cannot help/,
+        /entry \d+ may be committed and no intact copy was found: n\d, n\d answered but cannot help/,
       );
       assertStringIncludes(message, `balsa disk verify ${dataDir}`);
     }

@@ -141,7 +141,7 @@ Deno.test("of two processes with the same member id, the second is refused by th
     await world.start(spare, flagsAt(world, elsewhere));
     await world.simulation.sleep(5_000);
     assertEquals([world.status(spare)?.memberId, world.status(spare)?.leader], [former, null]);
-    const message = `n2 runs twice, also at ${world.peers.n2}; stop one of them`;
+    const message = `n2 is already running at ${world.peers.n2}; stop one of the two processes`;
     assert(
       world.reports.some((line) => line.startsWith(`${spare}: `) && line.includes(message)),
       world.reports.join("\n"),

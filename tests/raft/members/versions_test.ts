@@ -23,7 +23,7 @@ Deno.test("versions: an older node cannot join a cluster with a newer version, e
     for (const name of world.names) world.versions.set(name, 4);
     await world.bootstrap();
     const waiting =
-      "waits: the cluster uses version 4, and this Balsa understands 3. Start the node with a newer release";
+      "waits: the cluster uses version 4, and this Balsa only supports version 3. Start the node with a newer release";
     const waitingOf = (name: string): string => world.status(name)?.waiting ?? "";
 
     const [join, listen] = [Object.values(world.peers), at(7004)];
@@ -33,7 +33,7 @@ Deno.test("versions: an older node cannot join a cluster with a newer version, e
       kind: "refused",
       round: 0,
       leader: "",
-      reason: "n4 runs version 3, and the cluster uses 4: start it with a newer Balsa",
+      reason: "n4 runs version 3, and the cluster uses version 4: start the node with a newer Balsa",
     });
 
     const lost = world.names.find((name) => name !== world.leader()) ?? "";

@@ -186,7 +186,9 @@ Deno.test("a message with an impossible term is refused and reported; the node k
   assertEquals([node.status().currentTerm, node.leader, bench.sent.length], [3, "n2", sent]);
   assertEquals(
     problems,
-    ["AppendEntries", "RequestVote"].map((type) => `Refused ${type} from n2: its term is ${term}, this node's is 3`),
+    ["AppendEntries", "RequestVote"].map((type) =>
+      `Refused ${type} from n2: its term is ${term}, but this node's term is 3`
+    ),
   );
   bench.deliver({ ...header, type: "RequestVote", term: term - 1, lastLog, leadershipTransfer: true });
   await settle();

@@ -103,7 +103,7 @@ Deno.test("versions: a node downgraded below the cluster version stores entries 
       assertEquals(state, "waiting");
       assertEquals(
         waiting,
-        "n2 waits: the cluster uses version 4, and this Balsa understands 3. Start the node with a newer release. Until then it " +
+        "n2 waits: the cluster uses version 4, and this Balsa only supports version 3. Start the node with a newer release. Until then it " +
           "stores the entries that it receives, but serves nothing",
       );
       assertEquals(world.cluster.machines.get("n2")?.words.includes("v4"), false);
