@@ -1,12 +1,12 @@
-/** The file that `deno task bundle` builds is self-contained: it starts nodes and runs MapReduce jobs. */
+/** The file that `deno task build:bundle` builds is self-contained: it starts nodes and runs MapReduce jobs. */
 import { assertEquals } from "@std/assert";
 import manifest from "../../deno.json" with { type: "json" };
 import { freePorts } from "../support/free_ports.ts";
 
-Deno.test("deno task bundle: the bundled file can start a cluster, open the shell and run a MapReduce job", async () => {
+Deno.test("deno task build:bundle: the bundled file can start a cluster, open the shell and run a MapReduce job", async () => {
   const directory = await Deno.makeTempDir({ prefix: "balsa-bundle " });
   try {
-    const bundle = manifest.tasks.bundle.replace("balsa.js", '"$OUTPUT"');
+    const bundle = manifest.tasks["build:bundle"].replace("balsa.js", '"$OUTPUT"');
     const made = await new Deno.Command("sh", {
       args: ["-c", bundle],
       cwd: new URL("../..", import.meta.url),
