@@ -54,7 +54,7 @@ export interface CopyName {
   readonly frozenAt: number;
 }
 
-/** The copy that a gained shard comes from. */
+/** The copy from which a group fetches a shard that it has gained. */
 export interface CopySource extends ShardCopy {
   /**
    * The number of the configuration that the former owner must have applied before it sends or drops the copy. It
@@ -64,8 +64,8 @@ export interface CopySource extends ShardCopy {
 }
 
 /**
- * Returns whether the copy replaces a lost copy. Such a replacement may be older than the lost data, or may be missing
- * too.
+ * Returns whether the copy replaces a lost copy. Such a replacement may be older than the lost data, or may itself no
+ * longer exist.
  */
 export function isReplacement({ since, frozenAt }: CopySource): boolean {
   return since > frozenAt;
@@ -138,7 +138,7 @@ const scopedConfigureCode = 25;
 /** The first bytes of `[16, shard, …]`. */
 const shardHead = [0x83, shardCode] as const;
 
-/** A writer that is shared by all encoding functions. This is safe because they are synchronous. */
+/** A writer that is shared by all encoding functions. This is safe because those functions are synchronous. */
 const sharedWriter = new CborWriter(4096);
 
 /** Returns whether a request or command for a shard starts at `offset`. */
@@ -197,7 +197,7 @@ export function chunkFrom(name: CopyName, fields: readonly CborValue[]): CopyChu
   };
 }
 
-/** Encodes the fields of a chunk that follow the name of the copy. */
+/** Encodes the chunk fields that come after the copy's name: `offset`, `bytes` and `isLast`. */
 export function chunkToCbor({ offset, bytes, isLast }: CopyChunk): readonly CborValue[] {
   return [offset, bytes, isLast];
 }

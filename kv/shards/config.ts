@@ -6,8 +6,9 @@
  * it was refused. Changes are deterministic: groups and shards are processed in numerical order.
  *
  * After a join, a leave or a rebalance, the groups' shard counts differ by at most one. As few shards as possible are
- * moved: the groups that had the most shards keep the extra ones. A move assigns a single shard, even if the counts
- * become uneven. The next change to the set of groups balances them again.
+ * moved: if the shards do not divide evenly, the groups that had the most shards keep one more than the others. A move
+ * assigns a single shard, even if the counts become uneven. The next change to the set of groups balances the counts
+ * again.
  *
  * When the last group leaves, its shards have no owner, but the data stays where it was. Such a configuration remembers the
  * last owners, so that a group that joins later can fetch the shards.
@@ -76,7 +77,7 @@ export interface KnownGroup {
   readonly clusterId: string;
   /** The addresses of the group's servers. For a group that has left, these are the addresses at the time it left. */
   readonly servers: readonly string[];
-  /** The number of the configuration that gave the group up, or 0 if the group was not given up. */
+  /** The number of the configuration in which the group was given up, or 0 if the group was not given up. */
   readonly givenUpAt: number;
 }
 
@@ -123,7 +124,7 @@ export type ShardRefusal =
   | { readonly kind: "unknownGroup"; readonly group: GroupId }
   /** A group must have servers. */
   | { readonly kind: "noServers"; readonly group: GroupId }
-  /** The group's number, its servers or the number of groups exceed a limit. */
+  /** The group's number or its list of servers is invalid, or there would be too many groups. */
   | { readonly kind: "invalidGroup"; readonly group: GroupId; readonly problem: string }
   /** Another group has used that number. */
   | { readonly kind: "usedNumber"; readonly group: GroupId }
@@ -140,7 +141,9 @@ export type ShardRefusal =
   /** The requested change to the access tokens is invalid. */
   | { readonly kind: "invalidToken"; readonly problem: string };
 
-/** The message with which the controller and the groups refuse the token commands that ordinary clusters accept. */
+/**
+ * The refusal message for the token commands of ordinary clusters, which the controller and the groups do not accept.
+ */
 export const tokensElsewhere =
   "a sharded store has its tokens in its configuration; use balsa shards token, or ShardTokens";
 
@@ -326,7 +329,8 @@ const maxConfigurationItems = 60_000;
 
 /**
  * Returns why the groups could not apply `next` after `previous`, or null if they can. `previous` is null if it is
- * unknown. An invalid configuration would stop all their servers, or keep them from following the controller.
+ * unknown. An invalid configuration would stop all servers of the groups, or keep the groups from following the
+ * controller.
  */
 export function successorProblem(previous: ShardConfiguration | null, next: ShardConfiguration): string | null {
   const { number, store, shards, groups, abandoned } = next;

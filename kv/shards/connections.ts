@@ -27,7 +27,7 @@ export interface SharedConnection {
   readonly client: RpcClient;
   /** When the last message arrived, in monotonic milliseconds. */
   lastHeardMs: number;
-  /** Called when the connection has closed, after the outcomes of all calls. */
+  /** Called when the connection has closed, after the outcomes of all calls have been delivered. */
   readonly onClosed: Set<(reason: string) => void>;
 }
 
@@ -38,8 +38,8 @@ interface Destination {
   /** The group's cluster name; the server must belong to it. */
   readonly clusterName: string;
   /**
-   * The id of the group's cluster. The server must belong to that cluster or to a successor of it. Not checked if empty
-   * or omitted.
+   * The id of the group's cluster. The server must belong to that cluster or to a successor of it. The check is skipped
+   * if the id is empty or omitted.
    */
   readonly clusterId?: string | undefined;
 }
@@ -68,7 +68,7 @@ export class Connections {
     const { address, clusterId: expected = "" } = destination;
     const { clusterId, origin } = connection.client.server;
     if (expected === "" || clusterId === expected || origin?.formerIds.includes(expected)) return connection;
-    // The id comes from the handshake. The server may still join the cluster, so reconnect next time.
+    // The id comes from the handshake. The server may join the cluster later, so use a new connection next time.
     if (clusterId === "") connection.client.close("the server is in no cluster yet");
     const found = clusterId === "" ? "is in no cluster yet" : "belongs to another group with the same number";
     throw new Error(`${address} ${found}`);

@@ -1,7 +1,7 @@
 /**
- * The protocol of a sharded store. This comment, `kv/protocol.ts` and the files that it refers to are enough to write a
- * client in any language. A group uses the same protocol as an unsharded cluster, except that each request names a
- * shard.
+ * The protocol of a sharded store. To write a client in any language, you need only this comment, `kv/protocol.ts`, and
+ * the files that `kv/protocol.ts` refers to. A group uses the same protocol as an unsharded cluster, except that each
+ * request names a shard.
  *
  * **Clusters.** The controller's cluster is named `shard-controller`, and the cluster of group 7 is named
  * `shard-group-7`. A client sends the name in the handshake, so that a server of another cluster at the same address
@@ -35,8 +35,8 @@
  *
  * Sessions and leases belong to a shard and move with it. Open a session for each shard that you write to, and keep
  * using that session and its serial numbers when the shard moves. The index in an answer starts at a large number, and
- * grows by one with each command that the shard executes, in whichever group. Sessions, leases and indexes are valid in
- * one store only. See `store_identity.ts` for what a client must do when `store` changes.
+ * grows by one with each command that the shard executes, no matter which group owns the shard. Sessions, leases and
+ * indexes are valid in one store only. See `store_identity.ts` for what a client must do when `store` changes.
  *
  * **A watch** continues at the new owner with the same index. First keep asking the former owner until it replies with
  * code 9. This is necessary because the new owner does not have the earlier changes, and answers `[6, firstIndex]` to a
@@ -45,11 +45,11 @@
  * The requests to a group's server:
  *
  * ```text
- * request = [16, shard, request]               for one shard; the inner request as for a cluster
+ * request = [16, shard, request]               for one shard; the inner request is as for a cluster
  *         | [3]                                status, as for a cluster
  *         | [21, shard, source, offset, by]    fetch: a chunk of the copy that this group has kept since it lost the shard, for
  *                                              group `by`; servers of version 5 and earlier expect no `by`
- *         | [19, shard, source]                drop: the requesting group has that copy
+ *         | [19, shard, source]                drop: the requesting group has installed that copy
  *         | [22]                               groupStatus
  *         | [23, view]                         view: a snapshot of the group (`shards/machine/snapshot.ts`), in chunks as for a cluster
  *
@@ -69,8 +69,9 @@
  *
  * A server refuses a source that names a group other than its own. `since` is the number of the configuration that
  * requires the requesting group to fetch that copy. The group that holds the copy must have applied that configuration
- * too. Any of its servers that has done so can answer a fetch, because a copy never changes. Request the first chunk at
- * offset 0, and each further chunk at the end of the previous one. All servers return the same bytes.
+ * too. A fetch can be answered by any server of that group that has applied the configuration, because a copy never
+ * changes. Request the first chunk at offset 0, and each further chunk at the offset where the previous one ended. All
+ * servers return the same bytes.
  *
  * @module
  */
@@ -114,7 +115,7 @@ export type GroupRequest =
     readonly shard: number;
     readonly source: CopySource;
     readonly offset: number;
-    /** The requesting group; null for a server of the first release. */
+    /** The requesting group; null if the request comes from a server of the first release (commit 88bbc65). */
     readonly by: GroupId | null;
   }
   /** The copy is no longer needed. */
@@ -134,7 +135,7 @@ const copyFailures = [
   "behind",
   /** The group is still fetching the shard itself. */
   "coming",
-  /** The requesting group was given up, or does not have the latest configuration that gave a group up. */
+  /** The requesting group was given up, or has not applied the latest configuration in which a group was given up. */
   "givenUp",
   /** The copy was dropped, and will never exist again. */
   "gone",
@@ -301,7 +302,7 @@ export function chunkReply(chunk: CopyChunk): CborValue {
   return [0, chunk.frozenAt, ...chunkToCbor(chunk)];
 }
 
-/** Returns the reply to a fetch of a copy that is not sent. */
+/** Returns the reply that refuses a fetch. */
 export function notGivenReply(reason: CopyFailure): CborValue {
   return [notGivenCode, reason];
 }

@@ -204,7 +204,7 @@ Deno.test("shards snapshot: a backup of three groups, taken during shard moves a
       assertMatch(nothing.err, /Cannot save .*backup: the store has no group that owns the shards/);
       const early = await run(store, "put", "key", "value", "--timeout", "5s");
       assertEquals(early.code, 1);
-      assertMatch(early.err, /Cannot put "key": no answer .*no configuration yet; let a group join: balsa shards join/);
+      assertMatch(early.err, /Cannot put "key": no answer .*no configuration yet; add a group with: balsa shards join/);
       await using controller = new ShardController(store.controllers, { shardCount: 64, timeoutMs: 60_000 });
       await controller.join(store.of(1, 2));
       await Promise.all(keys.map((key) => patient.put(key, "")));

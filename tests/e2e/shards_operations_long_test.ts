@@ -110,7 +110,7 @@ Deno.test("shards: a controller restored from an older backup catches up with it
   // Group 2 may have a newer configuration than the other groups, so no change is possible while it is down.
   const early = await store.run("join", "3", machines.peers.d ?? "", "--timeout", "4000");
   assertEquals(early.code === 0, false);
-  assertMatch(early.err, /continues an older one.*waiting for group 2/s);
+  assertMatch(early.err, /was restored or recovered.*waiting for group 2/s);
   assertEquals((await store.run("status")).code, 1);
   store.startServer(2, "b", machines.peersFlag(["b"]));
   await store.join(3, "d");

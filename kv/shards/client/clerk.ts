@@ -65,8 +65,8 @@ const replacedText = "the sharded store was replaced by another one";
  * of a transaction must belong to one shard; otherwise it fails with "crossShard".
  *
  * If the controller's addresses later lead to a different store that was not restored from this Clerk's store, the
- * Clerk discards its state: writes in flight fail with "unknown", leases and locks are lost, and watches report
- * compaction.
+ * Clerk discards its state: writes in flight fail with "unknown", leases and locks are lost, and watches report that
+ * their history was compacted.
  */
 export class ShardClerk extends KeyCalls implements AsyncDisposable {
   /** This Clerk's clock. */
@@ -165,7 +165,7 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
    */
   override watch(target: WatchTarget, options: WatchOptions = {}): Watch {
     if (options.fromIndex !== undefined && !("key" in target)) {
-      const problem = "Cannot watch a prefix from an index: each shard counts separately; ask for a snapshot";
+      const problem = "Cannot watch a prefix from an index: each shard has its own indexes; request a snapshot";
       throw new ClerkError("invalid", problem);
     }
     return super.watch(target, options);
@@ -383,7 +383,10 @@ class SingleShardClient extends StoreCalls {
     return super.ask(query, options, toResult);
   }
 
-  /** Once this client is retired, its watches report compaction, and read their snapshots from the new store. */
+  /**
+   * Once this client is retired, its watches report that their history was compacted, and read their snapshots from the
+   * new store.
+   */
   override watchSource(selection: WatchSelection): WatchSource {
     const source = super.watchSource(selection);
     const orReplaced = (error: unknown): never => {
@@ -430,7 +433,9 @@ export interface ShardsLeaseOptions {
  * its group was given up, the lease in that shard may be lost too. The leases in all other shards are then released.
  */
 export class ShardsLease implements AsyncDisposable {
-  /** The id, for the option `lease` of `ShardClerk.put`; valid only for the client that created it. */
+  /**
+   * The id to pass as the `lease` option of `ShardClerk.put`. It is valid only for the client that created the lease.
+   */
   readonly id: number;
   /** The time to live, in milliseconds: how long the lease lasts without a renewal. */
   readonly ttlMs: number;

@@ -7,7 +7,7 @@
  * change. So any number of clients may make changes concurrently, even after a long pause, and the Clerk's session
  * deduplicates a call that is sent twice.
  *
- * The controller is not involved in reads and writes of keys. Groups and clients only fetch a configuration from it
+ * The controller is not involved in reads and writes of keys. Groups and clients fetch a configuration from it only
  * when the configuration changes.
  *
  * @module
@@ -75,8 +75,8 @@ export interface ShardControllerOptions extends ClerkOptions {
 export interface JoinOptions extends CallOptions {
   /**
    * Whether to check first that a majority of each group's servers respond, and that they belong to that group and to
-   * this sharded store. The default is true. Without the check, shards that are assigned to a wrong address become
-   * unavailable.
+   * this sharded store. The default is true. Without the check, a group with wrong addresses can join, and the shards
+   * assigned to it become unavailable.
    */
   readonly asksServers?: boolean;
   /** Called about once a second with the reasons why a group cannot join yet. */
@@ -140,7 +140,10 @@ export class ShardController implements AsyncDisposable {
   constructor(servers: readonly string[], options: ShardControllerOptions = {}) {
     const { shardCount = defaultShardCount, ...clerkOptions } = options;
     if (!Number.isInteger(shardCount) || shardCount < 1 || shardCount > maxShardCount) {
-      throw new ClerkError("invalid", `Cannot make ${shardCount} shards: use 1 to ${maxShardCount}`);
+      throw new ClerkError(
+        "invalid",
+        `Cannot create ${shardCount} shards: the number must be from 1 to ${maxShardCount}`,
+      );
     }
     this.#shardCount = shardCount;
     this.#choice = new ControllerChoice(servers, clerkOptions);
@@ -164,7 +167,7 @@ export class ShardController implements AsyncDisposable {
     const before = await newestConfiguration(this.#clerk, limits);
     const attempt = join(before ?? this.#first(), groups);
     if (attempt.kind !== "changed") return attempt;
-    // Check the addresses before the first configuration is written, which cannot be undone.
+    // Check the addresses before writing the first configuration, because that write cannot be undone.
     if (before === null) {
       const identities = await this.#identitiesOf(groups, null, limits);
       if ("kind" in identities) return identities;
@@ -222,8 +225,8 @@ export class ShardController implements AsyncDisposable {
       );
       if (2 * living.length > servers.length) return { kind: "livingGroup", group };
     }
-    // A recovering controller blocks the change until an answer is written for the lost group. That needs a second
-    // Clerk, because a Clerk sends its calls in order.
+    // A recovering controller blocks the change until an answer is written for the lost group. Writing that answer
+    // needs a second Clerk, because a Clerk sends its calls in order.
     await using clerk = this.#newClerk();
     let isDone = false;
     const change = this.#change((configuration) => giveUp(configuration, group), limits).finally(() => isDone = true);
@@ -270,16 +273,16 @@ export class ShardController implements AsyncDisposable {
   }
 
   /**
-   * Returns the stores whose controllers respond at the given addresses. More than one indicates a misconfiguration,
-   * such as an old store that is still running alongside the restored one.
+   * Returns the stores whose controllers respond at the given addresses. Finding more than one store indicates a
+   * misconfiguration, such as an old store that is still running alongside the restored one.
    */
   stores(options: Pick<CallOptions, "signal"> = {}): Promise<readonly FoundStore[]> {
     return this.#choice.stores(options.signal);
   }
 
   /**
-   * Returns the reports of all groups in a configuration (the newest by default), and of the groups that they are
-   * waiting for.
+   * Returns the reports of all groups in a configuration (the newest by default), and of any other groups that those
+   * groups are waiting for.
    */
   async statuses(configuration?: ShardConfiguration, options: CallOptions = {}): Promise<readonly GroupReport[]> {
     const asked = configuration ?? await newestConfiguration(this.#clerk, this.#shared(options));
@@ -287,8 +290,8 @@ export class ShardController implements AsyncDisposable {
   }
 
   /**
-   * Waits until the newest configuration has at least this number and every shard is served by its owner. Resolves with
-   * that configuration. If a group that still has a shard is down, this waits until the timeout or an abort.
+   * Waits until the newest configuration's number is at least `number` and every shard is served by its owner. Resolves
+   * with that configuration. If a group that still has a shard is down, this waits until the timeout or an abort.
    */
   async settled(number = 0, options: SettleOptions = {}): Promise<ShardConfiguration> {
     const { clock } = this.#clerk;
@@ -336,8 +339,8 @@ export class ShardController implements AsyncDisposable {
   }
 
   /**
-   * Waits until no group needs any more shard data from a group that has left, regardless of when the shards were
-   * reassigned. Fails with "timeout" if some group still needs data from it, or if this cannot be determined.
+   * Waits until no other group needs shard data from `group`, which has left. It does not matter when the shards were
+   * reassigned. Fails with "timeout" if another group still needs data from `group`, or if this cannot be determined.
    */
   async passedOn(group: GroupId, options: SettleOptions = {}): Promise<void> {
     const { clock } = this.#clerk;
@@ -383,9 +386,9 @@ export class ShardController implements AsyncDisposable {
   }
 
   /**
-   * Waits until a group that has left has handed over its shards, and the former owners of those shards have dropped
-   * their copies. Resolves to true when its servers are no longer needed or the group is unreachable, and to false on
-   * timeout.
+   * Waits until a group that has left has handed over its shards, and the groups from which it fetched those shards
+   * have dropped their copies. Resolves to true when the group's servers are no longer needed or are unreachable, and
+   * to false on timeout.
    */
   async released(group: GroupId, options: CallOptions = {}): Promise<boolean> {
     const limits = sharedDeadline(options, this.#clerk.clock);
@@ -504,7 +507,7 @@ function memoize<Key, Value>(load: (key: Key) => Promise<Value>): (key: Key) => 
   };
 }
 
-/** Sleeps between two polls that take `pollMs` each. Returns true if no time is left for another poll. */
+/** Sleeps between two polls. `pollMs` is how long one poll takes. Returns true if no time is left for another poll. */
 async function sleepBetweenPolls(
   { timeoutMs, sinceMs, signal }: SharedDeadline<CallOptions>,
   clock: Clock,

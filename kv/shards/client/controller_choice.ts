@@ -31,7 +31,7 @@ export interface FoundStore {
   readonly isSuperseded: boolean;
 }
 
-/** Connects a client to controllers, except those whose store is superseded. */
+/** Connects a client to controllers, but not to a controller whose store is superseded. */
 export class ControllerChoice {
   readonly #given: readonly string[];
   readonly #options: ClerkOptions;
@@ -39,7 +39,7 @@ export class ControllerChoice {
   readonly #timeoutMs: number;
   /** An address of each cluster that has responded, by cluster id. */
   readonly #clusters = new Map<string, string>();
-  /** The store of each cluster, by cluster id. Only read when there is more than one cluster. */
+  /** The store of each cluster, by cluster id. The stores are looked up only when there is more than one cluster. */
   readonly #stores = new Map<string, string>();
   readonly #storeInUse: () => string | undefined;
   #initialProbe: Promise<void> | null = null;
@@ -69,7 +69,9 @@ export class ControllerChoice {
     const newer = [...this.#stores.values(), inUse ?? store].find((other) => supersedes(other, store));
     if (newer !== undefined) {
       client.close("its store is superseded");
-      throw new Error(`${address} is the controller of a store that the restored store ${storeNameOf(newer)} replaces`);
+      throw new Error(
+        `${address} is the controller of a store that was replaced by restored store ${storeNameOf(newer)}`,
+      );
     }
     const formerIds = [...this.#clusters.keys()].filter((id) =>
       id !== clusterId && supersedes(store, this.#stores.get(id) ?? inUse ?? store)

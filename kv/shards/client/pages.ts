@@ -25,7 +25,10 @@ export function limitPerShard(limit: number, shardCount: number): number {
   return Math.min(limit, Math.ceil(share + 4 * Math.sqrt(share)) + thresholds.extraEntries);
 }
 
-/** Returns the first `limit` entries of all pages, up to the point where a shard may have keys that were not read. */
+/**
+ * Merges the pages and returns the first `limit` entries. Stops early at the point where a shard may have keys that
+ * were not read.
+ */
 export function mergedPage<Entry extends KeyAndVersion>(
   pages: readonly Page<Entry>[],
   limit: number,

@@ -3,8 +3,8 @@
  *
  * The client of a shard connects through the router instead of opening its own connection, so all shards share one
  * connection to each server. If a group does not serve the shard, the client disconnects and reconnects. The router
- * then directs it to the owner in the newest configuration, and the client retries its calls with the same session and
- * serial numbers.
+ * then directs the client to the shard's owner in the newest configuration, and the client retries its calls with the
+ * same session and serial numbers.
  *
  * @module
  */
@@ -76,8 +76,8 @@ export class ShardRouter {
 
   /** Reads the newest configuration. If the controller has no configuration yet, waits for the first one. */
   async latest(options: CallOptions): Promise<ShardConfiguration> {
-    const attempt = "find out who has the shards";
-    const reason = "the controller has no configuration yet; let a group join: balsa shards join GROUP ADDRESSES";
+    const attempt = "find out which groups own the shards";
+    const reason = "the controller has no configuration yet; add a group with: balsa shards join GROUP ADDRESSES";
     const { clock, onEmpty } = this.#options;
     return await poll(this.#options, { ...options, attempt, timeoutReason: reason }, async (limits) => {
       const found = await this.#read(limits);
@@ -182,11 +182,11 @@ export class ShardRouter {
     const found = await configurations.latest(options);
     if (found === null) return null;
     const { number = 0, store = found.store } = this.#configuration ?? {};
-    // The old store's controller may return at the same addresses.
+    // The old store's controller may come back at the same addresses.
     if (supersedes(store, found.store)) return this.#configuration;
     const isOlder = found.store === store && found.number < number;
-    // A restored controller may have an older configuration than this client until its groups have answered. If it is
-    // still behind after that, the newer configurations are lost.
+    // A restored controller may have an older configuration than this client until its groups have answered. If the
+    // controller is still behind after that, the newer configurations are lost.
     if (!isOlder || !await configurations.isAsking(options)) this.#configuration = found;
     this.#freshness = "fresh";
     if (found.store !== store) {
@@ -203,7 +203,7 @@ interface ShardConnectionEvents {
   readonly onReply: (reply: Reply<unknown>) => void;
   /** Called when the shared connection has closed. */
   readonly onLost: () => void;
-  /** Called when this connection has closed, after the outcomes of all calls. */
+  /** Called when this connection has closed, after the outcomes of all calls have been delivered. */
   readonly onClosed: (reason: string) => void;
 }
 

@@ -25,7 +25,7 @@ export class ShardTokens implements AsyncDisposable {
     this.#controller = new ShardController(controllers, options);
   }
 
-  /** Adds a token and returns its secret, to be given to the client. The secret cannot be retrieved later. */
+  /** Adds a token and returns its secret, which the token's user needs. The secret cannot be retrieved later. */
   async add(token: Token, options: CallOptions = {}): Promise<string> {
     const attempt = `Cannot add the token ${JSON.stringify(token.name)}`;
     const made = newToken(token, this.#controllers, this.#options.tls);
@@ -43,8 +43,10 @@ export class ShardTokens implements AsyncDisposable {
     );
     if (silent.length === 0) return await this.list(options);
     const text =
-      `The token ${name} is removed, but group ${silent.join(", ")} has not confirmed this: if it is running but ` +
-      "partitioned from the controller, the token still grants access to its keys until the partition heals";
+      `The token ${name} is removed, but group ${
+        silent.join(", ")
+      } has not confirmed this: if the group is running but ` +
+      "partitioned from the controller, the token still grants access to the group's keys until the partition heals";
     throw new ClerkError("timeout", text);
   }
 
@@ -69,7 +71,7 @@ export class ShardTokens implements AsyncDisposable {
       case "invalidToken":
         throw new ClerkError("invalid", `${attempt}: ${change.problem}`);
       default:
-        throw new ClerkError("invalid", `${attempt}: the sharded store has no group yet; let a group join first`);
+        throw new ClerkError("invalid", `${attempt}: the sharded store has no group yet; add a group first`);
     }
   }
 }

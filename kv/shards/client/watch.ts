@@ -2,8 +2,8 @@
  * A watch over several shards, composed of one watch per shard.
  *
  * The changes of one log entry are delivered together; changes of different shards are unordered. A snapshot merges the
- * snapshots of all shards, each taken at a different point in time. If one shard has compacted changes that the watch
- * needs, the watch restarts for all shards, so that a snapshot always contains all watched keys.
+ * snapshots of all shards, each taken at a different point in time. If one shard has already discarded changes that the
+ * watch needs, the watch restarts for all shards, so that a snapshot always contains all watched keys.
  *
  * A shard's history does not move with it. The former owner serves the changes up to the move for as long as it keeps
  * its copy, so the watch continues at the new owner without a gap. A watch that asks for those changes after the copy

@@ -5,7 +5,7 @@
  * |---|---|
  * | `shards/N` | configuration N in CBOR, see `shards/config.ts`; it never changes |
  * | `shards/latest` | the number of the newest configuration, as a string |
- * | `shards/question` | the id of the controller's cluster while it queries the groups, followed by ` done` afterwards |
+ * | `shards/question` | the id of the controller's cluster; ` done` is appended once the controller has finished querying the groups |
  * | `shards/answer/GROUP` | a group's answer, in CBOR |
  *
  * A restored controller recovers missing configurations from the groups. It asks them by writing `shards/question`; see
@@ -57,7 +57,7 @@ export function keyOf(number: number): string {
   return `${prefix}${number}`;
 }
 
-/** Returns the transaction that writes a configuration if the previous one is still the newest. */
+/** Returns a transaction that writes a configuration only if the previous configuration is still the newest. */
 export function writeOf(configuration: ShardConfiguration): Transaction {
   const { number } = configuration;
   const before = { key: latestKey, ...number === 0 ? { absent: true as const } : { value: String(number - 1) } };
@@ -106,7 +106,7 @@ export interface GroupAnswer {
 export function unfinishedMovesOf(group: GroupId, { gaining, lost }: Readonly<GroupState>): UnfinishedMove[] {
   const moves: UnfinishedMove[] = [];
   for (const [shard, { source, later }] of gaining) {
-    // A replacement for a lost copy is not a move from its owner to this group.
+    // Fetching the replacement for a lost copy does not count as a move from the replacement's holder to this group.
     if (!isReplacement(source)) moves.push({ shard, at: source.frozenAt, from: source.group, to: group });
     for (const change of later) {
       if (change.kind === "lost") moves.push({ shard, at: change.frozenAt, from: group, to: change.to });
@@ -204,7 +204,8 @@ export async function newestConfiguration(
     return text === "" ? null : await configurationAt(clerk, Number(text), limits);
   } catch (error) {
     if (!(error instanceof ClerkError && error.code === "timeout")) throw error;
-    const text = `Cannot find out who has the shards: no answer from the controller within ${limits.timeoutMs} ms`;
+    const text =
+      `Cannot find out which groups own the shards: no answer from the controller within ${limits.timeoutMs} ms`;
     throw new ClerkError("timeout", text, { cause: error });
   }
 }

@@ -14,10 +14,10 @@
  *
  * Groups answer only their own controller. So a controller that no group follows, such as a test copy next to the live
  * store, never accepts a change. For a lost group, the client that gives it up writes an empty answer. That group may
- * in fact be running and only partitioned, or a group may have joined in a configuration that no other group has. In
- * both cases, rules 7 to 9 of `shards/machine/machine.ts` keep the group from doing harm. Those rules do not cover the
- * first groups of a store, because those groups do not fetch their shards from another group. So a controller that
- * knows of no group waits until an answer names at least one group.
+ * in fact be running and only partitioned. It is also possible that a group has joined in a configuration that no other
+ * group has seen. In both cases, rules 7 to 9 of `shards/machine/machine.ts` keep the group from doing harm. Those
+ * rules do not cover the first groups of a store, because those groups do not fetch their shards from another group. So
+ * a controller that knows of no group waits until an answer names at least one group.
  *
  * @module
  */
@@ -66,10 +66,10 @@ import type { ServiceRules } from "../../../raft/service/server/server.ts";
 import { TokenTable } from "../../../raft/service/tokens.ts";
 
 /**
- * Reconstructs the configurations between two known ones, and returns the first `limit` of them. Unfinished moves are
- * placed at the numbers that the groups have recorded. Any other change of owner is either complete or has not been
- * applied by either of its two groups. Such a change is placed as early as possible, so that a group that has applied
- * it finds the shards that it actually has.
+ * Reconstructs the configurations between `below` and `above`, and returns the first `limit` of them. Unfinished moves
+ * are placed at the configuration numbers that the groups have recorded. Any other change of owner is either complete,
+ * or has been applied by neither the old nor the new owner. Such a change is placed as early as possible, so that a
+ * group that has applied the change is listed as the owner of the shards that it actually has.
  */
 export function configurationsBetween(
   below: ShardConfiguration,
@@ -120,7 +120,7 @@ const minAskingMs = 2_000;
 const thresholds = defineThresholds("controller", {
   /** Maximum bytes of configurations in one transaction. */
   maxTransactionBytes: { normal: 256 * 1024, tiny: 64 },
-  /** Maximum configurations that one transaction writes, or answers that it deletes. */
+  /** Maximum number of configurations that one transaction writes, and maximum number of answers that it deletes. */
   maxTransactionWrites: { normal: 100, tiny: 1 },
 });
 
@@ -146,7 +146,7 @@ export class ControllerState {
     return String(this.#read(latestKey));
   }
 
-  /** Returns the configuration with a number; null if it is missing. */
+  /** Returns the configuration with this number; null if it is missing. */
   at(number: number): ShardConfiguration | null {
     const value = this.#read(keyOf(number));
     return typeof value === "string" ? null : configurationFromCbor(decodeCbor(value));
@@ -164,19 +164,19 @@ export class ControllerState {
     if (!this.isAsking) return null;
     const silent = this.#silentGroups(this.#answers());
     const next = !this.#knowsGroups
-      ? "it knows of no group yet. Start their servers; if no group has ever joined, start the controller on empty directories"
+      ? "it knows of no group yet. Start the groups' servers; if no group has ever joined, start the controller on empty directories"
       : silent.length > 0
       ? `waiting for group ${silent.join(", ")}. Start its servers, or give it up if its disks are lost`
       : "this takes a few seconds";
     const message =
-      "this controller continues an older one, and may lack configurations. It accepts changes once its groups " +
-      `have reported theirs: ${next}`;
+      "this controller was restored or recovered, and may lack configurations. It accepts changes once its groups " +
+      `have reported their configurations: ${next}`;
     return { kind: "unavailable", message };
   }
 
   /**
    * Whether any group is known to have joined. The first groups of a store do not fetch their shards from another
-   * group, so no other group has a record that they own those shards.
+   * group, so no other group has a record that the first groups own those shards.
    */
   get #knowsGroups(): boolean {
     return Object.keys(this.latest?.known ?? {}).length > 0;
@@ -239,7 +239,7 @@ export class ControllerState {
     if (this.#gapUnder(latest.number) !== null) {
       // Groups that have left may still have shards that others wait for.
       for (const { moves } of answers.values()) for (const { from } of moves) required.add(from);
-      // A group that was offline needs the exact moves, and any group may have recorded them.
+      // A group that was offline needs the exact history of moves, and any group may have recorded a part of it.
       const isBehind = (group: GroupId): boolean => {
         const { configuration = null } = answers.get(group) ?? {};
         return configuration !== null && configuration.number < latest.number;
@@ -345,15 +345,16 @@ export class ControllerRecovery {
   }
 }
 
-// The controller's servers accept only writes of the next configuration. Any other write could leave a configuration
-// that no group can read.
+// The controller's servers accept only writes of the next configuration and the writes needed for recovery. Any other
+// write could leave a configuration that no group can read.
 
-const advice = "this cluster is the controller of a sharded store and keeps nothing else; for the store's keys use " +
+const advice =
+  "this cluster is the controller of a sharded store and holds only configurations; for the store's keys use " +
   "balsa shards get, put and so on, balsa shards shell, or a ShardClerk";
 
 /**
- * Returns the rules of the controller's servers. Any client may read configurations. Writing the next one requires the
- * `admin` right according to the newest configuration.
+ * Returns the rules of the controller's servers. Any client may read configurations. Writing the next configuration
+ * requires a token that has the `admin` right in the newest configuration.
  */
 export function controllerRules(state: ControllerState): ServiceRules<Operation, KvQuery> {
   let known = "";

@@ -22,13 +22,13 @@
  * soon. Hence these rules:
  * 1. A group applies the configurations one by one, without waiting. If a configuration changes the owner of a shard
  *    that the group is still fetching, only that change is deferred until the shard is complete. So a dead group delays
- *    only the shards of which it has the only copy.
+ *    only the shards that must be fetched from it.
  * 2. A command for a shard is executed only while the group serves the shard. The configuration that takes the shard
  *    away is in the same log, so no command is executed after it.
  * 3. A lost shard (one that was reassigned to another group) is frozen. The group keeps the copy, identified by the
- *    number of the configuration that took the shard away, until the new owner confirms with that number that it has
- *    the shard in its replicated state. Each owner derives from the configurations which copy it must fetch, and
- *    accepts no other copy, because a shard may be lost, regained and lost again in between.
+ *    number of the configuration that took the shard away. The copy is dropped when the new owner confirms, quoting
+ *    that number, that it has the shard in its replicated state. Each owner derives from the configurations which copy
+ *    it must fetch, and accepts no other copy, because a group may lose a shard, regain it and lose it again.
  * 4. A chunk is accepted only if it belongs to the expected copy and starts where the previous chunk ended.
  *
  * A configuration can give up a group that has failed permanently. If a shard was to be fetched from that group, the
@@ -49,14 +49,14 @@
  * |---|---|---|---|
  * | 1 | has configuration 8, which moves a shard from B to A | applies configuration 8, and asks B for the copy "frozen at 8" | are still at configuration 7, so B replies "behind" |
  * | 2 | loses its disks, and is restored to configuration 7 | is partitioned from the controller | report that they have configuration 7 |
- * | 3 | accepts changes again, because A is given up or only joined in configuration 8. A different configuration 8 moves the shard to C | asks B again | B has a copy "frozen at 8", but it is meant for C |
+ * | 3 | accepts changes again, because A is given up, or is unknown (A joined in configuration 8). A different configuration 8 moves the shard to C | asks B again | B has a copy "frozen at 8", but it is meant for C |
  *
  * These rules prevent a shard from getting two owners:
  * 7. The former owner's log records the next owner, and no other group gets the copy. While a shard has no owner, its
- *    copy is withheld until the next configuration.
+ *    copy is withheld until the next configuration assigns one.
  * 8. The former owner's log does not record which group takes over from a group that was given up. So a group that has
  *    fetched the replacement for a lost copy checks, before it serves the shard, that the controller still has the
- *    same configuration.
+ *    same configuration as the group.
  * 9. When the controller has been restored or recovered, each group compares its configuration with the controller's,
  *    and stops serving if they differ. It also stops if the controller belongs to another store
  *    (`shards/store_identity.ts`).
@@ -114,7 +114,7 @@ export type GroupResult =
   /** The step is not valid in the group's state, and has changed nothing. */
   | { readonly kind: "refused"; readonly reason: GroupRefusal };
 
-/** The reasons for refusing a step. Digests depend on their positions, so only append to this list. */
+/** The reasons for refusing a step. Digests depend on each reason's position in this list, so only append to it. */
 const refusals = [
   /** The configuration is not the next one. */
   "notNext",
@@ -162,11 +162,11 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   readonly commandCodec = groupCommandCodec;
   /** The group's number. */
   readonly group: GroupId;
-  /** Called after commands and restores while there are leases. */
+  /** Called after a command is applied or a snapshot is restored, if there are any leases. */
   onLeases: (() => void) | null = null;
   readonly #options: KvMachineOptions;
   readonly #onChanged: () => void;
-  /** An empty shard, used only to compute digests of results, which need no state. */
+  /** An empty shard, used only to compute digests of results. Those digests do not depend on a shard's state. */
   readonly #blank = new HostedShard({});
   #state: GroupState = emptyGroupState();
   /** Bytes of all keys and values, including those of lost shards. */
@@ -211,7 +211,7 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
 
   /**
    * Returns the copy that group `by` requests, or the reason for refusing the request. `by` is null for requests from
-   * servers of the first release, which do not send their group number.
+   * servers of the first release (commit 88bbc65), which do not send their group number.
    */
   copyFor(name: CopyName, since: number, by: GroupId | null): LostShard | CopyFailure {
     const { lost, gaining, configuration } = this.#state;
@@ -253,7 +253,7 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     for (const hosted of this.#state.serving.values()) hosted.skipNumbers(clusterTimeMs);
   }
 
-  /** Returns the cluster time before which no lease of a served shard expires; Infinity if there is none. */
+  /** Returns the cluster time before which no lease of a served shard expires; Infinity if there are no leases. */
   nextExpiryMs(nowMs: number): number {
     let firstMs = Infinity;
     for (const { store } of this.#state.serving.values()) firstMs = Math.min(firstMs, store.nextExpiryMs(nowMs));
@@ -398,7 +398,8 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
 
   /**
    * Records the next owners of the shards that have had no owner since configuration `frozenAt` (rule 7). Members
-   * running the first release do not record this, but a group with monotonic key versions has no such members.
+   * running the first release (commit 88bbc65) do not record this, but a group with monotonic key versions has no such
+   * members.
    */
   #nameNextOwners(frozenAt: number, { shards }: ShardConfiguration): void {
     const { lost, gaining } = this.#state;
@@ -441,7 +442,7 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     this.#arrived(shard, hosted, []);
   }
 
-  /** Removes a lost shard's copy and returns it, to be served by this group again. */
+  /** Removes a lost shard's copy from `lost` and returns it, so that this group can serve the shard again. */
   #restoreLost(shard: number, { frozenAt }: CopySource): HostedShard | null {
     const { lost } = this.#state;
     const key = copyKey({ shard, frozenAt });

@@ -134,7 +134,7 @@ function headerFrom(items: readonly CborValue[]): {
   const [found, version, group, configuration, openTerm, quotaBytes] = fields;
   if (found !== magic || version !== formatVersion) {
     throw new ShapeError(
-      `this is not a snapshot of a shard group, or of a later version of Balsa: ${formatValue(version)}`,
+      `this is not a shard group's snapshot, or it comes from a later version of Balsa: format ${formatValue(version)}`,
     );
   }
   return {
@@ -263,10 +263,11 @@ export class GroupSnapshotReader {
   }
 }
 
-// A backup contains the snapshot of an imaginary group that serves all shards, merged from the snapshots of the real
-// groups. Its shards are read one at a time, because they may not all fit in one machine's memory.
+// A backup contains the snapshot of an imaginary group that serves all shards. That snapshot is merged from the
+// snapshots of the real groups. Its shards are read one at a time, because they may not all fit in one machine's
+// memory.
 
-/** Merges the served shards of several groups into one group snapshot, including each shard once. */
+/** Merges the served shards of several groups into one group snapshot, in which each shard appears once. */
 export class MergedSnapshot {
   /** The shards added so far. */
   readonly shards: Set<number> = new Set<number>();
@@ -278,7 +279,7 @@ export class MergedSnapshot {
     return this.#frame([magic, formatVersion, group, configurationToCbor(configuration), 0, 0]);
   }
 
-  /** Yields the frames of the served shards in a group's snapshot that have not been added yet. */
+  /** Reads a group's snapshot, and yields the frames of each served shard that has not been added yet. */
   async *add(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
     const ready: Uint8Array[] = [];
     let isWanted = false;

@@ -3,8 +3,8 @@
  * lost. A lost shard is one that was reassigned; the group keeps it until the new owner has the data.
  *
  * Each shard is a complete key/value store, with keys, versions, locks and client sessions. It has its own command
- * sequence numbers, which move with it. So its fencing tokens keep increasing in another group, and a call that is
- * retried after a move finds its session and its result there.
+ * sequence numbers, which move with it. So its fencing tokens keep increasing after a move, and a call that is retried
+ * after a move finds its session and its result at the new owner.
  *
  * @module
  */
@@ -146,8 +146,8 @@ export class GainingShard {
 
   /** Adds the next chunk. Keeps its bytes without copying them. */
   take({ offset, bytes, isLast }: CopyChunk): ChunkOutcome {
-    // Two successive leaders may install the same chunk. If it were added twice, the snapshot's checks would detect
-    // that at the end, but the whole shard would then have to be fetched again.
+    // Two successive leaders may install the same chunk. If the chunk were added twice, the snapshot's checks would
+    // detect the duplicate after the last chunk, but the whole shard would then have to be fetched again.
     if (offset !== this.#bytes) return { kind: "misplaced" };
     try {
       this.load(bytes);
@@ -188,8 +188,8 @@ export interface GroupState {
    */
   openTerm: number;
   /**
-   * The group's quota: how many bytes of keys and values fit into the memory of the leader of `openTerm`. A write fails
-   * if it would take the total of all shards above the quota.
+   * The group's quota: how many bytes of keys and values fit into the memory of the server that was leader in
+   * `openTerm`. A write fails if it would raise the total size of the group's shards above the quota.
    */
   quotaBytes: number;
   /**
@@ -222,7 +222,7 @@ export function copyKey({ shard, frozenAt }: CopyName): string {
 export const copyThresholds: Readonly<Record<"pieceBytes" | "maxReaders", number>> = defineThresholds("shardCopies", {
   /** Default size of a chunk in bytes. It is far below the maximum size of a command. */
   pieceBytes: { normal: 512 * 1024, tiny: 64 },
-  /** Maximum number of open readers; the least recently used one is evicted. */
+  /** Maximum number of open readers. Above this limit, the least recently used reader is evicted. */
   maxReaders: { normal: 32, tiny: 1 },
 });
 
@@ -335,7 +335,7 @@ class CopyReader {
 // The functions below trace the former owners of a shard through the configurations. The controller keeps every
 // configuration.
 
-/** Returns the configuration with a number. */
+/** Returns the configuration with the given number. */
 export type ConfigurationAt = (number: number) => Promise<ShardConfiguration>;
 
 /** How a group gained a shard. */
@@ -346,7 +346,7 @@ export interface Gain {
   readonly source: ShardCopy | null;
 }
 
-/** Returns how a group gained the shard that it then lost, or will lose, as `copy`. */
+/** Returns how `group` gained the shard that it lost, or will lose, in configuration `frozenAt`. */
 export async function gainOf(shard: number, { group, frozenAt }: ShardCopy, at: ConfigurationAt): Promise<Gain> {
   // The group owned the shard in configuration frozenAt - 1. Go back to the first configuration of that period.
   let gainedAt = frozenAt - 1;

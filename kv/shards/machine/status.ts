@@ -32,7 +32,7 @@ export interface GroupReport {
   readonly servers: readonly (GroupStatus | null)[];
   /**
    * The status of the most up-to-date server, preferring the leader. It is null if no server has responded, or if none
-   * of the responding servers has the data directory that it had when the group joined.
+   * of the responding servers still has the data directory with which the group joined.
    */
   readonly latest: GroupStatus | null;
 }
@@ -65,7 +65,7 @@ export async function reportsOf(
   timeoutMs: number,
 ): Promise<GroupReport[]> {
   const reports = new Map<GroupId, GroupReport>();
-  // In a configuration without groups, the last owners have the data, or wait for it.
+  // In a configuration without groups, the last owners either have the data or are still waiting for it.
   const { abandoned } = configuration;
   let groups = abandoned === null
     ? groupsOf(configuration)
@@ -131,7 +131,7 @@ export function waitsOf(reports: readonly GroupReport[], configuration: ShardCon
       : number < configuration.number
       ? `it is at configuration ${number}, not ${configuration.number}`
       : `it is at configuration ${number}, but the controller is only at ${configuration.number}`;
-    const reason = problem || lateness || (isServing ? "" : "it has no leader that serves");
+    const reason = problem || lateness || (isServing ? "" : "it has no leader that is serving requests");
     return reason === "" ? waits : [waitFor(group, reason), ...waits];
   });
 }
@@ -185,8 +185,8 @@ async function askStatus(
 }
 
 /**
- * Ranks a server's status. A later configuration counts most, then being the serving leader, then having no shard left
- * to fetch.
+ * Ranks a server's status. The criteria, in order of priority: the server has a later configuration; it is the serving
+ * leader; it has no shard left to fetch.
  */
 function rank(status: GroupStatus | null): number {
   if (status === null) return -1;
@@ -209,7 +209,7 @@ export interface ShardLoss {
    * group has such a copy, this is null and the shard starts empty.
    */
   readonly from: GroupId | null;
-  /** Whether that group is unreachable too, so it is unknown whether it has the data. */
+  /** Whether the group `from` is unreachable too, so that it is unknown whether it has the data. */
   readonly isUncertain: boolean;
 }
 
@@ -275,7 +275,7 @@ function stateOf(
   if (number < gainedAt) return "coming";
   const [current] = rows.filter(({ state }) => state !== "lost");
   if (current?.state === "serving" && number < frozenAt) return "here";
-  // The group may still wait for an earlier copy, and fetch this one later.
+  // The group may still be waiting for an earlier copy of the shard, and will fetch `source` only afterwards.
   return current?.state === "gaining" && source !== null && current.frozenAt <= source.frozenAt ? "coming" : "gone";
 }
 

@@ -96,7 +96,7 @@ export function identityFrom(
   if (store === null || found.some((status) => status.store === store)) return first.clusterId;
   const problem = found.find((status) => status.problem !== "")?.problem ?? "";
   return silent(
-    `it does not follow this controller; were its servers started with other controller addresses?${
+    `it does not follow this controller; were its servers started with the addresses of another controller?${
       problem && ` (${problem})`
     }`,
   );
@@ -118,9 +118,9 @@ export interface GroupMember {
  * address to the name of the server that responded there, or to null if no server of this group did.
  *
  * Clients may need different addresses than the members use, so every address at which a member responds is kept. A
- * running member that responds at none of the current addresses has moved or is new, so its member address is added.
- * The remaining addresses are kept until all members are accounted for, because a member that is down may come back at
- * one of them.
+ * running member that responds at none of the current addresses has moved or is new, so the address that the other
+ * members use for it is added. The remaining addresses are kept until all members are accounted for, because a member
+ * that is down may come back at one of those addresses.
  */
 export function addressesOf(members: readonly GroupMember[], found: ReadonlyMap<string, string | null>): string[] {
   const answering = new Set(found.values());

@@ -51,15 +51,15 @@ interface ControllerPoll {
   /** The value of {@link questionKey}; empty if there is none. */
   readonly question: string;
   /**
-   * Number of connections opened so far. A new connection may reach a different controller that has the same number and
-   * question.
+   * Number of connections opened so far. A new connection may reach a different controller that happens to have the
+   * same `newest` and `question`.
    */
   readonly connects: number;
 }
 
 /**
- * The controller client of a group's server. It answers the controller's question, and may change configurations
- * because it authenticates as a node.
+ * The client that a group's server uses to talk to the controller. It answers the controller's question, and is allowed
+ * to change configurations because it authenticates as a node.
  */
 export class ConfigurationWriter extends ConfigurationReader {
   /** Writes need a session, which is opened on the first write. */
@@ -96,7 +96,7 @@ export class ConfigurationWriter extends ConfigurationReader {
     await this.#writer.put(key, value, options);
   }
 
-  /** Makes a change, recomputing it if a concurrent change wins. */
+  /** Changes the configuration. Recomputes the change if a concurrent change is written first. */
   async change(
     change: (configuration: ShardConfiguration) => ShardChange,
     options: CallOptions = {},
@@ -145,8 +145,8 @@ export interface WatchOptions {
 const otherStore = "its controller belongs to another sharded store";
 
 const changedWithoutGroup =
-  "changed before it had heard of this group, which no longer has any shards. To reuse its servers, start them " +
-  "on empty directories, with a number that was never used";
+  "accepted a change before it had heard of this group. The group no longer has any shards. To reuse its servers, start them " +
+  "on empty directories, with a group number that was never used";
 
 /**
  * Submits each new configuration to a group's log, and answers the controller's question
@@ -160,7 +160,7 @@ export class ConfigurationWatch {
   readonly #options: WatchOptions;
   readonly #pause: Pause;
   #problem = "";
-  /** The last question that was answered, and the configuration in the answer. */
+  /** The cluster id in the last question that was answered, and the number of the configuration in that answer. */
   #answered = "";
   /** The term, question and connection count when the controller last confirmed the group's configuration. */
   #confirmed = "";
@@ -235,8 +235,8 @@ export class ConfigurationWatch {
   }
 
   /**
-   * Submits the configuration that follows the given one. Returns null if it was accepted, or else the reason (which
-   * may be empty).
+   * Submits the configuration that follows the given one. Returns null if it was accepted. Otherwise returns the reason
+   * for the failure, which may be an empty string.
    */
   async #takeNext(configuration: ShardConfiguration | null): Promise<string | null> {
     const { leader, controller, askTimeoutMs } = this.#options;
@@ -261,7 +261,7 @@ export class ConfigurationWatch {
     const { machine, leader, controller, askTimeoutMs } = this.#options;
     const [{ group }, { number, store }] = [machine, configuration];
     const confirmed = `${leader.term} ${question} ${connects}`;
-    if (newest === null) return "its controller has no sharded store; if it has lost its disks: balsa shards recover";
+    if (newest === null) return "its controller has no sharded store; after a disk loss, run: balsa shards recover";
     if (newest >= number && this.#confirmed === confirmed) return "";
     const limits = { timeoutMs: 4 * askTimeoutMs };
     const found = await controller.at(number, limits);
@@ -273,7 +273,7 @@ export class ConfigurationWatch {
     }
     if (found === null && !isGivenUp(latest, group)) {
       return newest < number
-        ? `its controller has lost configurations: it is at ${newest}, the group at ${number}. If this persists, it was ${changedWithoutGroup}`
+        ? `its controller has lost configurations: it is at configuration ${newest}, but the group is at ${number}. If this persists, the controller ${changedWithoutGroup}`
         : `its controller lacks configuration ${number}`;
     }
     if (found !== null && ownsSame(group, configuration, found)) {
@@ -313,6 +313,6 @@ export class ConfigurationWatch {
     if (configuration !== null && configuration.store !== store) return otherStore;
     const expected = known[group]?.clusterId ?? "";
     if (expected === "" || expected === members.clusterId) return "";
-    return `another group had number ${group}: start this one with a number that was never used`;
+    return `another group had number ${group}: start this group with a number that was never used`;
   }
 }

@@ -1,10 +1,10 @@
 /**
- * Moves shards, on the leader of a group: fetches the shards that the group gains, asks their former owners to drop
- * their copies, and finds replacements for copies that were lost with a group that was given up.
+ * Moves shards. The mover runs on a group's leader, where it fetches the shards that the group gains, and asks their
+ * former owners to drop their copies. It also finds replacements for copies that were lost when a group was given up.
  *
  * The mover is stateless: the group's replicated state determines what to do. Each step ends with a command in the
- * group's log, which is refused if it is not valid in that state. So two concurrent leaders, or a leader that resumes
- * after a pause, do no harm.
+ * group's log, and the command is refused if it is not valid in that state. So two concurrent leaders, or a leader that
+ * resumes after a pause, do no harm.
  *
  * @module
  */
@@ -307,16 +307,21 @@ export class Attempts {
   readonly #inFlight = new Map<GroupId, Set<string>>();
   /** The time at which each failed step may run again, by step name. */
   readonly #retryAtMs = new Map<string, number>();
-  /** The time at which each unresponsive group may be asked again. Such a group gets only one step at a time. */
+  /**
+   * For each unresponsive group, the time at which it may be asked again. Only one step at a time runs for such a
+   * group.
+   */
   readonly #silent = new Map<GroupId, number>();
 
-  /** A failed step pauses for `backoffMs`. */
+  /** A failed step is not retried for `backoffMs`. */
   constructor(clock: Clock, backoffMs: number) {
     this.#clock = clock;
     this.#backoffMs = backoffMs;
   }
 
-  /** Marks a step as in flight and returns true if it may run now. Otherwise returns false. `name` must be unique. */
+  /**
+   * If the step may run now, marks it as in flight and returns true. Otherwise returns false. `name` must be unique.
+   */
   begin(group: GroupId, name: string): boolean {
     const nowMs = this.#clock.monotonicMs();
     const inFlight = this.#inFlight.get(group) ?? new Set();

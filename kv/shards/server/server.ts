@@ -221,14 +221,14 @@ function validateShardOptions(
     throw new NodeOptionsError(`Cannot start server ${id} of a shard group: ${text}`);
   };
   if (!Number.isInteger(group) || group < 1 || group > maxGroupId) {
-    fail(`group ${group} is not from 1 to ${maxGroupId}`);
+    fail(`the group number is ${group}; use 1 to ${maxGroupId}`);
   }
-  if (controllers.length === 0) fail("no server of the controller is given");
+  if (controllers.length === 0) fail("no controller address is given");
   if (!(pollMs > 0 && askTimeoutMs > 0)) fail("pollMs and askTimeoutMs must be positive");
   if (!(pieceBytes >= 1 && pieceBytes <= 1024 * 1024)) fail(`pieceBytes is ${pieceBytes}; use 1 to 1048576`);
 }
 
-/** Deletes the keys of expired leases in all shards that a group serves, with one {@link LeaseExpirer}. */
+/** Starts a single {@link LeaseExpirer} that deletes the keys of expired leases in all shards that a group serves. */
 function startLeaseExpirer(machine: ShardGroupMachine, replica: GroupReplica, clock: Clock): LeaseExpirer {
   const propose = (operation: Operation, onEnded: () => void): void => {
     const nowMs = Math.max(clock.wallMs(), replica.clusterTimeMs);

@@ -65,7 +65,7 @@ Deno.test("ShardClerk: also times out after ten seconds, even while it does not 
     const pending = call();
     assertEquals(await outcomeOf(cluster, pending), ["timeout", 10_000]);
     const { message, cause } = await assertRejects(() => pending, ClerkError);
-    assertEquals(message, "Cannot find out who has the shards: no answer from the controller within 10000 ms");
+    assertEquals(message, "Cannot find out which groups own the shards: no answer from the controller within 10000 ms");
     assert(cause instanceof ClerkError, "the cause is the unanswered call");
   }
 });

@@ -120,7 +120,7 @@ Deno.test("shards: if the only group with a newer configuration is given up whil
     for (const shard of shards.keys()) assertEquals(servingGroups(world, shard), [1], `shard ${shard}`);
     assertStringIncludes(
       world.server("g2-1")?.groupStatus().problem ?? "",
-      "changed before it had heard of this group",
+      "accepted a change before it had heard of this group",
     );
     const lost = keys.find((key) => shards[shardOf(key, 12)] === 2) ?? "";
     await assertRejects(() => witness.get(lost, { timeoutMs: 1_000, consistency: "stale" }), ClerkError);
@@ -156,7 +156,7 @@ Deno.test("shards: if the restored controller has lost a group's join, that grou
     await simulation.sleep(1_000);
     assertStringIncludes(
       world.server("g3-1")?.groupStatus().problem ?? "",
-      "changed before it had heard of this group",
+      "accepted a change before it had heard of this group",
     );
   });
 });

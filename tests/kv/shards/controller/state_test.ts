@@ -211,7 +211,7 @@ Deno.test("controller: after a restore it accepts changes once all groups have a
   const original = new Controller([first, both], false);
   assertEquals([refusalOf(original, change), original.state.nextStep(0)], [null, null]);
   const restored = new Controller([first, both]);
-  assertStringIncludes(refusalOf(restored, change) ?? "", "unavailable: this controller continues an older one");
+  assertStringIncludes(refusalOf(restored, change) ?? "", "unavailable: this controller was restored or recovered");
   restored.advance();
   assertEquals(askingIn(String(restored.machine.state.store.read(questionKey).value)), "new");
   assertStringIncludes(refusalOf(restored, change) ?? "", "waiting for group 1, 2");

@@ -218,7 +218,7 @@ Deno.test("shards: the error of a multi-step call reports the call's total timeo
     const settling = messageOf(controller.settled(0, { timeoutMs }));
     await simulation.sleep(1_000);
     for (const name of world.controllerNames) world.kill(name);
-    const text = "Cannot find out who has the shards: no answer from the controller within 2000 ms";
+    const text = "Cannot find out which groups own the shards: no answer from the controller within 2000 ms";
     assertEquals(await settling, text);
     assertEquals(await messageOf(controller.join(world.groups(1), { timeoutMs })), text);
     assertEquals(await messageOf(world.clerk().get("key", { timeoutMs })), text);
