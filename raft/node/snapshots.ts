@@ -36,8 +36,8 @@ interface SnapshottedState {
 /** Minimum expected duration of a snapshot, in milliseconds. */
 const minExpectedMs = 100;
 /**
- * Delay, in milliseconds, before a snapshot that failed on a full disk is retried. While the log is short, the delay
- * doubles with each retry.
+ * Delay, in milliseconds, before a snapshot that failed on a full disk is retried. The delay doubles with each retry,
+ * unless the log is so long that its size alone makes a snapshot due.
  */
 const retryMs = 1000;
 const maxRetryMs = 10 * 60 * 1000;
@@ -49,11 +49,11 @@ const sliceMs = 5;
 /**
  * Takes the snapshots of one node, one at a time, and streams them to storage without blocking the event loop.
  *
- * A snapshot is due when the log on disk exceeds `maxRaftStateBytes`. Two rules prevent back-to-back snapshots when the
- * state is large or the limit is tiny. First, each snapshot must free at least half the limit. Second, each snapshot is
- * followed by a pause of twice its duration, unless the log has reached half its bound (see {@link LogPace}). Half the
- * bound is at least half the size of the state, so at most two bytes of snapshot are written for each byte of log. A
- * snapshot that becomes due during the pause is taken when the pause ends.
+ * A snapshot is due when the log on disk exceeds the limit `maxRaftStateBytes`. Two rules prevent back-to-back
+ * snapshots when the state is large or the limit is tiny. First, each snapshot must free at least half the limit.
+ * Second, each snapshot is followed by a pause of twice its duration, unless the log has reached half its bound (see
+ * {@link LogPace}). The bound is at least the size of the state, so even without pauses, at most two bytes of snapshot
+ * are written for each byte of log. A snapshot that becomes due during the pause is taken when the pause ends.
  *
  * When the state has shrunk substantially, two snapshots are taken, because storage keeps the newest two. The first is
  * taken immediately, and the second when the log reaches an eighth of the limit.
@@ -61,7 +61,10 @@ const sliceMs = 5;
 export class Snapshotter {
   readonly #machine: MachineContext;
   readonly #state: SnapshottedState;
-  /** The last indexes of the newest and the second newest snapshot on disk. #olderIndex never exceeds #savedIndex. */
+  /**
+   * The last log indexes covered by the newest and the second-newest snapshot on disk. #olderIndex never exceeds
+   * #savedIndex.
+   */
   #savedIndex: LogIndex = 0;
   #olderIndex: LogIndex = 0;
   #running: Promise<void> | null = null;
@@ -102,7 +105,7 @@ export class Snapshotter {
     await this.#running;
   }
 
-  /** Allows snapshots again after {@link hold}, when the state was replaced by a snapshot at `index`. */
+  /** Allows snapshots again after {@link hold}. Call it once the state has been replaced by a snapshot at `index`. */
   restored(index: LogIndex): void {
     this.#isHeld = false;
     this.#savedIndex = this.#olderIndex = index;
@@ -196,7 +199,7 @@ export class Snapshotter {
   }
 }
 
-/** Maximum bytes of a snapshot in one InstallSnapshot. */
+/** Maximum number of snapshot bytes in one InstallSnapshot message. */
 export const chunkBytes: number = 1024 * 1024;
 
 /** Maximum number of chunks waiting to be stored. Further chunks are dropped, and the leader sends them again. */
@@ -271,8 +274,9 @@ export class SnapshotExchange {
   }
 
   /**
-   * Pauses or resumes the storing of chunks, because a snapshot that is being restored must remain the newest stored
-   * one. Storing also pauses automatically when a snapshot is complete, until the node has processed it.
+   * Pauses or resumes the storing of chunks. Pausing is needed because a snapshot that is being restored must remain
+   * the newest stored snapshot. Storing also pauses automatically after the last chunk of a snapshot, until the node
+   * has processed that snapshot.
    */
   setPaused(paused: boolean): void {
     this.#paused = paused;
@@ -375,11 +379,11 @@ function isSameChunk(one: SnapshotSend | null | undefined, other: SnapshotSend):
   return one?.term === other.term && one.offset === other.offset && isSameEntry(one.snapshot.last, other.snapshot.last);
 }
 
-/** The bound is at least this many times `maxRaftState`, however small the state is. */
+/** The log bound is at least this many times `maxRaftState`, however small the state is. */
 const boundFactor = 4;
 /** Minimum log bound. It exceeds the space needed for the hard state and any configuration. */
 const minBoundBytes = 4096;
-/** A follower's log may reach this many times the bound. */
+/** A follower's log may grow to this many times the log bound. */
 const followerFactor = 2;
 
 /** Returns the upper bound on the log size, in bytes. */
@@ -416,17 +420,17 @@ interface SnapshotPace {
  *
  *     leader:    log <= bound + one command
  *     follower:  log <= 2 bound + one AppendEntries + the leader's uncommitted entries
- *     directory: 3 S + urgent + bound + two segments of the log, which reaches back to the older of two snapshots
+ *     directory: 3 S + urgent + bound + two log segments (the log reaches back to the older of the two snapshots)
  *
  * Once the log exceeds `urgent`, snapshots are taken without a pause between them, and a leader limits the rate at
  * which it appends commands to:
  *
  *     d log / dt = (bound - log) / duration of the snapshot
  *
- * A snapshot that takes as long as the previous snapshot leaves a third of the headroom unused. If it takes longer,
- * commands are throttled progressively, but never stopped abruptly. Excess commands are queued in order. Accepted
- * commands are still replicated, written and applied, and reads and heartbeats continue. Throttling also gives the
- * snapshot time to finish.
+ * If a snapshot takes as long as the previous one, a third of the headroom (bound - log) is still unused when it ends.
+ * If it takes longer, commands are throttled progressively, but never stopped abruptly. Excess commands are queued in
+ * order. Accepted commands are still replicated, written and applied, and reads and heartbeats continue. Throttling
+ * also gives the snapshot time to finish.
  *
  * A follower normally accepts all entries that its leader has accepted. If the follower's snapshots take far longer
  * than the leader's, the follower's log reaches twice the bound. The follower then drops entries as if they were lost
@@ -440,7 +444,7 @@ export class LogPace implements LogQuota {
   readonly #snapshots: SnapshotPace;
   /** Bytes that may be appended beyond `urgent`. Negative after a command that exceeded the credit. */
   #creditBytes = 0;
-  /** Whether the log was beyond `urgent` at the last call of {@link bytes}, and the time of that call. */
+  /** Whether the log was beyond `urgent` at the last call of {@link bytes}. #lastMs is the time of that call. */
   #isPaced = false;
   #lastMs: number;
 

@@ -13,8 +13,8 @@
  *
  * Format version 1 can still be read. It has no digests, so the machine's bytes begin at offset 25.
  *
- * Integers up to 2^53 are exact in a big-endian float64. The index and term repeat the snapshot's metadata, so that a
- * snapshot file with a wrong name is detected before it is applied. The storage layer adds the checksums.
+ * Integers up to 2^53 are exact in a big-endian float64. The index and term duplicate those in the snapshot's metadata,
+ * so that a misnamed snapshot file is detected before it is applied. The storage layer adds the checksums.
  *
  * @module
  */
@@ -43,7 +43,8 @@ export interface SnapshotSource {
 }
 
 /**
- * Returns a view that yields `slices`, or nothing if it was released before reading started. `slices` is iterated once.
+ * Returns a view that yields `slices`. If the view is released before reading starts, it yields nothing. `slices` is
+ * iterated once.
  */
 export function sourceOf(slices: Iterable<Uint8Array>): SnapshotSource {
   let held: Iterable<Uint8Array> | null = slices;
@@ -97,9 +98,10 @@ export interface StateMachine<Command, Result, Query = never, Answer = never> {
   query?(query: Query): Answer;
   /**
    * Returns a 32-bit digest of the whole state. Replicas with equal states must return equal digests. This method is
-   * called every 256 entries and at each snapshot, so update the digest incrementally to keep the call cheap. It lets
-   * replicas detect promptly that their states differ. Without it, they detect only different results. A restored state
-   * must have the same digest as when the snapshot was taken, even on a node that runs another version of the machine.
+   * called every 256 entries and at each snapshot, so update the digest incrementally to keep the call cheap. The
+   * digest lets replicas detect promptly that their states differ. Without it, they notice a difference only when a
+   * command returns different results. A restored state must have the same digest as when the snapshot was taken, even
+   * on a node that runs another version of the machine.
    */
   digest?(): number;
   /**
@@ -123,13 +125,16 @@ export interface StateMachine<Command, Result, Query = never, Answer = never> {
   /** Returns the size of the state, for metrics. */
   figures?(): StateFigures;
   /**
-   * Returns a 32-bit digest of a result. Implement it if you can do so more cheaply than the default, which hashes each
-   * property.
+   * Returns a 32-bit digest of a result. Implement this method if you can compute a digest more cheaply than the
+   * default implementation, which hashes each property.
    */
   digestOfResult?(result: Result): number;
   /** Takes a consistent view of the whole current state. */
   snapshot(): SnapshotSource;
-  /** Replaces the whole state with that of a snapshot. Chunk boundaries may differ from those that were written. */
+  /**
+   * Replaces the whole state with that of a snapshot. The bytes may be split into chunks differently than when they
+   * were written.
+   */
   restore(chunks: AsyncIterable<Uint8Array>): Promise<void>;
 }
 
@@ -160,7 +165,7 @@ export interface SnapshotHeader {
   readonly applied: EntryId;
   /** The replica's digest as of that entry, an integer in [0, 2^32); null if it is not known. */
   readonly replicaDigest: number | null;
-  /** The machine's digest of the state in the snapshot, an integer in [0, 2^32); null if it has none. */
+  /** The machine's digest of the state in the snapshot, an integer in [0, 2^32); null if there is no digest. */
   readonly machineDigest: number | null;
 }
 
@@ -189,7 +194,7 @@ function headerBytesOf(version: number): number {
   const bytes = headerBytes[version];
   if (bytes !== undefined) return bytes;
   throw new SnapshotFormatError(
-    `Cannot restore snapshot: its format has version ${version}, this program supports versions 1 to ${formatVersion}`,
+    `Cannot restore snapshot: it has format version ${version}, but this program supports 1 to ${formatVersion}`,
   );
 }
 

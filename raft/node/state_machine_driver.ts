@@ -109,8 +109,8 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
   }
 
   /**
-   * Replaces the machine's state with a stored snapshot. Callers whose entries the snapshot covers get an unknown
-   * outcome.
+   * Replaces the machine's state with a stored snapshot. If the snapshot covers the entry of a waiting caller, that
+   * caller is told that the outcome is unknown.
    */
   async restore(snapshot: SnapshotMeta, chunks: AsyncIterable<Uint8Array>): Promise<void> {
     this.#isRestoring = true;
@@ -150,7 +150,7 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
     return machine.query(query);
   }
 
-  /** Takes a consistent view of the current state, with the header of a snapshot. */
+  /** Takes a consistent view of the current state, and creates the snapshot header for it. */
   view(): SnapshotView {
     const { machine, node } = this.#options;
     const snapshot = node().snapshotMetaAt(this.#appliedIndex);
@@ -211,7 +211,10 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
     node().reachedDigest(index, digest.word);
   }
 
-  /** Continues from a snapshot's digests. Throws if the restored state differs from the one in the snapshot. */
+  /**
+   * Resumes the replica's digest from a snapshot header. Throws if the restored state differs from the snapshotted
+   * state.
+   */
   #restoreDigest({ applied, replicaDigest, machineDigest }: SnapshotHeader): void {
     const { machine } = this.#options;
     const hasDigest = machine.digest !== undefined;
@@ -220,7 +223,7 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
     if (machineDigest === null || restored === null || machineDigest === restored) return;
     throw new SnapshotFormatError(
       `Cannot restore snapshot of index ${applied.index}, term ${applied.term}: the state machine's digest was ` +
-        `${machineDigest} when it was taken, and is ${restored} now: the state differs`,
+        `${machineDigest} when the snapshot was taken, and is ${restored} now: the state differs`,
     );
   }
 }

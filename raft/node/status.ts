@@ -9,7 +9,8 @@ import type { StorageStatus } from "../storage/storage.ts";
 
 /**
  * The lifecycle state of a node. A failed node has hit a broken invariant or a disk failure. A diverged node's state
- * differs, or may differ, from that of the other replicas. Neither sends any message until it is restarted.
+ * differs, or may differ, from that of the other replicas. A failed or diverged node sends no messages until it is
+ * restarted.
  */
 export type NodeState = "running" | "stopped" | "failed" | "diverged";
 

@@ -46,8 +46,8 @@ export class Ticker {
   }
 
   /**
-   * Whether the timer is late by more than half a tick. The event loop then has not reached its timers, and more
-   * microtasks would delay it further.
+   * Whether the timer is late by more than half a tick. If so, the event loop has not had a chance to run its timers,
+   * and more microtasks would delay them further.
    */
   isOverdue(): boolean {
     return this.#timer !== null && this.#clock.monotonicMs() > this.#wakeMs + this.#tickMs / 2;

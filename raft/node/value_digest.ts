@@ -1,6 +1,6 @@
 /**
- * A digest of any result of a state machine. Equal values have equal digests on every node. Different values have different
- * digests, except with a probability of about 2^-32.
+ * Computes a digest of an arbitrary state machine result. Equal values have equal digests on every node. Different
+ * values have different digests, except with a probability of about 2^-32.
  *
  * The digest covers numbers, strings, booleans, bigints, null and undefined, bytes, dates, arrays, maps, sets and the
  * enumerable properties of other objects. It ignores the order of properties and of the items in maps and sets. It does
@@ -96,8 +96,8 @@ function digestOfArray(items: readonly unknown[], depth: number): number {
 }
 
 /**
- * Sums the items' digests, to be independent of their order. Each digest is finalized first, so that swapping values
- * between items changes the sum.
+ * Sums the items' digests, so that the result does not depend on their order. Each digest is finalized first, so that
+ * swapping values between items changes the sum.
  */
 function digestOfItems(items: ReadonlyMap<unknown, unknown> | ReadonlySet<unknown>, depth: number): number {
   let sum = mixWord(seeds.object, items.size);

@@ -20,15 +20,15 @@ export interface Clock {
   /** Wall-clock time in whole milliseconds since the Unix epoch. It may jump forwards or backwards. */
   wallMs(): number;
   /**
-   * Receives the cluster time of the replicated state. A clock that implements this method continues its wall-clock
-   * time from that value.
+   * Called with the cluster time of the replicated state. A clock that implements this method uses that value as the
+   * base for its wall-clock time.
    */
   follow?(wallMs: number): void;
   /** Calls `callback` once, `delayMs` from now or later. */
   after(delayMs: number, callback: () => void): Timer;
 }
 
-/** Resolves after `delayMs`; rejects with the signal's reason when it is aborted first. */
+/** Resolves after `delayMs`. If `signal` is aborted before then, rejects with the signal's reason. */
 export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
     if (signal?.aborted) return reject(signal.reason);
@@ -72,8 +72,9 @@ function unref(handle: unknown): void {
 }
 
 /**
- * A single timer that runs all periodic checks with the same period. Wake-ups dominate the CPU cost of an idle
- * connection. Even with a thousand busy clients, separate timers would account for a sixth of the CPU time.
+ * A single timer shared by all periodic checks that have the same period. Sharing matters because wake-ups dominate the
+ * CPU cost of an idle connection. Even with a thousand busy clients, separate timers would account for a sixth of the
+ * CPU time.
  */
 export class SharedTimer {
   static readonly #all = new WeakMap<Clock, Map<string, SharedTimer>>();
@@ -90,7 +91,9 @@ export class SharedTimer {
     this.#keepsAlive = keepsAlive;
   }
 
-  /** Returns the timer for a period. With "ref", it keeps the process alive while a check is registered. */
+  /**
+   * Returns the timer for a period. If `kind` is "ref", the timer keeps the process alive while a check is registered.
+   */
   static of(clock: Clock, periodMs: number, kind: "ref" | "unref"): SharedTimer {
     const timers = this.#all.get(clock) ?? new Map<string, SharedTimer>();
     this.#all.set(clock, timers);

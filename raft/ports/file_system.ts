@@ -23,8 +23,8 @@ export interface StorageFile {
    */
   identity(): Promise<string>;
   /**
-   * Returns the {@link identity} that is used when less file metadata is available. A node may have recorded that
-   * identity before an upgrade made more metadata available.
+   * Returns the fallback {@link identity}, which is used if the file's creation time is unavailable. A node may have
+   * recorded the fallback identity before an upgrade made the creation time available.
    */
   formerIdentity?(): Promise<string>;
   /** Releases the file. */
@@ -33,7 +33,7 @@ export interface StorageFile {
 
 /** Options of {@link FileSystem.open}. */
 export interface FileOptions {
-  /** Creates an empty file (mode 0600), and fails if the name exists. */
+  /** Creates an empty file (mode 0600), and fails if the file already exists. */
   readonly create?: boolean;
   /**
    * Marks the file as latency-critical, which means that clients wait for each write. Writes to such a file may block
@@ -56,7 +56,7 @@ export interface DirectoryLock {
   [Symbol.dispose](): void;
 }
 
-/** The files below one data directory. Names are plain file names; there are no subdirectories. */
+/** The files in one data directory. Names are plain file names; there are no subdirectories. */
 export interface FileSystem {
   /** The directory, for error messages. */
   readonly directory: string;
@@ -68,13 +68,13 @@ export interface FileSystem {
   list(): Promise<string[]>;
   /** Opens a file. */
   open(name: string, options?: FileOptions): Promise<StorageFile>;
-  /** Renames a file, and replaces any file with the new name. Durable after {@link syncDirectory}. */
+  /** Renames a file. If `to` exists, it is overwritten. Durable after {@link syncDirectory}. */
   rename(from: string, to: string): Promise<void>;
   /** Deletes a file. Durable after {@link syncDirectory}. */
   remove(name: string): Promise<void>;
   /** Makes creations, renames and removals durable. */
   syncDirectory(): Promise<void>;
-  /** Returns size and free space of the directory's disk; null if they are unknown. */
+  /** Returns the size and free space of the directory's disk; null if they are unknown. */
   room?(): Promise<DiskRoom | null>;
   /**
    * Returns whether the directory was deleted after it was locked. Writes to open files then still succeed, but the
@@ -85,7 +85,7 @@ export interface FileSystem {
 
 /** Kinds of {@link StorageError}. */
 export type StorageErrorCode =
-  /** Another process, or another part of this one, has the directory open. */
+  /** Another process, or another part of this process, has the directory open. */
   | "locked"
   /** The directory belongs to another cluster or to another node. */
   | "foreign"
@@ -141,7 +141,7 @@ export function corruptError(directory: string, file: string, offset: number, fo
   return new StorageError(
     "corrupt",
     `Cannot open data directory ${directory}: ${file} is damaged at offset ${offset}: ${found}. Nothing was changed. ` +
-      `See what is left with: balsa disk inspect ${directory}`,
+      `To see what data is left, run: balsa disk inspect ${directory}`,
     undefined,
     { file, offset, found },
   );

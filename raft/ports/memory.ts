@@ -16,7 +16,7 @@ import {
   type SocketHandler,
 } from "./network.ts";
 
-/** Files consist of blocks of this size, so that appending copies nothing, and gaps take no memory. */
+/** Files consist of blocks of this size, so that appending copies no existing data and gaps take no memory. */
 const blockBytes = 64 * 1024;
 
 /** A file's content, which all its open handles share, even after the file is deleted. */
@@ -116,7 +116,7 @@ class MemoryFile implements StorageFile {
   }
 }
 
-/** Files in memory. One object is one directory. */
+/** Files in memory. Each instance represents one directory. */
 export class MemoryFileSystem implements FileSystem {
   /** See {@link FileSystem.directory}. */
   readonly directory: string;
@@ -136,7 +136,7 @@ export class MemoryFileSystem implements FileSystem {
   /** See {@link FileSystem.lock}. */
   lock(): Promise<DirectoryLock> {
     if (this.#isLocked) {
-      const text = `Cannot open data directory ${this.directory}: held by process ${process.pid}, which is this one`;
+      const text = `Cannot open data directory ${this.directory}: held by process ${process.pid} (this process)`;
       return Promise.reject(new Error(`${text}; stop the node that holds it or use another directory`));
     }
     this.#isLocked = true;
@@ -207,7 +207,7 @@ class MemorySocket implements Socket {
   #isPaused = false;
   #arrivals: Arrival[] = [];
   #isDelivering = false;
-  /** Bytes sent that the other end has not received. */
+  /** Number of bytes that this end has sent and the other end has not received yet. */
   #queuedBytes = 0;
 
   constructor(remoteAddress: string) {
@@ -256,7 +256,7 @@ class MemorySocket implements Socket {
   }
 
   get #other(): MemorySocket {
-    if (this.#peer === null) throw new Error("Cannot use a socket without another end");
+    if (this.#peer === null) throw new Error("Cannot use a socket that has no peer");
     return this.#peer;
   }
 
@@ -272,7 +272,7 @@ class MemorySocket implements Socket {
     this.#arrivals = this.#arrivals.filter(({ kind }) => kind === "closed");
   }
 
-  /** The other end has received `count` bytes. */
+  /** Records that the other end has received `count` bytes. */
   #received(count: number): void {
     this.#queuedBytes -= count;
   }

@@ -26,7 +26,10 @@ export interface SocketHandler {
 export interface Socket {
   /** The address of the other side, for use in log and error messages. */
   readonly remoteAddress: string;
-  /** Whether the peer has a client certificate, and so must not act as a node. Absent without TLS. */
+  /**
+   * Whether the peer's certificate is only a client certificate, so that the peer must not act as a node. Absent
+   * without TLS.
+   */
   readonly isOnlyClient?: boolean | undefined;
   /** Bytes accepted by {@link write} and not yet taken by the operating system. */
   readonly queuedBytes: number;
@@ -55,7 +58,7 @@ export interface Listener {
 
 /**
  * Called when a connection without a valid certificate is refused; `reason` is a sentence fragment. Returns the bytes
- * to send before the connection is closed, if any; the peer may be unable to read them.
+ * to send before the connection is closed, or an empty array to send nothing. The peer may be unable to read them.
  */
 export type Refuse = (remoteAddress: string, reason: string) => Uint8Array;
 
@@ -114,7 +117,10 @@ export function formatAddress({ hostname, port }: Address): string {
   return hostname.includes(":") ? `[${hostname}]:${port}` : `${hostname}:${port}`;
 }
 
-/** Whether a host means all interfaces of a machine, which works for listening but not for connecting. */
+/**
+ * Whether `hostname` stands for all interfaces of a machine. Such an address works for listening but not for
+ * connecting.
+ */
 export function isUnspecified(hostname: string): boolean {
   return hostname === "0.0.0.0" || hostname === "::";
 }
@@ -139,7 +145,7 @@ export function connectError(address: string, error: unknown): Error {
 export function describeSocketError(error: unknown): string {
   if (codeOf(error) === "ECONNREFUSED") return "connection refused: nothing listens there";
   if (codeOf(error) === "ECONNRESET") return "connection reset by the other side";
-  // Node throws this, with an empty message, when a name resolves to several addresses.
+  // Node throws an AggregateError with an empty message if a name resolves to several addresses and all of them fail.
   if (error instanceof AggregateError) return [...new Set(error.errors.map(describeSocketError))].join("; ");
   return (error instanceof Error ? error.message || String(codeOf(error) ?? error.name) : "") || String(error);
 }

@@ -5,8 +5,8 @@
  * long as a write to a fast disk. In one measurement, a 512-byte append with fdatasync took 0.11 ms as a blocking call
  * and 0.20 ms as an asynchronous call.
  *
- * - `sync` blocks if recent fsyncs were fast and few bytes are unsynced, in this file and all others. Otherwise it is
- *   asynchronous. So a disk that becomes slow blocks the event loop only once.
+ * - `sync` blocks if recent fsyncs were fast and there are few unsynced bytes, both in this file and in all others.
+ *   Otherwise it is asynchronous. So a disk that becomes slow blocks the event loop only once.
  * - Small reads and writes block, and go straight to the page cache; large ones are asynchronous.
  *
  * @module
@@ -184,7 +184,7 @@ class RealFile implements StorageFile {
   }
 }
 
-/** The files below a directory of this machine. */
+/** The files in a directory on this machine. */
 export class RealFileSystem implements FileSystem {
   /** The directory, as it was given. */
   readonly directory: string;
@@ -332,7 +332,10 @@ export async function whyNotWritable(path: string, existing: string): Promise<st
   return await fs.promises.access(existing, W_OK | X_OK).then(() => null, messageOf);
 }
 
-/** Error codes of file systems that cannot sync a directory: shared folders of virtual machines, CIFS, SMB on macOS. */
+/**
+ * Error codes from file systems that cannot sync a directory, such as shared folders of virtual machines, CIFS, and SMB
+ * on macOS.
+ */
 const noSyncCodes: ReadonlySet<unknown> = new Set(["EINVAL", "ENOTSUP", "EOPNOTSUPP"]);
 
 /** The file system does not support fsync on directories, so file names cannot be made durable. */
@@ -348,7 +351,7 @@ async function syncDirectory(path: string): Promise<void> {
     if (!(error instanceof Error && "code" in error && noSyncCodes.has(error.code))) throw error;
     const problem =
       `Cannot keep data in ${path}: its file system cannot sync directories, so files may be gone after a power cut`;
-    throw new NoDirectorySyncError("io", `${problem}. Choose a directory on a disk of this machine.`, error);
+    throw new NoDirectorySyncError("io", `${problem}. Choose a directory on a local disk.`, error);
   } finally {
     fs.closeSync(directory);
   }
@@ -372,7 +375,7 @@ function reasonOf(error: unknown): string {
 
 /** Flags of `open` on macOS: O_EXLOCK and O_NONBLOCK. */
 const macExclusive = 0x20 | 0x4;
-/** Flag of `open` on Windows, libuv's UV_FS_O_EXLOCK: no other process can open the file. */
+/** The flag of `open` on Windows that keeps other processes from opening the file (libuv's UV_FS_O_EXLOCK). */
 const windowsExclusive = 0x1000_0000;
 /** Errors of `open` when another process has the lock. */
 const heldCodes: ReadonlySet<unknown> = new Set(["EAGAIN", "EWOULDBLOCK", "EBUSY"]);
@@ -383,10 +386,10 @@ export function isHeld(error: unknown): boolean {
 }
 
 /**
- * Locks an existing file and replaces its content with `text`. Returns null if the file is already locked. The operating system
- * releases the lock when the process exits.
+ * Locks an existing file and replaces its content with `text`. Returns null if the file is already locked. The
+ * operating system releases the lock when the process exits.
  *
- * Deno, Node and Bun acquire the same lock in different ways, so each of them respects the locks of the others:
+ * Deno, Node and Bun use different means, but all acquire the same lock, so each respects the locks of the others:
  *
  * - Deno has an API for file locks.
  * - Node and Bun have no such API. On macOS and Windows they can lock a file when they open it.
@@ -437,13 +440,17 @@ function flock(file: number): Promise<boolean> {
   return new Promise((resolve, reject) => {
     const command = spawn("flock", ["-n", "0"], { stdio: [file, "ignore", "ignore"] });
     command.once("error", (error) => {
-      reject(new Error("the command `flock`, which locks it, cannot be run; install util-linux", { cause: error }));
+      reject(new Error("cannot run the command `flock` to acquire the lock; install util-linux", { cause: error }));
     });
     // Exit code 1 means that another process holds the lock; other codes are errors, such as a file system without
     // locks.
     command.once("close", (code) => {
       if (code === 0 || code === 1) return resolve(code === 0);
-      reject(new Error(`the command \`flock\` cannot lock it (exit code ${code}); is it on a network file system?`));
+      reject(
+        new Error(
+          `the command \`flock\` cannot acquire the lock (exit code ${code}); is the file on a network file system?`,
+        ),
+      );
     });
   });
 }

@@ -110,7 +110,7 @@ class DenoListener implements Listener {
   }
 }
 
-/** How long `close` with `flush` waits for queued bytes to be written, and then for the other side to close. */
+/** Timeouts of `close` with `flush`: first for the queued bytes to be written, then for the other side to close. */
 const flushTimeoutMs = 5_000;
 const lingerTimeoutMs = 1_000;
 
@@ -192,8 +192,8 @@ abstract class RuntimeSocket implements Socket {
   }
 
   /**
-   * Discards input until the other side closes, too. Closing with unread input would make the kernel send a reset, which can destroy
-   * the last bytes before the other side has read them.
+   * Discards input until the other side closes, too. Closing with unread input would make the kernel send a reset,
+   * which can destroy the last bytes that this side sent before the other side has read them.
    */
   #linger(): void {
     clearTimeout(this.#endTimer);
@@ -242,7 +242,7 @@ class DenoSocket extends RuntimeSocket {
     try {
       while (this.state !== "closed") {
         const count = await this.#connection.read(buffer);
-        // A read may have been in progress when the owner paused.
+        // A read may have been in progress when the owner paused the socket.
         while (this.#isPaused && this.state === "open") await new Promise<void>((wake) => this.#resume = wake);
         if (count === null) {
           this.#isFinished = this.state === "open";

@@ -1,6 +1,6 @@
 /**
  * Internal thresholds, such as the size of a batch, a chunk or a history. Some code runs only when a threshold is
- * exceeded, which takes a load that tests rarely reach. The simulator therefore shrinks thresholds at random, as
+ * exceeded, and tests rarely generate enough load for that. The simulator therefore shrinks thresholds at random, as
  * FoundationDB does with its knobs.
  *
  * The values are global to the process, so all simulated nodes agree on them. Limits that users can observe, such as

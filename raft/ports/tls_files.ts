@@ -11,7 +11,10 @@ import { createSecureContext, type SecureContext } from "node:tls";
 
 /** Files for TLS, all in PEM format. */
 export interface TlsOptions {
-  /** Path of the certificate, which names its hosts. Intermediate certificates, if any, follow in the same file. */
+  /**
+   * Path of the certificate. A node's certificate lists the node's host names. Intermediate certificates, if any,
+   * follow in the same file.
+   */
   readonly cert: string;
   /** Path of the certificate's private key. */
   readonly key: string;
@@ -32,8 +35,8 @@ export interface Authority {
   /** The key that verifies its signatures. */
   readonly publicKey: KeyObject;
   /**
-   * Caches the fingerprints of certificates whose signature is verified, because verification costs half as much as a
-   * handshake.
+   * Fingerprints of the certificates whose signatures have already been verified. They are cached because verification
+   * costs half as much as a handshake.
    */
   readonly signed: Set<string>;
 }
@@ -57,7 +60,10 @@ export class TlsFiles {
   #contents: TlsContents;
   #state: string;
 
-  /** Reads the files. Throws a {@link TlsFilesError}. `onProblem` is called when changed files cannot be used. */
+  /**
+   * Reads the files, and throws a {@link TlsFilesError} if they are unusable. `onProblem` is called if the files later
+   * change and become unusable.
+   */
   constructor(paths: TlsOptions, onProblem: (problem: string) => void = () => {}) {
     this.#paths = paths;
     this.#onProblem = onProblem;
@@ -102,7 +108,11 @@ function read(paths: TlsOptions): TlsContents {
   const ca = readBlocks("authority's certificate", paths.ca, /^CERTIFICATE$/);
   const certificate = parse(paths.cert, "a certificate in PEM format", () => new X509Certificate(cert[0] ?? ""));
   const privateKey = parse(paths.key, "a private key in PEM format without a passphrase", () => createPrivateKey(key));
-  const isPair = parse(paths.key, "a key for certificates", () => certificate.checkPrivateKey(privateKey));
+  const isPair = parse(
+    paths.key,
+    "a key that can be used with a certificate",
+    () => certificate.checkPrivateKey(privateKey),
+  );
   if (!isPair) {
     throw new TlsFilesError(`Cannot use ${paths.cert} with ${paths.key}: the key belongs to another certificate`);
   }
@@ -136,8 +146,8 @@ export function certificateExpiryOf({ cert, ca }: TlsOptions): CertificateExpiry
       // During a CA rotation, the file also contains the old CA.
       Math.max(...authorities),
     );
-    // Warn later about short-lived certificates, so that a renewal every few weeks does not cause a warning each time.
-    // Always warn at least two days before expiry.
+    // The shorter a certificate's lifetime, the closer to expiry the warning starts, so that a certificate that is
+    // renewed every few weeks does not cause a warning each time. Always warn at least two days before expiry.
     const lifetimeMs = endMs - own.validFromDate.getTime();
     return { expiresMs: endMs, warnMs: endMs - Math.max(2 * dayMs, Math.min(30 * dayMs, lifetimeMs / 4)) };
   } catch {
@@ -152,7 +162,8 @@ function certificatesIn(path: string): X509Certificate[] {
 
 /**
  * Returns the PEM blocks of one kind. Certificates copied from mail, web pages or Windows may have text around the
- * blocks, blank or indented lines, or be UTF-16. So only the blocks themselves are validated and used.
+ * blocks, may contain blank or indented lines, or may be encoded as UTF-16. So only the blocks themselves are validated
+ * and used.
  */
 function readBlocks(what: string, path: string, kind: RegExp): string[] {
   // PEM is ASCII, so dropping the zero bytes converts it from UTF-16.
@@ -170,7 +181,7 @@ function readBytes(what: string, path: string): Uint8Array {
   } catch (error) {
     const isMissing = error instanceof Error && "code" in error && error.code === "ENOENT";
     const reason = isMissing
-      ? "there is no such file; balsa tls init makes one"
+      ? "there is no such file; create it with balsa tls init"
       : `${error instanceof Error ? error.message : error}; give a file that this user may read`;
     throw new TlsFilesError(`Cannot read the ${what} ${path}: ${reason}`, { cause: error });
   }
@@ -192,7 +203,7 @@ function authoritiesOf(path: string, blocks: readonly string[]): Authority[] {
       throw new TlsFilesError(
         `Cannot use ${path}: the certificate of ${
           nameIn(certificate.subject)
-        } is not an authority's; give the file of the ` +
+        } is not a CA certificate; give the file of the ` +
           "authority that signs the cluster's certificates",
       );
     }
@@ -205,10 +216,10 @@ function authoritiesOf(path: string, blocks: readonly string[]): Authority[] {
 
 /** Returns why a certificate is not currently valid, as a sentence fragment; null if it is valid. */
 export function problemOf(certificate: X509Certificate): string | null {
-  if (!isVersion3(certificate.raw)) return "is of X.509 version 1; make one with extensions, as docs/tls.md shows";
+  if (!isVersion3(certificate.raw)) return "uses X.509 version 1; recreate it with extensions, as docs/tls.md shows";
   const { validFromDate, validToDate } = certificate;
   if (Date.now() > validToDate.getTime()) return `expired on ${dayOf(validToDate)}; renew it`;
-  if (Date.now() < validFromDate.getTime()) return `is valid from ${dayOf(validFromDate)} on; is a clock wrong?`;
+  if (Date.now() < validFromDate.getTime()) return `is not valid until ${dayOf(validFromDate)}; is a clock wrong?`;
   return null;
 }
 

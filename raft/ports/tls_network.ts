@@ -36,7 +36,7 @@ const maxSilent = 1_024;
  */
 const maxHandshakes = 1_024;
 
-/** The first byte of a TLS handshake. Without TLS, a client's first frame begins with 0. */
+/** The first byte of a TLS handshake. Without TLS, a client's first frame begins with the byte 0. */
 const handshakeByte = 0x16;
 
 /** Adds TLS to another network. */
@@ -44,12 +44,15 @@ export class TlsNetwork implements Network {
   readonly #network: Network;
   readonly #files: TlsFiles;
 
-  /** Reads the files. Throws a `TlsFilesError`. `onProblem` is called when changed files cannot be used. */
+  /**
+   * Reads the files, and throws a `TlsFilesError` if they are unusable. `onProblem` is called if the files later change
+   * and become unusable.
+   */
   constructor(network: Network, tls: TlsOptions, onProblem?: (problem: string) => void) {
     if (isDenoBefore("2.8") || globalThis.Deno?.version.deno === "2.8.3") {
       // In these versions, `node:tls` either never completes a handshake on a stream or loses bytes.
-      const found = `the TLS of Deno ${Deno.version.deno} does not work with them`;
-      throw new TlsFilesError(`Cannot use certificates: ${found}; run deno upgrade, to 2.9 or later`);
+      const found = `the TLS support in Deno ${Deno.version.deno} does not work with Balsa`;
+      throw new TlsFilesError(`Cannot use certificates: ${found}; run deno upgrade to get version 2.9 or later`);
     }
     this.#network = network;
     this.#files = new TlsFiles(tls, onProblem);
@@ -80,7 +83,7 @@ export class TlsNetwork implements Network {
       closed: (reason, isFinished) => below.socketClosed(reason, isFinished),
     });
     const { promise, resolve, reject } = Promise.withResolvers<void>();
-    // `verifyPeer` checks the library's result later, and reports the reason for a failure.
+    // `verifyPeer` checks the result of the library's verification later, and reports the reason for a failure.
     const trust = { rejectUnauthorized: false, checkServerIdentity: () => undefined };
     const tls = connect({ socket: below, host, secureContext, ...trust }, resolve);
     tls.on("error", reject);
@@ -246,7 +249,7 @@ export class EncryptedStream extends Duplex {
   /** Whether the other side has closed the connection without an error. */
   isFinished = false;
 
-  /** The caller must start `socket` in this turn. */
+  /** The caller must start `socket` in the same turn of the event loop. */
   constructor(socket: Socket) {
     super();
     this.socket = socket;
@@ -382,9 +385,10 @@ const maxIntermediates = 8;
  * Returns the peer's certificate if a trusted CA has signed it; otherwise the reason why it is invalid, as a sentence
  * fragment.
  *
- * `node:tls` verifies the certificate too, but has two gaps in Deno 2.9. If a certificate in the chain has X.509
- * version 1, it accepts a server by name alone, without checking signatures. And it authorizes a refused client that
- * resumes its session. So signatures and dates are checked again here, and version 1 is refused.
+ * `node:tls` verifies the certificate too, but its checks have two gaps in Deno 2.9. First, if a certificate in the
+ * chain has X.509 version 1, the library accepts a server by name alone, without checking signatures. Second, it
+ * authorizes a previously refused client if that client resumes its session. So signatures and dates are checked again
+ * here, and version 1 is refused.
  */
 export function verifyPeer(socket: TLSSocket, authorities: readonly Authority[]): X509Certificate | string {
   try {
@@ -425,7 +429,7 @@ export function problemOfHost(certificate: X509Certificate, hostname: string): s
   if (isUnspecified(hostname)) return null;
   if (namesHosts(certificate) && checkServerIdentity(hostname, certificate.toLegacyObject()) === undefined) return null;
   const names = (certificate.subjectAltName ?? "").replaceAll(/(DNS|IP Address):/g, "");
-  return `is for ${names === "" ? "no host" : names}, not for ${hostname}; make one that names ${hostname}`;
+  return `is for ${names === "" ? "no host" : names}, not for ${hostname}; create a certificate that names ${hostname}`;
 }
 
 /** Whether a certificate names hosts. Node certificates name hosts, and client certificates do not. */

@@ -8,7 +8,7 @@ import type { ObjectResult } from "./object_machine.ts";
 import { decodePlain, encodePlain } from "./state.ts";
 import type { ServiceCallOptions } from "../service/client/options.ts";
 
-/** The error of a command that threw. The state is unchanged. */
+/** Thrown to the caller when a command threw an error. The state is unchanged. */
 export class CommandError extends Error {
   /** The class name, for logs. */
   override readonly name = "CommandError";
@@ -47,7 +47,8 @@ export function callsOf<Commands>(
 ): ReplicatedCalls<Commands> {
   const call = async (name: string, argument: unknown, options: unknown): Promise<unknown> => {
     const encoded = encodePlain(argument, "argument") as Uint8Array;
-    // Ignore options that are not an object, because `numbers.map(app.call.add)` passes an index in their place.
+    // Ignore `options` unless it is an object, because `numbers.map(app.call.add)` passes an index as the second
+    // argument.
     const result = await execute(name, encoded, typeof options === "object" && options !== null ? options : {});
     if (result.kind === "done") return withPrototypes(decodePlain(result.value));
     const { message, code } = result;

@@ -4,8 +4,8 @@
  *
  *     code, [key, …] | null, …
  *
- * The keys are the path from the root of the state to the object that is written. Null means the same object as in the
- * previous write, even if that write belongs to another command.
+ * The keys are the path from the root of the state to the object that the write modifies. Null means the same object as
+ * in the previous write, even if that write belongs to another command.
  *
  * | code | what follows |
  * |---|---|
@@ -51,7 +51,7 @@ const checkCode = 9;
 
 /** One write. */
 export interface Change {
-  /** The state object that is written; null for a write that was derived from another change. */
+  /** The state object that the write modifies; null for a write that was derived from another change. */
   readonly container: object | null;
   /** One of {@link changeCodes}. */
   readonly code: number;
@@ -79,7 +79,7 @@ export function keysTo(place: Place): unknown[] {
 export interface ChangeWriter {
   /** Receives the writes. */
   readonly to: CborWriter;
-  /** The object of the last write; null if the next write needs an explicit path. */
+  /** The object that the last write modified; null if the next write needs an explicit path. */
   last: object | null;
 }
 
@@ -197,8 +197,8 @@ function hasSecond(code: number): boolean {
 }
 
 /**
- * Applies one write and returns a function that undoes it. Undoing a deletion puts the key last in the key order, which
- * happens identically on all replicas.
+ * Applies one write and returns a function that undoes it. Undoing a deletion reinserts the key at the end of the key
+ * order. This is harmless, because all replicas do the same.
  */
 function replay(code: number, target: unknown, first: unknown, second: unknown): () => void {
   if (Array.isArray(target)) return replayOnArray(code, target, first, second);
@@ -259,7 +259,7 @@ function mismatch(code: number, target: unknown): StateError {
 // gets the difference instead of the copy.
 
 const thresholds = defineThresholds("changes", {
-  /** Minimum number of entries for diffing. Smaller objects are written as a whole. */
+  /** Minimum number of entries that an object must have to be diffed. Smaller objects are written as a whole. */
   minCompared: { normal: 8, tiny: 1 },
 });
 

@@ -13,8 +13,8 @@
  * | 8 string with lone surrogates | its UTF-16 code units as bytes, little-endian |
  * | 9 large collection, in the state only | |
  *
- * Values that are equal, including the order of their keys, are encoded to the same bytes. The entries of large
- * collections are stored separately (see `state.ts`).
+ * Two values are encoded to the same bytes if they are equal and have their keys in the same order. The entries of
+ * large collections are stored separately (see `state.ts`).
  *
  * @module
  */
@@ -42,8 +42,8 @@ const kinds = {
 const scratch = new CborWriter();
 
 /**
- * Encodes a value as a byte string. The byte string allows the value to be nested as deeply as the state. Throws the
- * same errors as {@link copyPlain}.
+ * Encodes a value as a byte string. Inside a byte string, the value's nesting does not add to that of the enclosing
+ * CBOR message, so the value can be nested as deeply as the state. Throws the same errors as {@link copyPlain}.
  */
 export function encodePlain(value: unknown, what: string): CborValue {
   return encodeCopy(copyPlain(value, what));
@@ -156,7 +156,7 @@ export class PlainReader {
   readonly #reader: CborReader;
   readonly #large: LargeCollection[];
 
-  /** Takes the large collections of the values from `large`, in order. */
+  /** Whenever a value contains a large collection, the reader takes the next collection from `large`. */
   constructor(reader: CborReader, large: LargeCollection[]) {
     this.#reader = reader;
     this.#large = large;
@@ -172,7 +172,8 @@ export class PlainReader {
     }
     const count = reader.array() - 1;
     const kind = reader.unsigned();
-    // The innermost container may contain an encoded bigint or an invalid Date, which are arrays, too.
+    // The innermost container may contain a bigint or an invalid Date. These are also encoded as arrays, so they need
+    // extra depth.
     const isContainer = kind <= kinds.set;
     if (depth > (isContainer ? maxDepth : maxDepth + 1)) throw cannotDecode(`it is nested more than ${maxDepth} deep`);
     if (isContainer && kind !== kinds.array) return this.#readKeys(kind, count, depth);

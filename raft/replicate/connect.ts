@@ -45,8 +45,8 @@ export type ConnectOptions =
 export type Connected<App> = Pick<App, Extract<keyof App, "call" | "read" | "follow">> & AsyncDisposable;
 
 /**
- * Connects to a replicated state. `addresses` lists at least one node of the cluster, as `HOST:PORT`. The first call
- * opens a connection.
+ * Connects to a replicated state. `addresses` lists at least one node of the cluster, as `HOST:PORT`. The connection is
+ * opened on first use.
  */
 export function connect<App extends { readonly call: unknown }>(
   addresses: readonly string[],

@@ -1,8 +1,9 @@
 /**
- * Copies plain values, and rejects everything else with an error that includes the path. Copied objects have no
- * prototype, so `__proto__` and `constructor` are ordinary keys.
+ * Copies plain values. Any other value is rejected with an error that includes the path to that value. Copied objects
+ * have no prototype, so `__proto__` and `constructor` are ordinary keys.
  *
- * A command sees the state through proxies (`proxies.ts`). A proxy in a value is copied as its command sees it.
+ * A command sees the state through proxies (`proxies.ts`). If a value contains such a proxy, the copy gets the contents
+ * that the command sees through the proxy.
  *
  * @module
  */
@@ -40,8 +41,8 @@ export abstract class LargeCollection {
 
 /**
  * An object that the state stores without inspecting its properties. A command gets a copy, whose contents are written
- * back when the command succeeds. A proxy would not work, because the objects' own methods and the platform's functions
- * reject proxies.
+ * back when the command succeeds. A proxy would not work, because the methods of these objects and the platform's
+ * functions reject proxies.
  */
 export type Opaque = Date | Uint8Array | LargeCollection;
 
@@ -81,8 +82,8 @@ export function isSameOpaque(left: Opaque, right: object): boolean {
 export const maxDepth = 100;
 
 /**
- * Maximum number of properties, items and members in one copied value. Each takes up to two of the 65,536 items of a
- * CBOR array.
+ * Maximum number of properties, items and members in one copied value. A CBOR array holds at most 65,536 elements, and
+ * each property, item or member takes up to two of them.
  */
 export const maxCopied = 30_000;
 
@@ -100,7 +101,7 @@ export interface View {
 export interface ProxyInfo {
   /** The command or read that the proxy belongs to. */
   readonly view: View;
-  /** The object of the state. */
+  /** The state object behind the proxy. */
   readonly target: object;
 }
 
@@ -154,8 +155,8 @@ function proxyInfoOf(value: unknown): ProxyInfo | undefined {
 }
 
 /**
- * Returns an empty object of the same type as `value`. As exceptions, a returned Uint8Array already has the right
- * length, and a returned large collection already has its entries. Throws if the state cannot store the type.
+ * Returns an empty object of the same type as `value`. There are two exceptions: a returned Uint8Array already has the
+ * right length, and a returned large collection already has its entries. Throws if the state cannot store the type.
  */
 export function emptyLike(value: unknown, place: Place): object {
   if (typeof value !== "object" || value === null) throw cannotStore(place, `a ${typeof value}`);
@@ -190,9 +191,9 @@ function emptyLikeForeign(value: object, prototype: object): object | null {
 }
 
 /**
- * Returns a copy of `value` and the number of its properties, items and members. An object is copied into `empty`,
- * which comes from {@link emptyLike}. If `allowsGetters` is true, a getter is replaced by its current value. Otherwise
- * a getter is an error.
+ * Returns a copy of `value` and the number of its properties, items and members. If `value` is an object, it is copied
+ * into `empty`, which comes from {@link emptyLike}. If `allowsGetters` is true, a getter is replaced by its current
+ * value. Otherwise a getter is an error.
  */
 export function copyAt(
   value: unknown,

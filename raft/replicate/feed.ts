@@ -2,8 +2,8 @@
  * Publishes the changes of a node's state: to `follow()` iterators in the same process, and to `connect()` clients
  * (`feed_protocol.ts`).
  *
- * - The history is a gapless sequence of changes that ends at the current state. Both the history and each answer are
- *   limited in bytes and in items. The cost of an answer does not depend on the length of the history.
+ * - The history is a gapless sequence of changes that ends at the current state. The history and each answer have
+ *   limits on their bytes and on their items. The cost of an answer does not depend on the length of the history.
  * - A long-poll query gets the answer "none" only after the node has confirmed that it is up to date. So a lagging
  *   follower does not make a client reload the state.
  * - Only a query for id 0 starts a transfer of the whole state; see `transfers.ts`.
@@ -51,7 +51,7 @@ export class Feed implements Waiting<FeedQuery, FeedAnswer> {
   readonly #transfers: Transfers;
   /** The id of the state. */
   #id = 0;
-  /** The id of the state to which the first changes in {@link #history} apply. */
+  /** The id of the state just before the first item of {@link #history}. */
   #baseId = 0;
   /** Recent changes, oldest first. */
   #history: KeptChanges[] = [];
@@ -101,7 +101,10 @@ export class Feed implements Waiting<FeedQuery, FeedAnswer> {
     for (const waiting of [...this.#waiting]) this.#answer(waiting, this.answer(waiting.query));
   }
 
-  /** Whether the history without its first `count` changes exceeds the fraction `share` of its limits. */
+  /**
+   * Whether the history would still exceed the fraction `share` of its limits after its first `count` items are
+   * dropped.
+   */
   #exceeds(share: number, count: number): boolean {
     return this.#historyBytes > share * thresholds.historyBytes ||
       this.#history.length - count > share * thresholds.historyItems;
@@ -138,13 +141,13 @@ export class Feed implements Waiting<FeedQuery, FeedAnswer> {
     return { kind: "changes", isLast: at === this.#history.length, changes };
   }
 
-  /** See {@link Waiting}. An unknown id has no answer yet, because this node may be behind the client. */
+  /** See {@link Waiting}. A query for an unknown id is not answered yet, because this node may be behind the client. */
   look(query: FeedQuery): FeedAnswer | null {
     if (query.kind !== "since" || query.id === 0) return this.answer(query);
     return query.id === this.#id || !this.#positions.has(query.id) ? null : this.answer(query);
   }
 
-  /** See {@link Waiting}. The node is up to date by now, so an unknown id is answered without delay. */
+  /** See {@link Waiting}. The node is up to date by now, so a query for an unknown id is answered without delay. */
   wait(query: FeedQuery, waiter: Waiter<FeedAnswer>): boolean {
     if (this.#waiting.size >= thresholds.maxWaiting) {
       for (const one of this.#waiting) if (!one.waiter.isWanted()) this.#answer(one, null);

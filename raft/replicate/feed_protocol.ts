@@ -11,11 +11,12 @@
  * ```
  *
  * A state's id is the id of the log entry that last changed the state (`raft/service/server/changes_entry.ts`). The id
- * is random, so it identifies one state across all nodes of all clusters. The id 0 does not identify a state. It is
- * used after a command that ran on every node.
+ * is random, so it identifies one state across all nodes of all clusters. The id 0 does not identify a state. A state
+ * has id 0 after a command that every node ran itself (see `old_commands.ts`).
  *
- * Nodes of release 13b5482 number their transfers from 1 and send that number in place of the checksum. They answer an
- * unknown id with a first chunk. Clients of that release ignore the third field of the last chunk.
+ * Nodes of release 13b5482 number their transfers from 1 and send the transfer number in place of the checksum. They
+ * answer a query for an unknown id with the first chunk of a transfer. Clients of that release ignore the third field
+ * of the last chunk.
  *
  * @module
  */
@@ -59,7 +60,7 @@ export interface KeptChanges {
 /** An offset that is added to a checksum to distinguish it from a transfer id. */
 const checksumBase = 2 ** 32;
 
-/** Returns an upper bound for the encoded size of changes, with their id and length. */
+/** Returns an upper bound for the encoded size of a set of changes, including its id and length. */
 export function bytesOfChanges({ changes }: KeptChanges): number {
   return changes.length + 14;
 }

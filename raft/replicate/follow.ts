@@ -31,7 +31,7 @@ export class Follow<Answer> implements AsyncIterableIterator<Answer, undefined>,
   /** The last answer, encoded. */
   #last: string | null = null;
   #change: Promise<void> | null = null;
-  /** Settles with the last call of {@link next}, so that calls run one at a time. */
+  /** Settles when the latest call of {@link next} has finished, so that calls run one at a time. */
   #queue: Promise<unknown> = Promise.resolve();
 
   /**
@@ -95,8 +95,8 @@ export class Follow<Answer> implements AsyncIterableIterator<Answer, undefined>,
 }
 
 /**
- * Returns a string that identifies an answer. ReplicatedMaps are compared by digest, and collide with a probability of
- * 2^-32.
+ * Returns a string that identifies an answer. ReplicatedMaps are represented by their digests, which collide with a
+ * probability of 2^-32.
  */
 function fingerprintOf(answer: unknown): string {
   const maps: LargeCollection[] = [];

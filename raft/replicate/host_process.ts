@@ -1,13 +1,13 @@
 /**
- * Ties a node to the process that hosts it. This module detects a second start after a hot reload, and closes the node
- * when `deno serve` shuts down.
+ * Ties a node to the process that hosts it. This module detects when a hot reload starts the same node a second time.
+ * It also closes the node when `deno serve` shuts down.
  *
  * @module
  */
 import { StateError } from "./copy.ts";
 import type { NodeOptions } from "../embed/open.ts";
 
-/** The nodes of this process by data directory. Global, so that it survives a hot reload of this module. */
+/** The nodes of this process by data directory. The map is global, so that it survives a hot reload of this module. */
 const nodes: Map<string, string> = Reflect.get(globalThis, Symbol.for("balsa.nodes")) ?? new Map();
 Reflect.set(globalThis, Symbol.for("balsa.nodes"), nodes);
 
@@ -35,8 +35,9 @@ const gracePeriodMs = 500;
 const pollMs = 100;
 
 /**
- * Closes a node on SIGTERM if the program runs under `deno serve`, which closes its server and then waits until nothing
- * else is open. Under `deno run`, the signal terminates the process, or the program closes its nodes itself.
+ * Closes a node on SIGTERM if the program runs under `deno serve`. On that signal, `deno serve` closes its server and
+ * then waits until nothing else is open. Under `deno run`, the signal terminates the process, or the program closes its
+ * nodes itself.
  */
 export function closeWithServer(node: AsyncDisposable): void {
   if (typeof Deno === "undefined") return;

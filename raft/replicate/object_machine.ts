@@ -9,8 +9,8 @@
  * replicas replay its changes. Until all members support speculative execution (`raft/core/version.ts`), the log
  * contains the commands themselves, and every replica runs them ({@link ObjectMachine.apply}).
  *
- * The initial state is the first command in the log. If each node took it from its own program, a new version of the
- * program could start from a different state.
+ * The initial state is set by the first command in the log. If each node took the initial state from its own program, a
+ * new version of the program could start from a different state.
  *
  * @module
  */
@@ -34,7 +34,7 @@ import type {
 } from "../service/served_machine.ts";
 import { truncate, truncatedMessageOf } from "../encoding/truncate.ts";
 
-/** The context that a command receives, after the state and its argument. */
+/** The context that a command receives as its third parameter, after the state and the argument. */
 export interface ReplicatedContext {
   /** The cluster's time in milliseconds since the Unix epoch. Unlike `Date.now()`, it never goes back. */
   readonly clusterTimeMs: number;
@@ -59,7 +59,7 @@ export type CommandResult = string | number | bigint | boolean | null | undefine
 /** An object without the method `then`. */
 export type NotAPromise = object & { readonly then?: never };
 
-/** A command of the log. */
+/** A command as it is stored in the log. */
 export type ObjectCommand =
   | { readonly kind: "initialize"; readonly state: Uint8Array }
   | { readonly kind: "call"; readonly name: string; readonly argument: Uint8Array };
@@ -77,7 +77,7 @@ export type ObjectResult =
 /** Maximum size of the initial state, in bytes. The initial state must fit into one log entry. */
 const maxInitialBytes = 1024 * 1024;
 
-/** Returns why an initial state is rejected, or null. */
+/** Returns why an initial state is rejected, or null if it is accepted. */
 export function initialProblem(state: Uint8Array): string | null {
   return state.length <= maxInitialBytes ? null : tooLarge(state.length);
 }
@@ -155,7 +155,7 @@ export class ObjectMachine<State extends object>
       const value = this.state.run((state) => {
         const argument = decodePlain(command.argument);
         const returned = deterministic(() => run(state, argument, context));
-        // `PlainState.run` rejects the promise as a result, and handles its rejection.
+        // `PlainState.run` throws if the result is a promise, and suppresses any later rejection of that promise.
         if (returned instanceof Promise) return returned as never;
         return encodeResult(returned);
       });
@@ -220,7 +220,7 @@ export class ObjectMachine<State extends object>
       state.run((state) => {
         const context = { clusterTimeMs, random: Math.random };
         const returned = run.call(this.#commands, state, decodePlain(argument), context);
-        // `PlainState.run` rejects the promise as a result, and handles its rejection.
+        // `PlainState.run` throws if the result is a promise, and suppresses any later rejection of that promise.
         if (returned instanceof Promise) return returned as never;
         value = keep(returned === undefined ? encodedUndefined : encodeResult(returned));
         return undefined;
@@ -283,7 +283,7 @@ export class ObjectMachine<State extends object>
     return digestOf(result.kind === "done" ? result.value : result.kind);
   }
 
-  /** Returns the encoded state, or no slices if the initial state is not set yet. */
+  /** Returns the encoded state in slices. There are no slices if the initial state is not set yet. */
   snapshot(): Iterable<Uint8Array> {
     return this.#isInitialized ? this.state.slices() : [];
   }

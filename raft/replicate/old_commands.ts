@@ -12,9 +12,9 @@ import { StateError } from "./copy.ts";
 // When a command runs on every replica, nondeterministic functions throw an error that suggests a replacement. All
 // replicas therefore reject the command on its first call, instead of diverging later.
 //
-// This does not cover functions that a module has stored (`const { random } = Math`), the current time as formatted by
-// `Intl.DateTimeFormat`, and values that depend on the host: time zone, locale, and the last digit of `Math.sin` and
-// similar functions.
+// This check does not cover references to these functions that a module saved earlier (`const { random } = Math`). Nor
+// does it cover the current time as formatted by `Intl.DateTimeFormat`, or values that depend on the host: time zone,
+// locale, and the last digit of `Math.sin` and similar functions.
 
 function refusal(name: string, instead: string): () => never {
   return () => {
@@ -89,8 +89,9 @@ export function deterministic<Result>(command: () => Result): Result {
 }
 
 /**
- * Returns a generator of random numbers in [0, 1), equal on every replica. The seed is the command's position in the
- * log, so it is unique. The generator is sfc32 (Chris Doty-Humphrey, PractRand).
+ * Returns a generator of random numbers in [0, 1) that yields the same sequence on every replica. The seed is the
+ * command's position in the log, so each command has a different seed. The generator is sfc32 (Chris Doty-Humphrey,
+ * PractRand).
  */
 export function randomFrom(index: number, term: number): () => number {
   let a = index | 0;
@@ -108,14 +109,14 @@ export function randomFrom(index: number, term: number): () => number {
   // Neighbouring seeds differ in only a few bits. After these rounds, the generator states differ in half of their
   // bits.
   for (let round = 0; round < 15; round++) next();
-  // 53 bits, like Math.random, because programs derive ids from these numbers.
+  // Use 53 random bits, as Math.random does, because programs derive ids from these numbers.
   return () => ((next() >>> 5) * 2 ** 26 + (next() >>> 6)) / 2 ** 53;
 }
 
 /** Checksums of the commands' sources, by name. */
 export type CommandSources = Readonly<Record<string, number>>;
 
-/** Returns the checksums of functions by name. */
+/** Returns the checksum of each command's source code, keyed by command name. */
 export function sourcesOf(commands: Readonly<Record<string, unknown>>): CommandSources {
   return Object.fromEntries(Object.entries(commands).map(([name, command]) => [name, checksumOfText(String(command))]));
 }
@@ -157,8 +158,8 @@ export class MemberPrograms {
   }
 
   /**
-   * Whether {@link check} can be skipped for a command. This is also true for an unknown command, because the leader
-   * rejects it.
+   * Whether {@link check} can be skipped for a command because all members are known to have it. The check is also
+   * skipped for a command that this program lacks, because the leader rejects unknown commands.
    */
   isShared(name: string): boolean {
     return this.#shared.has(name) || !Object.hasOwn(this.#options.sources, name);
@@ -179,7 +180,10 @@ export class MemberPrograms {
     );
   }
 
-  /** Checks all commands on all members in one round, because an unresponsive member delays each round by a second. */
+  /**
+   * Checks all commands on all members in a single round of requests, because an unresponsive member delays each round
+   * by a second.
+   */
   async #ask(): Promise<readonly Program[]> {
     const { sources, clusterStatus, warn } = this.#options;
     const programs = (await clusterStatus()).members.flatMap(programOf);

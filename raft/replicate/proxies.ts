@@ -142,7 +142,7 @@ export class ArrayHandler extends StateHandler<unknown[]> implements ProxyHandle
       view.record(target, this.place, "set", at, copy);
       view.onUndo(() => delete target[at]);
     } else {
-      // Other replicas have undefined in place of a hole, until the command replaces it.
+      // Other replicas store undefined in place of a hole, until the command fills the hole.
       const fillers = new Array(at - length).fill(undefined);
       view.record(target, this.place, "splice", [length, 0], [...fillers, copy]);
       view.onUndo(() => target.length = length);
@@ -231,8 +231,8 @@ export class ArrayHandler extends StateHandler<unknown[]> implements ProxyHandle
     this.view.assertWritable();
     const { target, view } = this;
     const before = [...target];
-    // The comparator receives the items as the command sees them, and the stored objects are reordered to match. One of
-    // the command's objects may stand in for several stored objects.
+    // The comparator receives the items as the command sees them, and the stored objects are reordered to match. A
+    // single object that the command sees may stand in for several stored objects.
     const originals = new Map<unknown, unknown[]>();
     const visibleItems = before.map((item, at) => {
       const visible = view.wrap(item, this.place, at);
@@ -344,7 +344,7 @@ type AnySet = Set<unknown>;
 
 /** The base of the handlers for Maps and Sets. */
 abstract class CollectionHandler<Target extends AnyMap | AnySet> extends KeyedHandler<Target> {
-  /** Created on first use, because most commands use few collections. */
+  /** The methods are created on first use, because most commands use few collections. */
   #methods: object | null = null;
 
   /** Returns the collection's methods. `proxy` is the proxy on which they are called. */

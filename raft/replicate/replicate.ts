@@ -77,8 +77,8 @@ export interface ReplicateOptions<State extends object, Commands> extends Servic
   readonly commands: Commands;
   /**
    * Time, in milliseconds, for which all members must have run the new release before the cluster starts running
-   * commands only on the leader. Until then, members can be rolled back. This applies only after an upgrade from a
-   * release in which every node ran the commands. Defaults to 10 minutes.
+   * commands only on the leader. Until then, members can be rolled back to the old release. This option applies only
+   * after an upgrade from a release in which every node ran the commands. Defaults to 10 minutes.
    */
   readonly upgradeAfterMs?: number | undefined;
 }
@@ -100,10 +100,10 @@ export interface Replicated<State, Commands> extends AsyncDisposable {
    */
   read<Answer>(look: ReadFunction<State, Answer>, options?: ServiceReadOptions): Promise<CopiedAnswer<Answer>>;
   /**
-   * Yields the current answer, as {@link read} returns it, and a new answer after each change that affects it. Changes
-   * in quick succession may yield a single answer. Rejects with a {@link CallError} when the node has been partitioned
-   * for longer than the call timeout, because the last answer may then be out of date. Finishes when the node is closed
-   * or `signal` is aborted.
+   * Yields the current answer, as {@link read} returns it, and a new answer after each change that affects the answer.
+   * Several changes in quick succession may produce only one answer. Rejects with a {@link CallError} when the node has
+   * been partitioned for longer than the call timeout, because the last answer may then be out of date. Finishes when
+   * the node is closed or `signal` is aborted.
    */
   follow<Answer>(
     look: ReadFunction<State, Answer>,

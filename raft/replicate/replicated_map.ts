@@ -62,7 +62,10 @@ function flipBits(mask: 0 | -1): void {
 /** Maximum size of a value, in bytes. A snapshot must be able to store each value in one frame. */
 const maxValueBytes = 1024 * 1024;
 
-/** Maximum number of entries that one command can change. Each takes two of the 65,536 items of a CBOR array. */
+/**
+ * Maximum number of entries that one command can change. A CBOR array holds at most 65,536 items, and each changed
+ * entry takes two.
+ */
 const maxRecorded = 30_000;
 
 type AnyMap = ReplicatedMap<string | number, unknown>;
@@ -90,7 +93,7 @@ export interface ReplicatedRange<Key> {
  * Values are immutable and can only be replaced: {@link get} returns a copy whose objects and arrays are frozen, and
  * {@link set} stores a new value.
  *
- * @example Orders by number
+ * @example A shop that stores its orders by order number
  * ```ts
  * import { replicate, ReplicatedMap } from "@balsa/balsa";
  *

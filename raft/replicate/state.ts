@@ -20,8 +20,8 @@
  * ```
  *
  * During a command, the state behaves like ordinary objects. When the command finishes, the objects that it has stored
- * are copied into the state. They then share nothing with the program, and an object that was stored twice becomes two
- * objects.
+ * are copied into the state. The copies share nothing with the program's own objects, and an object that was stored
+ * twice becomes two objects.
  *
  * Differences from ordinary objects:
  *
@@ -55,7 +55,7 @@ import { encodedEntries, putEncoded, ReplicatedMap } from "./replicated_map.ts";
 import { Transaction } from "./transaction.ts";
 
 // The encoding of the whole state, in slices that are produced lazily. Equal states have equal bytes, regardless of
-// their history; the order of keys is part of the state.
+// their history. States that differ in the order of their keys are not equal.
 //
 // The ReplicatedMaps come first, in the order in which the state contains them. Each map is a series of frames
 // (`raft/encoding/snapshot_frames.ts`) of the form `[key, value, key, value, …]`, with ascending keys. An empty frame
@@ -87,13 +87,14 @@ export interface SlicePosition {
 export const firstSlice: SlicePosition = { map: 0, key: "", offset: 0 };
 
 /**
- * A point-in-time copy of a state. It shares the entries of its ReplicatedMaps with the live state until they change.
+ * A point-in-time copy of a state. It shares the entries of its ReplicatedMaps with the live state until those entries
+ * change.
  */
 export class FrozenState {
   readonly #maps: readonly ReplicatedMap<string, unknown>[];
   readonly #plain: Uint8Array;
 
-  /** Freezes `root` and everything in it. */
+  /** Takes a point-in-time copy of `root` and everything in it. */
   constructor(root: object) {
     const maps: LargeCollection[] = [];
     this.#plain = encodeCopy(root, maps);
@@ -242,7 +243,7 @@ export { copyPlain } from "./copy.ts";
 
 /**
  * Maximum number of properties, items and members in the whole state, excluding the entries of ReplicatedMaps. A
- * snapshot encodes them in a single step, and more would stall the node.
+ * snapshot encodes all of them in a single step, so a larger number would stall the node.
  */
 export const maxEntries = 10_000;
 
@@ -278,9 +279,9 @@ export class PlainState<State extends object> {
    * Runs a command on the state and returns a plain copy of its result. If the command throws, all its writes are
    * undone and the error is rethrown.
    *
-   * Without `changes`, the command comes from an old log entry, and every replica runs it. In that case a stack
-   * overflow throws a {@link StateBrokenError}, because the stack size depends on the host. An overflow that the
-   * command catches itself is not detected.
+   * If `changes` is omitted, the command comes from an old log entry, and every replica runs it. In that case this
+   * method throws a {@link StateBrokenError} on a stack overflow, because the stack size depends on the host. An
+   * overflow that the command catches itself is not detected.
    */
   run<Result>(command: (state: State) => Result, changes?: ChangeRecorder): Result {
     const isOld = changes === undefined;
@@ -400,8 +401,8 @@ export class PlainState<State extends object> {
 }
 
 /**
- * The built-in `structuredClone`. It rejects proxies, and therefore every object that a command finds in the state, so
- * `cloneOfState` wraps it.
+ * The built-in `structuredClone`. It rejects proxies, and every object that a command finds in the state is a proxy.
+ * `cloneOfState` wraps the function so that it accepts them.
  */
 let clone = globalThis.structuredClone;
 const cloneOfState: typeof clone = new Proxy(clone, {

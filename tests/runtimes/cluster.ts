@@ -22,7 +22,11 @@ const tls = isDenoBefore("2.8") ? undefined : files;
 
 if (tls === undefined) {
   Deno.test("certificates are rejected with an error that names the required Deno version", () => {
-    assertThrows(() => new TlsNetwork(realPlatform.network, files), Error, "run deno upgrade, to 2.9 or later");
+    assertThrows(
+      () => new TlsNetwork(realPlatform.network, files),
+      Error,
+      "run deno upgrade to get version 2.9 or later",
+    );
   });
 } else {
   networkContract("tls", () => ({

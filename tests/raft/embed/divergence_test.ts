@@ -185,5 +185,8 @@ Deno.test("a snapshot that restores to a different state stops the node immediat
   await submitUntil(cluster, 320, () => false);
   cluster.network.heal();
   await cluster.clock.until("it stops", () => away.stopped.length > 0);
-  assertMatch(String(away.stopped[0]), /the state machine's digest was \d+ when it was taken, and is \d+ now/);
+  assertMatch(
+    String(away.stopped[0]),
+    /the state machine's digest was \d+ when the snapshot was taken, and is \d+ now/,
+  );
 });

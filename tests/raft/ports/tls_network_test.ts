@@ -79,7 +79,7 @@ const refusals: readonly (readonly [who: string, prepare: () => Promise<string>,
   ["without extensions, whose key the library would not verify", async () => {
     await certificates.add({ name: "old" });
     return "old";
-  }, "is of X.509 version 1"],
+  }, "uses X.509 version 1"],
 ];
 
 for (const [who, prepare, reason] of refusals) {
@@ -129,7 +129,7 @@ const impostors: readonly (readonly [who: string, prepare: () => Promise<readonl
     await certificates.add({ name: "fake", signer: "fake", extensions: authority, commonName: "balsa authority" });
     await certificates.add({ name: "old-server", signer: "fake", commonName: "localhost" });
     return ["old-server"];
-  }, "is of X.509 version 1"],
+  }, "uses X.509 version 1"],
   ["signed by a version 1 certificate, which the library trusts by name alone", async () => {
     await certificates.add({ name: "fake", signer: "fake", extensions: authority, commonName: "balsa authority" });
     await certificates.add({ name: "between", signer: "fake" });
@@ -139,7 +139,7 @@ const impostors: readonly (readonly [who: string, prepare: () => Promise<readonl
   ["for another host", async () => {
     await certificates.add({ name: "elsewhere", extensions: "subjectAltName=DNS:*.example.com,IP:10.0.0.1" });
     return ["elsewhere"];
-  }, "its certificate is for *.example.com, 10.0.0.1, not for localhost; make one that names localhost"],
+  }, "its certificate is for *.example.com, 10.0.0.1, not for localhost; create a certificate that names localhost"],
   ["that has expired", async () => {
     await certificates.add({ name: "late-server", extensions: forThisMachine, days: 0 });
     await new Promise((resolve) => setTimeout(resolve, 1_100));

@@ -83,7 +83,7 @@ Deno.test("unusable TLS files are reported with a remedy before any connection i
       "client.crt",
       "client.key",
       "n1.crt",
-      `the certificate of "n1" is not an authority's; give the file of the authority`,
+      `the certificate of "n1" is not a CA certificate; give the file of the authority`,
     ],
   ];
   for (const [cert, key, ca, message] of cases) {
