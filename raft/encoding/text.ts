@@ -177,16 +177,19 @@ function invalidUtf8(bytes: Uint8Array, linesBefore: number): TextError {
   let start = 0;
   for (let line = linesBefore + 1;; line++) {
     const end = bytes.indexOf(lineFeed, start);
-    const text = new TextDecoder("utf-8", { ignoreBOM: true }).decode(
-      bytes.subarray(start, end === -1 ? undefined : end),
-    );
-    const at = text.indexOf("\ufffd");
+    const lineBytes = bytes.subarray(start, end === -1 ? undefined : end);
+    const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+    // Valid input encodes back to the same bytes, even if it contains U+FFFD.
+    const encoded = new TextEncoder().encode(decoder.decode(lineBytes));
+    let at = encoded.findIndex((byte, offset) => byte !== lineBytes[offset]);
     if (at === -1 && end !== -1) {
       start = end + 1;
       continue;
     }
-    const before = text.slice(0, at);
-    const byte = bytes[start + new TextEncoder().encode(before).length] ?? 0;
+    // An invalid sequence may begin like U+FFFD, so step back to the first byte of the character.
+    while (((encoded[at] ?? 0) & 0xc0) === 0x80) at--;
+    const before = decoder.decode(lineBytes.subarray(0, at));
+    const byte = lineBytes[at] ?? 0;
     return new TextError(
       `line ${line} is not UTF-8: the byte 0x${byte.toString(16).padStart(2, "0")} follows ${
         JSON.stringify(before.slice(-20))

@@ -86,3 +86,8 @@ Deno.test("text: the line length limit applies regardless of block boundaries", 
     );
   }
 });
+
+Deno.test("text: a valid U+FFFD is not mistaken for the invalid byte that follows it", () => {
+  const bytes = new Uint8Array([...encode("\ufffd\na\ufffdb"), 0xe9]);
+  assertThrows(() => decodeText(bytes), TextError, 'line 2 is not UTF-8: the byte 0xe9 follows "a\ufffdb"');
+});
