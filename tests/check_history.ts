@@ -86,7 +86,7 @@ async function main(commandLine: readonly string[]): Promise<number> {
   console.log(`${verdict.steps} steps, ${milliseconds} ms.`);
   if (command.html !== undefined) {
     await Deno.writeTextFile(command.html, drawHistory(history, verdict, { title: `History ${command.file}` }));
-    console.log(`Drawn in ${command.html}.`);
+    console.log(`Wrote the diagram to ${command.html}.`);
   }
   return statusOf[verdict.kind];
 }

@@ -116,7 +116,7 @@ function withFreePorts(code: string, free: (count: number) => readonly number[] 
   return code.replace(address, (port) => `${ports[named.indexOf(port)]}`);
 }
 
-Deno.test("examples: ports are replaced consistently, even if a replacement also occurs in the code", () => {
+Deno.test("examples: ports are replaced consistently, even if a new port number already occurs in the code", () => {
   const code = "127.0.0.1:7001 127.0.0.1:7002 127.0.0.1:7001 127.0.0.1:0";
   const free = (count: number): number[] => [7002, 7003].slice(0, count);
   assertEquals(withFreePorts(code, free), "127.0.0.1:7002 127.0.0.1:7003 127.0.0.1:7002 127.0.0.1:0");

@@ -62,7 +62,7 @@ async function load(
 function print(name: string, { puts, seconds, serverCpuMs, controllerCpuMs, clientCpuMs }: Metrics): void {
   const each = (cpuMs: number): string => (1000 * cpuMs / puts).toFixed(1).padStart(6);
   console.log(
-    `${name.padEnd(24)} ${(puts / seconds).toFixed(0).padStart(8)} puts/s   CPU µs a put: servers${each(serverCpuMs)}` +
+    `${name.padEnd(24)} ${(puts / seconds).toFixed(0).padStart(8)} puts/s   CPU µs/put: servers${each(serverCpuMs)}` +
       `, client${each(clientCpuMs)}; controller ${(controllerCpuMs / (10 * seconds)).toFixed(1)} % of a core`,
   );
 }

@@ -9,7 +9,7 @@ import { parseArgs } from "node:util";
 export interface Sizes {
   /** How long each measurement takes, in seconds. */
   readonly seconds: number;
-  /** The number of puts in the log-length part. */
+  /** The number of puts in the part that measures the effect of the log's length. */
   readonly puts: number;
   /** The number of log entries of the node whose start-up is measured. */
   readonly entries: number;
@@ -25,7 +25,7 @@ export interface Sizes {
   readonly missedMebibytes: number;
   /** Mebibytes of input for the MapReduce word count and for the large reduce task. */
   readonly textMebibytes: number;
-  /** The number of trials for each kind of leader failure, or for each peer. */
+  /** The number of trials for each kind of leader failure, or for each system in a comparison. */
   readonly trials: number;
 }
 
@@ -71,16 +71,16 @@ export const usage = `deno task bench [--quick] [--only PART,PART…] [--json FI
                 [--seconds N] [--puts N] [--entries N] [--keys N] [--clerks N] [--appends N] [--members 3,5,7]
                 [--missed-mebibytes N] [--text-mebibytes N] [--trials N]
 deno task bench --against PEER,PEER… [--seconds N] [--trials N] [--json FILE] [--html FILE]
-Peers: ${peerNames.join(", ")}; all`;
+Peers: ${peerNames.join(", ")}, or all`;
 
 /** The parsed command line. */
 export interface BenchArguments {
   readonly sizes: Sizes;
   /** The parts to run. An empty list selects all parts. */
   readonly only: readonly string[];
-  /** The systems to compare with instead of running the parts, or null for no comparison. */
+  /** The systems to compare Balsa with, or null for no comparison. A comparison runs instead of the parts. */
   readonly against: readonly PeerName[] | null;
-  /** The output files for the results and the page. */
+  /** The output files for the JSON results and the HTML report. */
   readonly json: string | undefined;
   readonly html: string | undefined;
 }

@@ -1,6 +1,6 @@
 /**
- * A node process that takes snapshots frequently. If its first argument is `unsynced`, it loses all unsynced writes
- * when it is killed (see `unsynced_file_system.ts`).
+ * A node process that takes snapshots frequently. If its first argument is `unsynced`, the process loses all unsynced
+ * writes when it is killed (see `unsynced_file_system.ts`).
  *
  * @module
  */

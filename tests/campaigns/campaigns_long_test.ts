@@ -20,7 +20,7 @@ Deno.test("after 2 power losses of the whole cluster, no acknowledged write is l
   assert(acknowledged > 40, `only ${acknowledged} writes`);
 });
 
-Deno.test("if a file operation fails with EIO or ENOSPC, no acknowledged write is lost (every 37th of the first 500 operations)", async () => {
+Deno.test("no acknowledged write is lost if a file operation fails with EIO or ENOSPC, for every 37th of the first 500 operations", async () => {
   const { injected, stopped, survived, problems } = await runIoCampaign({ from: 3, to: 500, step: 37 });
   assertEquals(problems, []);
   assert(injected === 28 && stopped > 0 && survived > 0, `${injected}, ${stopped}, ${survived}`);

@@ -38,8 +38,8 @@ export interface CrashReport extends LoadReport {
 const maxPauseMs = 400;
 
 /**
- * The number of writes that must be acknowledged since the previous fault before every second kill and before each
- * power loss. Killing an idle node would prove nothing.
+ * Every second kill and every power loss is delayed until more than this many writes have been acknowledged since the
+ * previous fault. Killing an idle node would prove nothing.
  */
 const writesBefore = 30;
 

@@ -133,7 +133,7 @@ try {
   }
   const sorted = latencies.toSorted((one, other) => one - other);
   console.log(
-    `${latencies.length} calls, ${upgradedCalls} of them while nodes of two releases were replaced; ${kills} leaders ` +
+    `${latencies.length} calls, ${upgradedCalls} of them during the rolling upgrade; ${kills} leaders ` +
       `killed, ${Object.keys(versions).length} versions of the program ran`,
   );
   console.log(`median ${sorted[sorted.length >> 1]?.toFixed(1)} ms, longest ${sorted.at(-1)?.toFixed(0)} ms`);

@@ -1,5 +1,5 @@
 /**
- * A real file system whose n-th operation fails, whichever operation that is.
+ * A real file system whose n-th operation fails, regardless of the kind of operation.
  *
  * @module
  */

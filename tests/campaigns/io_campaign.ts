@@ -20,7 +20,7 @@ export interface IoReport {
   readonly stopped: number;
   /** The number of runs in which the node continued. */
   readonly survived: number;
-  /** The number of writes that were acknowledged and found afterwards. */
+  /** The number of acknowledged writes that were still present after the directory was reopened. */
   readonly acknowledged: number;
   /** The violations that were found. */
   readonly problems: readonly string[];
@@ -35,8 +35,8 @@ const padding = "x".repeat(100);
 type Outcome = "notStarted" | "stopped" | "survived" | "notReached";
 
 /**
- * Injects a failure into the operations numbered `from`, `from + step` and so on up to `to`. Each operation fails once
- * with each error.
+ * Injects a failure into the operations numbered `from`, `from + step` and so on up to `to`. Each of these operations
+ * fails once with EIO and once with ENOSPC.
  */
 export async function runIoCampaign(
   { from, to, step }: { readonly from: number; readonly to: number; readonly step: number },

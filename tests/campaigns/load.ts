@@ -12,7 +12,7 @@ import { Ledger } from "../simulation/ledger.ts";
 const loops = 12;
 
 /**
- * The number of keys in use at a time. Every second key is only appended to, so all acknowledged writes to such a key
+ * The number of keys in use at a time. Half of the keys receive only appends, so all acknowledged writes to those keys
  * must remain visible.
  */
 const keysInUse = 8;

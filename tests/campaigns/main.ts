@@ -26,7 +26,7 @@ async function crash(campaign: CrashCampaign): Promise<boolean> {
   const outcome = await runCrashCampaign(campaign);
   const { kills, leaderKills, powerLosses, acknowledged, unknown, reads, problems } = outcome;
   const title = kills > 0 ? `${kills} kills (${leaderKills} of leaders)` : `${powerLosses} power losses of all nodes`;
-  const statistics = [`${acknowledged} writes acknowledged`, `${unknown} of unknown outcome`, `${reads} reads`];
+  const statistics = [`${acknowledged} writes acknowledged`, `${unknown} with unknown outcome`, `${reads} reads`];
   report(title, startedMs, statistics, problems);
   return problems.length === 0;
 }

@@ -34,7 +34,7 @@ class Application implements AsyncDisposable {
     }));
   }
 
-  /** Starts the example, changed only so that it listens on unused ports. */
+  /** Starts a copy of the example in which only the ports are changed, to unused ones. */
   static async start(name: string): Promise<Application> {
     const folder = await Deno.makeTempDir({ prefix: `balsa-${name}-` });
     const ports = freePorts(6);

@@ -43,7 +43,9 @@ Deno.test("backups: a backup taken under load is restored as a new three-node cl
     await writing;
     const lines = new Map(exported.split("\n").map((line) => JSON.parse(line)).map(({ key, value }) => [key, value]));
     assertEquals(lines.size, 1004);
-    for (let at = 0; at < 500; at++) assertEquals(lines.get(`a${at}`), lines.get(`z${at}`), "a torn transaction");
+    for (let at = 0; at < 500; at++) {
+      assertEquals(lines.get(`a${at}`), lines.get(`z${at}`), "the export must not contain half of a transaction");
+    }
     await clerk.put("later", "lost");
   }
   assertMatch(await machines.balsaOk("snapshot", "verify", file), /is intact: .* with 1004 keys, 1 leases, 1 locks$/);

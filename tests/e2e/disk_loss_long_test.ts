@@ -86,7 +86,8 @@ Deno.test("a node whose directory is deleted under load rejoins as a voter with 
     const [own, all] = [await nodes.status(victim), await nodes.status(leader)];
     return own !== null && all !== null && own.lastApplied > 0 && all.lastApplied - own.lastApplied < 1000;
   });
-  // Once the node is a voter, kill the other follower, so that progress depends on this node's acknowledgements.
+  // Once the rejoined node is a voter, kill the other follower, so that progress depends on the rejoined node's
+  // acknowledgements.
   await until(`${victim} to vote`, async () => {
     const members = await cluster.nodes.members();
     return members.length === 3 && members.every(({ role }) => role === "voter");
@@ -129,7 +130,8 @@ Deno.test("a node whose disk loses synced writes stops, and can rejoin with an e
   const reached = (await nodes.status(leader))?.commitIndex ?? Infinity;
   await until(`${victim} to catch up`, async () => ((await nodes.status(victim))?.lastApplied ?? 0) >= reached);
   await nodes.kill(victim);
-  // Roll the same files back to older contents. Only the leader can detect the rollback. The node itself cannot.
+  // Overwrite the files in place with their older contents. Only the leader can detect this rollback. The node itself
+  // cannot.
   for (const name of await names(directory)) {
     const bytes = files.get(name);
     if (bytes === undefined) await Deno.remove(`${directory}/${name}`);

@@ -1,5 +1,5 @@
 /**
- * A real process whose state diverges from that of its peers exits and logs the reason.
+ * A real process exits and logs the reason if its state diverges from the state of its peers.
  *
  * @module
  */

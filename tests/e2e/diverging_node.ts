@@ -7,7 +7,7 @@ import { KvServer } from "../../kv/mod.ts";
 import { KvMachine } from "../../kv/machine/machine.ts";
 import { runAsChild } from "../../shell/process/run_server.ts";
 
-/** The sequence number of the operation before which the stray operation is applied. */
+/** The stray operation is applied just before the operation with this number, counting from 1. */
 const divergeAt = 100;
 
 const { apply } = KvMachine.prototype;

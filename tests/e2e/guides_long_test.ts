@@ -2,8 +2,8 @@
  * Pastes each guide, block by block and in order, into a shell in a fresh clone. A block may depend only on earlier
  * blocks and on the clone.
  *
- * - The line before a program gives its file name in backticks. If no later block runs the program, the test runs it
- *   immediately.
+ * - The line before a program gives the program's file name in backticks. If no later block runs the program, the test
+ *   runs it immediately.
  * - A line that ends with "# in another terminal" or `&` runs in the background. The next block waits until the ports
  *   on that line accept connections.
  * - In a `console` block, a line that starts with `$` is a command, and a line that starts with `balsa>` is input to

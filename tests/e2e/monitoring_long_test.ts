@@ -68,7 +68,7 @@ async function isInstalled(command: string): Promise<boolean> {
   return await Promise.try(() => probe.output()).then(({ success }) => success, () => false);
 }
 
-Deno.test("monitoring: each node reports the status of all members over TLS", async () => {
+Deno.test("monitoring: in a cluster with TLS, each node reports the status of all members", async () => {
   const { cert, key, ca } = (await TestCertificates.make()).of("node");
   await using machines = new Machines(...names);
   const endpoints = startMonitored(machines, ["--tls-cert", cert, "--tls-key", key, "--tls-ca", ca]);
@@ -194,7 +194,7 @@ Deno.test("monitoring: leaked connections do not lock out clients, operators or 
   }
 });
 
-Deno.test("monitoring: OpenTelemetry receives the metrics and the log records, including their levels", async () => {
+Deno.test("monitoring: OpenTelemetry receives the metrics, and the log records with their severity levels", async () => {
   const metrics = new Set<string>();
   const lines: string[] = [];
   await using collector = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen: () => {} }, async (request) => {

@@ -11,8 +11,8 @@ import { type Edit, patched } from "../simulation/mutants/mutant.ts";
 const root = new URL("../../", import.meta.url);
 
 /**
- * The source of a new operation that sets a key to "hello" and returns the previous value. Its operation code needs a
- * longer CBOR header than the codes of the existing operations.
+ * The source code of a new operation that sets a key to "hello" and returns the previous value. Its operation code
+ * needs a longer CBOR header than the codes of the existing operations.
  */
 const operation = `
 import { maxValueBytes } from "../limits.ts";
@@ -42,7 +42,9 @@ const method = `
   }
 `;
 
-/** The source of a program that calls the new operation. Its arguments are a key and the node addresses. */
+/**
+ * The source code of a program that calls the new operation. The program's arguments are a key and the node addresses.
+ */
 const program = `
 import { Clerk } from "./kv/mod.ts";
 

@@ -119,8 +119,8 @@ Deno.test("shards: a migrated shard is promptly deleted from the disks of all se
       `the groups store ${old} + ${young} bytes, compared with ${before} before the move`,
     );
 
-    // The disk holds the two newest snapshots. The older snapshot is replaced when the log reaches an eighth of its
-    // size limit.
+    // The disk holds the two newest snapshots. The older snapshot is replaced when the log reaches an eighth of
+    // `maxRaftState`.
     const shards = (await controller.query())?.shards ?? [];
     const small = keys.find((key) => shards[shardOf(key, shardCount)] === 1) ?? "";
     await clerk.put(small, "x".repeat(cap / 8));

@@ -37,7 +37,9 @@ export interface CampaignReport {
   readonly unknown: number;
   /** The violation that was found, or null. */
   readonly problem: string | null;
-  /** The median latency in milliseconds for keys whose shards never move, before and while the other shards move. */
+  /**
+   * The median latency in milliseconds for keys whose shards never move, before and during the moves of other shards.
+   */
   readonly stillMs: readonly [before: number, during: number];
   /** The median latency in milliseconds for keys whose shards move, before and during the moves. */
   readonly movingMs: readonly [before: number, during: number];

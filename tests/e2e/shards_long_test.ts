@@ -94,7 +94,7 @@ Deno.test("shards: one-shot commands work as on an unsharded store, and a killed
     assertEquals(await outputOn(lines, "import", ...to), { code: 0, text: "3 keys imported\n" });
     assertEquals(await outputOf("export", ...to, "--prefix", "k"), { code: 0, text: lines });
     for (const children of store.groups.values()) for (const { pid } of children) Deno.kill(pid, "SIGKILL");
-    // The command waits for the restarted servers, and may print a note about that after the result.
+    // The command waits for the restarted servers, and may print a note about the wait after the result.
     assertMatch((await outputOf("scan", ...to, "--count")).text, /^4\n/);
     assertEquals(lost.sort(), ["g1-1", "g2-1"]);
     assertEquals(await outputOf("put", ...to, "k4", "v"), silence);

@@ -1,6 +1,6 @@
 /**
  * Tests disaster recovery for a sharded store, with the commands from docs/shards.md. Either every key stays readable,
- * or the command reports why it does not.
+ * or the command reports why some keys are not readable.
  */
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { ShardClerk, type ShardConfiguration } from "../../kv/mod.ts";
@@ -136,7 +136,7 @@ Deno.test("shards recover: a controller that has lost its disks recovers its sta
   await store.check();
 });
 
-Deno.test("shards: a group's servers can be added, replaced, moved and made leader as in any cluster, and stay reachable for clients and other groups", async () => {
+Deno.test("shards: a group's servers can be added, replaced, moved and made leader as in any cluster, and clients and other groups can still reach them", async () => {
   await using store = Store.start({ 1: ["a", "b", "d"], 2: ["e"] });
   const { machines } = store;
   await store.join(1, "a", "b", "d");

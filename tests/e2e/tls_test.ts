@@ -39,7 +39,7 @@ Deno.test("tls: a port scan, plain text and 5,000 idle connections do not affect
   }
 });
 
-/** Returns the `balsa` command, with the same packages as these tests and no standard input. */
+/** Returns a `balsa` command that resolves packages in the same way as these tests and has no standard input. */
 async function balsa(words: readonly string[], env: Readonly<Record<string, string>>): Promise<Deno.Command> {
   const root = new URL("../../", import.meta.url);
   const config = new Deno.Command(Deno.execPath(), {
@@ -51,7 +51,7 @@ async function balsa(words: readonly string[], env: Readonly<Record<string, stri
   return new Deno.Command(Deno.execPath(), { args, env, cwd: root, stdin: "null", stdout: "piped", stderr: "piped" });
 }
 
-Deno.test("balsa node: starts from a config file and environment variables without standard input, as it would under a supervisor", async () => {
+Deno.test("balsa node: reads its settings from a config file and environment variables, and runs without standard input, as under a supervisor", async () => {
   const directory = await Deno.makeTempDir({ prefix: "balsa-settings-" });
   const [port] = freePorts(1);
   const { cert, key, ca } = certificates.of("node");

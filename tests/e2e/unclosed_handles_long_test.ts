@@ -9,8 +9,8 @@ const certificates = await TestCertificates.make();
 const program = new URL("../runtimes/unclosed_handles.ts", import.meta.url).pathname;
 
 /**
- * Time within which a program must exit. It is shorter than the 5 seconds for which a node may hold a long poll,
- * because a program must not wait for the poll.
+ * The time within which a program must exit. A node may hold a long poll for 5 seconds, so this shorter limit shows
+ * that the program does not wait for the poll to end.
  */
 const maxMs = 3_000;
 

@@ -1,6 +1,6 @@
 /**
- * Tests a rolling upgrade from the first release to the current release, under load. One node is rolled back before any
- * new feature is used. The nodes and clients of both releases are real processes.
+ * Tests a rolling upgrade from the first release (commit 88bbc65) to the current release, under load. One node is
+ * rolled back before any new feature is used. The nodes and clients of both releases are real processes.
  *
  * @module
  */
@@ -129,7 +129,9 @@ class ClientProcess {
   }
 }
 
-/** Unpacks the first release's module, and writes the node and client programs for both releases. */
+/**
+ * Unpacks the module of the first release (commit 88bbc65), and writes the node and client programs for both releases.
+ */
 async function writePrograms(directory: string): Promise<void> {
   const packed = await Deno.open(new URL("../releases/88bbc65.js.gz", import.meta.url));
   await Deno.writeFile(`${directory}/88bbc65.js`, packed.readable.pipeThrough(new DecompressionStream("gzip")));
@@ -139,7 +141,7 @@ async function writePrograms(directory: string): Promise<void> {
   }
 }
 
-Deno.test("during a rolling upgrade from the first release with one rollback, no call fails and each call is applied exactly once", async () => {
+Deno.test("during a rolling upgrade from commit 88bbc65 in which one node is rolled back, no call fails and each call is applied exactly once", async () => {
   await using nodes = new ProcessCluster();
   const { directory, ids, addresses: servers } = nodes;
   await writePrograms(directory);

@@ -118,7 +118,9 @@ Deno.test("during a rolling upgrade with one rollback, no call fails, and a new 
   await using clerk = nodes.client();
   assertEquals(await clerk.get("greeted"), "hello");
   assert(load.calls > 100, `${load.calls} calls`);
-  console.log(`${load.calls} calls, none failed; the longest pair took ${Math.round(load.longestMs)} ms`);
+  console.log(
+    `${load.calls} calls, none failed; the slowest append-and-get pair took ${Math.round(load.longestMs)} ms`,
+  );
 });
 
 Deno.test("an upgraded store enables monotonic key versions once all nodes have run the new release for a while, and until then a node can be rolled back", async () => {
@@ -194,5 +196,7 @@ Deno.test("an upgraded store enables monotonic key versions once all nodes have 
     const states = await Promise.all(nodes.ids.map((id) => statusOf(nodes, id)));
     return new Set(states.map(({ lastApplied, hash }) => `${lastApplied} ${hash}`)).size === 1;
   });
-  console.log(`${load.calls} calls, none failed; the longest pair took ${Math.round(load.longestMs)} ms`);
+  console.log(
+    `${load.calls} calls, none failed; the slowest append-and-get pair took ${Math.round(load.longestMs)} ms`,
+  );
 });

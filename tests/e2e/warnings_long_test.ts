@@ -1,5 +1,6 @@
 /**
- * Real processes warn about expiring certificates and incomplete restores, and survive a failure to write their log.
+ * Real processes warn about expiring certificates and incomplete restores, and survive a failure to write their log
+ * output.
  */
 import { assertEquals, assertMatch } from "@std/assert";
 import { Child } from "../../shell/process/child.ts";
@@ -65,7 +66,7 @@ Deno.test("warnings: an interrupted restore is reported, and can be repeated in 
   assertEquals(await machines.get("color", "n1"), "blue");
 });
 
-Deno.test("logging: a node keeps serving if it cannot write its log, and a child keeps running if its parent cannot", async () => {
+Deno.test("logging: a node keeps serving if it cannot write its log output, and a child keeps running if its parent cannot write the child's log file", async () => {
   await using machines = new Machines("n1");
   const node = ["node", "--id", "n1", "--listen", machines.peers["n1"] ?? "", "--data", machines.dataDir("n1")];
   const process = new Deno.Command("sh", {

@@ -37,7 +37,7 @@ Deno.test("using the address or data directory of a node with the same name in a
   assertEquals(
     await Deno.readFile(`${others.dataDir("n2")}/meta`),
     meta,
-    "the misdirected messages must not change its meta file",
+    "the misdirected messages must not change the meta file of the other cluster's n2",
   );
 
   // Start n2 on another node's directory, and then on a directory of the other cluster.
@@ -89,7 +89,7 @@ Deno.test("nodes refuse to start from directory copies taken at different times,
   await machines.untilVoters(...names);
 });
 
-Deno.test("a copy of a running node's directory is rejected, both as a second process and as a later replacement for the original", async () => {
+Deno.test("a copy of a running node's directory is rejected, both when a second process uses it and when it later replaces the original directory", async () => {
   await using machines = new Machines("n1", "n2", "n3", "spare");
   const names = ["n1", "n2", "n3"];
   const flags = machines.peersFlag(names);

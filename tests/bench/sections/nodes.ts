@@ -48,7 +48,7 @@ async function fillLog(settings: NodeSettings, entries: number): Promise<void> {
   await runCount(fillWindow, entries, operation);
 }
 
-/** Measures the memory of an empty node, and its start-up time with a long log. */
+/** Measures the memory usage of an empty node, and the start-up time of a node with a long log. */
 export async function start({ entries }: Sizes): Promise<Findings> {
   await using cluster = await LoadedCluster.start(1);
   const { nodes } = cluster;
@@ -62,7 +62,7 @@ export async function start({ entries }: Sizes): Promise<Findings> {
   const { snapshotIndex, lastApplied, logBytes } = await cluster.clerk.status(nodes.peers[id] ?? "");
   return {
     tables: [{
-      title: "Memory and start of a node",
+      title: "Memory usage and start-up time of a node",
       note: "from process start until the node has replayed its log",
       columns: ["metric", "value"],
       rows: [
@@ -101,7 +101,7 @@ export async function catchUp({ missedMebibytes }: Sizes): Promise<Findings> {
   return {
     tables: [{
       title: "Follower catch-up",
-      note: "keys of 16 KiB written while it was down; the time of a plain restart is subtracted",
+      note: "values of 16 KiB are written while the follower is down; the time of a plain restart is subtracted",
       columns: ["MB missed", "start ms", "catching up ms", "MB/s"],
       rows: [[count * bytes / 1e6, startMs, tookMs, count * bytes / 1e3 / Math.max(1, tookMs)]],
     }],

@@ -43,7 +43,7 @@ export async function reads({ seconds }: Sizes): Promise<Findings> {
   return {
     tables: [{
       title: "Reads",
-      note: "all in flight from one process; a linearizable read at a follower asks the leader for its index",
+      note: "one process sends all reads; for a linearizable read, a follower asks the leader for the read index",
       columns: ["where", "in flight", "ops/s", "p50 ms", "p99 ms"],
       rows,
     }],

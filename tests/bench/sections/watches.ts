@@ -49,8 +49,8 @@ export async function watches({ seconds }: Sizes): Promise<Findings> {
   return {
     tables: [{
       title: `${watchCount} watches of one key, from one Clerk`,
-      note: "CPU at rest is that of all processes; the time is from a put until all watches have the change",
-      columns: ["CPU at rest without them %", "with them %", "p50 ms", "max ms", "CPU ms a change, nodes", "client"],
+      note: "CPU at rest covers all processes; latency is measured from a put until all watches have the change",
+      columns: ["CPU at rest without them %", "with them %", "p50 ms", "max ms", "CPU ms per change, nodes", "client"],
       rows: [[shareBefore, shareWith, durations[changes / 2] ?? NaN, durations.at(-1) ?? NaN, nodesMs, clientMs]],
     }],
     charts: [],

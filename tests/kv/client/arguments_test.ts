@@ -4,7 +4,7 @@ import { Barrier, Clerk, ClerkError, Election, Lock, ShardClerk } from "../../..
 import { settle } from "../../support/manual_clock.ts";
 import { FakeCluster } from "../fake_cluster.ts";
 
-/** Casts any value to the expected type, as happens with the result of `request.json()`. */
+/** Casts any value to the expected type, to imitate an unchecked value such as the result of `request.json()`. */
 function wrong<Type>(value: unknown): Type {
   return JSON.parse("[null]").fill(value)[0];
 }

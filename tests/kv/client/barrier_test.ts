@@ -6,7 +6,7 @@ import { assertCode } from "../assert_code.ts";
 import { FakeCluster } from "../fake_cluster.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
 
-/** Runs a test with a cluster and Clerks that have different random seeds. */
+/** Runs a test with a cluster and `count` Clerks. Each Clerk has its own random seed. */
 async function withClerks(
   count: number,
   body: (cluster: FakeCluster, clerks: Clerk[]) => Promise<void>,
@@ -96,7 +96,7 @@ Deno.test("Barrier: participants wait for a dead participant until the barrier i
   });
 });
 
-Deno.test("Barrier: invalid arguments and leaving without entering are rejected", async () => {
+Deno.test("Barrier: invalid arguments are rejected, and so is a call to leave() before enter()", async () => {
   await withClerks(1, async (_cluster, [clerk]) => {
     assert(clerk !== undefined);
     assertThrows(() => new Barrier(clerk, "b", 0), ClerkError, "use a positive integer");

@@ -132,7 +132,7 @@ Deno.test("Clerk: if a reply answers only some of the reads in a batch, the rema
   assertEquals(values, ["first", "second", "first", "second", ""]);
 });
 
-Deno.test("Clerk: if the session expires, unanswered writes fail as unknown and are not resent in a new session", async () => {
+Deno.test("Clerk: if the session expires, unanswered writes fail with an unknown outcome and are not resent in a new session", async () => {
   await using cluster = await FakeCluster.start(1);
   await using clerk = cluster.clerk();
   await clerk.put("k", "");
