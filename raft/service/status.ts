@@ -57,7 +57,7 @@ export interface ServiceStatus {
   readonly commitIndex: number;
   /** Entries up to this index are applied on this node. */
   readonly lastApplied: number;
-  /** The last index at which a majority, including this node, had the same state; 0 if there is none yet. */
+  /** The last index at which a majority of nodes, including this node, had the same state; 0 if there is none yet. */
   readonly agreedIndex: number;
   /** Size of the log after the newest snapshot, in bytes. */
   readonly logBytes: number;
@@ -87,7 +87,7 @@ export interface ServiceStatus {
   readonly concerns: readonly string[];
   /** The other members. */
   readonly peers: readonly PeerConnection[];
-  /** The machine's statistics about its state. */
+  /** Statistics that the state machine reports about its state. */
   readonly figures: Readonly<Record<string, number | string>>;
 }
 
@@ -192,18 +192,21 @@ interface AskStatusOptions {
   readonly clock: Clock;
   /** The cluster's name; "" for any. */
   readonly clusterName: string;
-  /** Timeout in milliseconds. It applies once to connecting and once to the answer. */
+  /** Timeout in milliseconds. It applies separately to connecting and to waiting for the answer. */
   readonly timeoutMs: number;
   /** Aborts the request. */
   readonly signal: AbortSignal;
   /**
-   * Whether a leader must first confirm that the node is up to date. This may involve waiting for an election. Defaults
-   * to false.
+   * Whether a leader must first confirm that the node is up to date. The request may then have to wait for an election.
+   * Defaults to false.
    */
   readonly isConfirmed?: boolean;
 }
 
-/** Asks the node at `address` for its status, on a new connection. Rejects with an error that operators can read. */
+/**
+ * Asks the node at `address` for its status, on a new connection. Rejects with an error whose message is meant for
+ * operators.
+ */
 export async function askStatus(address: string, options: AskStatusOptions): Promise<ServiceStatus> {
   const { clock, timeoutMs, signal } = options;
   const client = await RpcClient.connect(options.network, address, options);
@@ -235,7 +238,7 @@ function stringsFromCbor(name: string, found: unknown): readonly string[] {
 function peerFromCbor(cbor: CborValue): PeerConnection {
   const [id, connected, address] = Array.isArray(cbor) ? cbor : [];
   if (typeof id !== "string" || typeof connected !== "boolean" || typeof address !== "string") {
-    throw new ShapeError("a peer must be an id, whether it is connected, and an address");
+    throw new ShapeError("a peer must be an array of an id, a connected flag and an address");
   }
   return { id, connected, address };
 }
@@ -259,7 +262,7 @@ export type MemberReport =
 
 /** The status of all members of a cluster, as seen from one of them. */
 export interface ClusterStatus {
-  /** The name of the node that reports. */
+  /** The name of the node that produced this report. */
   readonly self: string;
   /** The cluster's name. */
   readonly clusterName: string;
@@ -270,7 +273,8 @@ export interface ClusterStatus {
 }
 
 /**
- * Timeout for asking a member for its status, in milliseconds. It applies once to connecting and once to the answer.
+ * Timeout for asking a member for its status, in milliseconds. It applies separately to connecting and to waiting for
+ * the answer.
  */
 const askTimeoutMs = 1_000;
 

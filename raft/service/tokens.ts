@@ -1,6 +1,6 @@
 /**
  * Access tokens, which define the rights of callers. They are part of every replicated machine's state, so all nodes
- * have the same tokens, and a node checks a call against the same state that it answers from.
+ * have the same tokens, and a node uses the same state to authorize a call and to answer it.
  *
  * A token is a string, `NAME.SECRET`. The secret is 256 random bits in hexadecimal. The cluster stores only the SHA-256
  * hash of the secret, and does not see the secret itself when the token is created. While a cluster has no tokens,
@@ -65,7 +65,7 @@ export type TokenCommand = AddToken | RemoveToken | ListTokens;
 
 /** The result of a {@link TokenCommand}. */
 export interface TokensResult {
-  /** Why the command was refused, for operators; null if it was executed. */
+  /** Why the command was refused, as a message for operators; null if the command was executed. */
   readonly problem: string | null;
   /** The current tokens. */
   readonly tokens: readonly Token[];
@@ -116,7 +116,7 @@ export const tokensResult: Shape<TokensResult> = record<TokensResult>((io, it) =
   tokens: io.list(it.tokens, tokenShape, { name: "tokens", item: "token", most: maxTokens }),
 }));
 
-/** Returns why a token is invalid and what to change, or null. */
+/** Returns a message that says why a token is invalid and what to change, or null if the token is valid. */
 export function tokenProblem({ name, read, write, admin, prefix }: Token): string | null {
   if (!/^[\w-]{1,64}$/.test(name)) return "its name must be 1 to 64 letters, digits, - and _";
   if (!read && !write && !admin) return "it has no rights; give it read, write or admin, or several of them";
@@ -124,7 +124,7 @@ export function tokenProblem({ name, read, write, admin, prefix }: Token): strin
   return admin && prefix !== null ? "admin is about the whole cluster; leave the prefix out, or admin" : null;
 }
 
-/** Returns why a token must not be sent to these servers, or null. */
+/** Returns the reason why a token must not be sent to these servers, or null if sending it is safe. */
 export function exposureProblem(addresses: readonly string[], tls: TlsOptions | undefined): string | null {
   const exposed = addresses.map(parseAddress).find(({ hostname }) => tls === undefined && !isLoopback(hostname));
   if (exposed === undefined) return null;
@@ -132,8 +132,8 @@ export function exposureProblem(addresses: readonly string[], tls: TlsOptions | 
 }
 
 /**
- * Creates a token. Returns its secret string and the command that adds it to the cluster at `addresses`, or a
- * validation error.
+ * Creates a token for the cluster at `addresses`. Returns the token's secret string and the command that adds the
+ * token. If validation fails, returns the problem instead.
  */
 export function newToken(
   token: Token,
@@ -147,7 +147,7 @@ export function newToken(
   return { text, command: { kind: "add", ...token, hash: presentedToken(text).hash } };
 }
 
-/** A presented token: its name and the hash of its secret. */
+/** A token that a client has presented, reduced to its name and the hash of its secret. */
 export interface PresentedToken {
   /** The name. */
   readonly name: string;
@@ -219,7 +219,7 @@ export class TokenTable {
       const hasStrings = typeof name === "string" && typeof hash === "string" && hash.length === hashLimits.most;
       const hasRights = typeof read === "boolean" && typeof write === "boolean" && typeof admin === "boolean";
       if (!hasStrings || !hasRights || (typeof prefix !== "string" && prefix !== null)) {
-        throw new ShapeError("a token must be name, hash, rights and prefix");
+        throw new ShapeError("a token must consist of a name, a hash, rights and a prefix");
       }
       table.#tokens.set(name, { name, hash, read, write, admin, prefix });
     }

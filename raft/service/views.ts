@@ -1,8 +1,8 @@
 /**
- * Point-in-time views of a node's state. A view covers either the whole state, for backups, or the part that a query
- * selects. A client opens a view, and then requests one chunk after another. The chunks of a view of the whole state
- * form a snapshot (`raft/node/state_machine.ts`) as of the first request. The chunks of a partial view come from
- * `ServedMachine.excerpt`.
+ * Point-in-time views of a node's state. A view covers either the whole state (for backups) or the part that a query
+ * selects. A client opens a view, and then requests one chunk after another. If the view covers the whole state, its
+ * chunks form a snapshot (`raft/node/state_machine.ts`) of the state at the time of the first request. The chunks of a
+ * partial view come from `ServedMachine.excerpt`.
  *
  * Opening a view is cheap, because its bytes are encoded on demand. But while a view is held, values that are
  * overwritten or deleted stay in memory. So a node holds only a few views, and releases idle ones. A lost chunk cannot
@@ -46,7 +46,10 @@ interface ViewsOptions<Query> {
   readonly clock: Clock;
   /** Generates view ids, so that no client accidentally uses another client's view. */
   readonly random: Random;
-  /** Takes a view of the current state, or of the part that a query selects; null if the query selects no such part. */
+  /**
+   * Takes a view of the current state, or of the part that a query selects. Returns null if the query is not one that
+   * selects a part of the state.
+   */
   readonly take: (query: Query | undefined) => TakenView | null;
 }
 
@@ -140,7 +143,7 @@ function unavailable(message: string): Refusal {
   return { kind: "unavailable", message };
 }
 
-/** Returns a writer of a reply with a chunk. */
+/** Returns a writer that encodes a reply containing the chunk. */
 export function chunkReply({ view, isLast, bytes }: ViewChunk): BodyWriter {
   return (writer) => writer.value(doneToCbor([view, isLast, bytes]));
 }
@@ -151,8 +154,8 @@ const readChunk: BodyReader<Reply<ViewChunk>> = replyReader((reader) => {
   return { view: reader.unsigned(), isLast: reader.boolean(), bytes: reader.bytes() };
 });
 
-// The client side: fetches a view from one node. A follower is preferred, because the leader then only has to confirm
-// that the follower is up to date.
+// The client side, which fetches a view from one node. It prefers a follower, because the leader's only work is then to
+// confirm that the follower is up to date.
 
 /** The options of {@link fetchView}. */
 interface FetchOptions {

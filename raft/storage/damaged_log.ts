@@ -3,26 +3,26 @@
  *
  * Each record has its own checksum and the number of its batch, so the reader can continue past damage. It determines:
  *
- * - *Which batches were durable.* A batch was durable if the sync marker records it or a later batch, if it is
- *   complete, or if it opens a segment. It was also durable if a record of a later batch exists, because batch n + 1 is
- *   written only after batch n is durable. If the sync marker records the last durable batch, any bytes after that
- *   batch are an unfinished write. Otherwise these bytes are *uncertain*: they may have been acknowledged, and may hold
- *   a term and a vote.
+ * - *Which batches were durable.* A batch was durable if the sync marker records that batch or a later one, if the
+ *   batch is complete, or if it is the first batch of a segment. It was also durable if a record of a later batch
+ *   exists, because batch n + 1 is written only after batch n is durable. If the sync marker records the last durable
+ *   batch, any bytes after that batch are an unfinished write. Otherwise these bytes are *uncertain*: they may have
+ *   been acknowledged, and may hold a term and a vote.
  * - *Which entries are still valid after a hole.* A hole is an unreadable part of the log. It may hide a batch that
  *   truncated the log at any index, so the entries read before the hole are set apart as a *former* log, and reading
  *   starts over. A later commit record or the sync marker supplies the last entry, term and vote. Each former log is
  *   then compared with the final log by the rule in `known_log.ts`, as if it belonged to another node. The entries of a
  *   former log are valid up to the index where it agrees with the final log.
  *
- * If the last hole hides the end of the log, or the term and vote, the missing entries cannot be identified and the
- * directory cannot be repaired: see `raft/members/`.
+ * If the last hole hides the end of the log or hides the term and vote, the missing entries cannot be identified and
+ * the directory cannot be repaired: see `raft/members/`.
  *
  * Reading modifies no file. Once no entry is missing, {@link writePatchedLog} replaces the log. It writes the whole log
- * to a new segment, `wal-….tmp`, fsyncs and renames that file, and fsyncs the directory. The new segment skips a
- * number. Recovery reads only the newest run of consecutive segments (`wal.ts`), so after the rename it ignores the old
- * segments. A crash before the rename leaves the damaged log unchanged, and the repair starts over. A crash after the
- * rename leaves the patched log, and possibly the old segments. Old segments that were not yet renamed to `damaged-…`
- * are deleted on the next open.
+ * to a new segment, `wal-….tmp`, fsyncs and renames that file, and fsyncs the directory. The new segment is numbered so
+ * that there is a gap after the old segments. Recovery reads only the newest run of consecutive segments (`wal.ts`), so
+ * after the rename it ignores the old segments. A crash before the rename leaves the damaged log unchanged, and the
+ * repair starts over. A crash after the rename leaves the patched log, and possibly the old segments. Old segments that
+ * were not yet renamed to `damaged-…` are deleted on the next open.
  *
  * @module
  */
@@ -74,11 +74,11 @@ export interface DamagedLog {
   readonly configuration: Configuration;
   /** The most recently written hard state. */
   readonly hardState: HardState;
-  /** The log's last entry, which may be missing. */
+  /** The id of the log's last entry. The entry itself may be missing. */
   readonly last: EntryId;
   /** The part of the log that is known for certain. */
   readonly log: KnownLog;
-  /** The state of the log before each hole. These are kept separately because a hole may hide a truncation. */
+  /** The state of the log before each hole. These logs are kept separately because a hole may hide a truncation. */
   readonly former: readonly KnownLog[];
   /** All intact entries of `log` and `former`. */
   readonly entries: EntryPool;
@@ -88,14 +88,14 @@ export interface DamagedLog {
   readonly lastBatch: number;
   /**
    * Whether bytes after the last durable batch may have been acknowledged: they look like an unfinished write, but the
-   * sync marker does not confirm this.
+   * sync marker does not confirm that the write was unfinished.
    */
   readonly isTailUncertain: boolean;
   /** The locations where records are missing. */
   readonly places: readonly DamagedPlace[];
 }
 
-/** The last entry of a log and its most recently written hard state. */
+/** A log's last entry and the most recently written hard state. */
 type LogEnd = Pick<DamagedLog, "last" | "hardState">;
 
 /** An intact record. */

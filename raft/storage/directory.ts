@@ -50,8 +50,8 @@ export interface OpenOptions {
   /** The name of the cluster that the directory must belong to. */
   readonly clusterName: string;
   /**
-   * The member id for a new directory. An existing directory keeps its own id, but the node names in both ids must
-   * match.
+   * The member id for a new directory. An existing directory keeps its stored id, which must contain the same node name
+   * as `newMemberId`.
    */
   readonly newMemberId: NodeId;
   /** The clock for timers and latency measurements. */
@@ -148,8 +148,8 @@ export async function openDirectory(
       onSyncMarkerFailure,
     );
     const snapshots = new SnapshotStore(fileSystem, meta.memberId, found.intact);
-    // Rewrite the meta file if it was copied and still records the identity of the original file, or if one of its
-    // halves is damaged.
+    // Rewrite the meta file if it was copied and still records the identity of the original file, or if one of the two
+    // halves of the file is damaged.
     if (foundMeta.isCopy || !foundMeta.isWhole) await writeMeta(fileSystem, meta);
     const entries: readonly Entry[] = state.suffix.map(({ entry }) => entry);
     return {
@@ -218,7 +218,7 @@ interface ReadDirectory {
   readonly found: FoundSnapshots;
   /** The log. */
   readonly log: RecoveredLog;
-  /** The combined state of the snapshots and the log. */
+  /** The state that results from combining the snapshots and the log. */
   readonly state: DirectoryState;
 }
 
@@ -261,7 +261,8 @@ function checkOwner(meta: Meta, { fileSystem, clusterName, newMemberId }: Owner)
   throw new StorageError(
     "foreign",
     `Cannot open data directory ${fileSystem.directory} for node ${name} of cluster ${clusterName}: it belongs to node ` +
-      `${nameOf(meta.memberId)} of cluster ${meta.clusterName}. Use that name, or another directory.`,
+      `${nameOf(meta.memberId)} of cluster ${meta.clusterName}. Use the owner's node name and cluster name, or use ` +
+      "another directory.",
   );
 }
 
@@ -280,7 +281,7 @@ function copyError(directory: string, { memberId }: Meta): StorageError {
   );
 }
 
-/** Returns the last configuration of a log. */
+/** Returns the latest configuration in the entries, or the snapshot's configuration if the entries contain none. */
 export function latestConfiguration({ snapshot, entries }: Pick<StoredState, "snapshot" | "entries">): Configuration {
   const entry = entries.findLast((entry) => entry.kind === "configuration");
   return entry?.kind === "configuration" ? entry.configuration : snapshot.configuration;
@@ -327,7 +328,7 @@ async function checkNothingLost(fileSystem: FileSystem, names: readonly string[]
   }
 }
 
-/** The combined state of the snapshots and the log. */
+/** The state that results from combining the snapshots and the log. */
 interface DirectoryState {
   /** The newest snapshot, or an empty snapshot at index 0 if there is none. */
   readonly snapshot: SnapshotMeta;
@@ -388,7 +389,8 @@ export function isSetAside(name: string): boolean {
  * Renames all files of a locked directory to `damaged-LABEL-…`, so that new files can be created next to them, and
  * returns the number of renamed files. Deletes nothing. The renames are durable when the promise resolves.
  *
- * A crash may leave only some files renamed. `meta` is renamed last, so the directory keeps its identity until then.
+ * A crash may leave only some files renamed. `meta` is renamed last, so the directory keeps its identity until all
+ * other files have been renamed.
  */
 export async function setAside(fileSystem: FileSystem, label: string): Promise<number> {
   const names = (await fileSystem.list()).filter((name) => name !== lockName && !isSetAside(name));

@@ -1,6 +1,6 @@
 /**
- * Reports to an operator what the files of a data directory contain, what is damaged, and how to fix it. The
- * examination modifies no file, and does not stop at the first damage.
+ * Produces a report for operators: what the files of a data directory contain, what is damaged, and how to fix the
+ * damage. The examination modifies no file, and does not stop at the first damage.
  *
  * @module
  */
@@ -74,7 +74,7 @@ export interface SnapshotReport {
 export interface RepairReport {
   /** The entries that other members must supply, as inclusive ranges. Empty if all entries are readable. */
   readonly missing: readonly (readonly [LogIndex, LogIndex])[];
-  /** The log's last entry, which may be missing. */
+  /** The id of the log's last entry. The entry itself may be missing. */
   readonly last: EntryId;
   /** The term and vote that are known for certain. */
   readonly hardState: HardState;
@@ -121,7 +121,8 @@ export interface DirectoryReport {
  */
 export async function examineDirectory(fileSystem: FileSystem): Promise<DirectoryReport> {
   const names = await listDirectory(fileSystem);
-  // A directory without a lock file was never opened, or is a copy. Do not lock it, because that would create the file.
+  // A directory without a lock file was never opened, or is a copy. Do not lock such a directory, because locking would
+  // create the lock file.
   using _lock = names.includes("lock") ? await lock(fileSystem) : null;
   return await new Examination(fileSystem, names).run();
 }
@@ -254,7 +255,7 @@ class Examination {
     if (note !== null) return { batch: note.batch, last: note.last };
     if (this.#meta !== null) {
       const found = this.#names.includes(syncMarkerName) ? "it holds no intact record" : "the file is missing";
-      const remedy = "The next start recreates the file, but its record of where the log ended is lost";
+      const remedy = "The next start recreates the file, but the information about where the log ended is lost";
       this.#problems.push({ file: syncMarkerName, offset: 0, found, remedy });
     }
     return null;
@@ -307,13 +308,13 @@ class Examination {
   }
 }
 
-/** Returns what an operator can do about damage. `damaged` is null if the missing entries are unknown. */
+/** Returns what an operator can do about damage. `damaged` is null if the missing entries cannot be identified. */
 function remedyOf(damaged: DamagedLog | null): string {
   const missing = damaged === null ? [] : missingEntries(damaged);
   if (damaged !== null && missing.length === 0) {
     const found = damaged.isTailUncertain
       ? `Everything up to entry ${damaged.last.index} can still be read, and later entries may have been acknowledged: ` +
-        `the next start asks the other members, if there are any`
+        `the next start asks the other members (if there are any) for those entries, then`
       : "Everything can still be read: the next start";
     return `${found} rewrites the log, and keeps these files as damaged-…`;
   }
@@ -327,7 +328,7 @@ function remedyOf(damaged: DamagedLog | null): string {
   if (damaged === null) return `Start the node while a majority of the other members is up. It then ${startEmpty}`;
   return `Start the node. It fetches ${describeMissing(missing)} of ${damaged.last.index} from any member that ` +
     "has an intact copy, and keeps these files as damaged-…. " +
-    `If no member has a copy and a majority is up, the node ${startEmpty}`;
+    `If no member has a copy and a majority of the members is up, the node ${startEmpty}`;
 }
 
 function describeId({ index, term }: EntryId): string {

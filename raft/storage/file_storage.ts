@@ -1,6 +1,6 @@
 /**
- * Stable storage in the files of one data directory. `directory.ts` lists the files and where their formats are
- * described.
+ * Stable storage in the files of one data directory. `directory.ts` lists the files and, for each file, the module that
+ * describes its format.
  *
  * Each batch costs one write and one fsync on the log, plus one write to the sync marker. The caller does not wait for
  * the sync marker. The effect of a crash depends on when it happens:
@@ -10,8 +10,8 @@
  * 3. After the write to the sync marker, the batch is complete, and recovery would detect its loss.
  *
  * After a failed write or fsync the storage rejects all calls: the kernel may have dropped the pages that it could not
- * write, and may report the next fsync as successful. Only a write that failed on a full disk can be retried; see
- * `disk_space.ts`.
+ * write, and may report the next fsync as successful. The only exception is a write that failed because the disk was
+ * full, which can be retried; see `disk_space.ts`.
  *
  * @module
  */
@@ -84,7 +84,8 @@ export class FileStorage implements Storage {
   }
 
   /**
-   * Renames the files of a directory that is damaged beyond repair to `damaged-…`, and creates new files next to them.
+   * Opens a directory that is damaged beyond repair: renames its files to `damaged-…`, and creates new files next to
+   * them.
    */
   static setAsideAndOpen(options: OpenOptions): Promise<FileStorage> {
     return FileStorage.#open(options, String(Math.floor(options.clock.wallMs())));
@@ -134,7 +135,8 @@ export class FileStorage implements Storage {
   }
 
   /**
-   * Saves a snapshot of this node's state machine, and deletes the log segments that neither retained snapshot needs.
+   * Saves a snapshot of this node's state machine, and deletes the log segments that neither of the two retained
+   * snapshots needs.
    */
   async saveSnapshot(snapshot: SnapshotMeta, chunks: AsyncIterable<Uint8Array>): Promise<void> {
     this.#throwIfRefused();
@@ -161,7 +163,7 @@ export class FileStorage implements Storage {
     return this.#snapshots.readChunk(snapshot, offset, maxBytes);
   }
 
-  /** Stores a chunk from a leader. */
+  /** Stores a snapshot chunk that was received from a leader. */
   async receiveSnapshotChunk(
     snapshot: SnapshotMeta,
     offset: number,
@@ -189,8 +191,8 @@ export class FileStorage implements Storage {
       logBytes: this.#hardStateBytes + this.#sizes.bytes,
       snapshotBytes: this.#snapshots.newest?.bytes ?? 0,
       syncMs: this.#syncMs,
-      // The percentiles are computed lazily, because most callers only need the log size, which is read after every
-      // command.
+      // The percentiles are computed lazily, because the status is read after every command and most callers only need
+      // the log size.
       get sync() {
         return latency.figures(nowMs, inFlightMs);
       },
@@ -225,7 +227,7 @@ export class FileStorage implements Storage {
       const rolled = await this.#wal.write(batch, this.#onSize);
       if (batch.hardState !== null) this.#hardStateBytes = hardStateBytes(batch.hardState);
       this.#syncMarker.note(this.#wal.note());
-      // Older segments may now be deleted, so the sync marker must not lag behind the oldest remaining one.
+      // Older segments may now be deleted, so the sync marker must not lag behind the oldest remaining segment.
       if (rolled) await this.#syncMarker.flush();
     } catch (error) {
       throw this.#fail("write the log", error);
@@ -278,7 +280,7 @@ export class LogSizes {
   /** The size in bytes of the dropped entries, which the totals still include. */
   #dropped = 0;
 
-  /** Counts entries after `baseIndex`. */
+  /** Creates an empty instance that counts the entries after `baseIndex`. */
   constructor(baseIndex: LogIndex) {
     this.#baseIndex = baseIndex;
   }

@@ -88,7 +88,7 @@ export class KnownLog {
     const known = this.#terms.get(index);
     invariant(
       known === undefined || known === term,
-      () => `entry ${index} has term ${known}, and term ${term} too`,
+      () => `entry ${index} has both term ${known} and term ${term}`,
     );
     this.#terms.set(index, term);
     this.#runs = null;
@@ -102,7 +102,7 @@ export class KnownLog {
 
   /**
    * Copies terms from another log, up to the highest index at which the two logs agree. Returns whether any term was
-   * added. If the other log contradicts a known term, it violates Raft's invariants and is ignored entirely.
+   * added. If the other log contradicts a known term, that log violates Raft's invariants and is ignored entirely.
    */
   learn(other: KnownLog): boolean {
     const agreed = agreement([...this.runs, ...this.#beyond], [...other.runs, ...other.#beyond]);
@@ -131,7 +131,7 @@ export class KnownLog {
   }
 }
 
-/** Propagates terms between logs until none of them changes. */
+/** Propagates terms between logs until no log changes any more. */
 export function propagateTerms(logs: readonly KnownLog[]): void {
   let hasChanged: boolean;
   do {

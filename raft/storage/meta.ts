@@ -4,21 +4,22 @@
  * record a predecessor or successor of the cluster.
  *
  * ```text
- * meta      = two identical halves, so that damage to one is harmless; each has a preamble, a record, an optional relations
- *             record, and zero padding up to a multiple of 4096 bytes
+ * meta      = two identical halves, so that damage to one is harmless; each has a preamble, a record, an optional
+ *             relations record, and zero padding up to a multiple of 4096 bytes
  * record    = [member id, cluster name, cluster id, file, round | null, draft | null, first entry | null]
  *               cluster id    "" if the node has not joined a cluster
  *               file          identity of this file, which differs in a copy; see `StorageFile.identity`
- * relations = [origin | null, successor id]            omitted if both are unknown; the first release ignores it
+ * relations = [origin | null, successor id]            omitted if both are unknown; the first release (commit 88bbc65)
+ *                                                      ignores this record
  *               origin        the predecessors of this directory's cluster: `encoding/origin_codec.ts`
  *               successor id  the cluster that has superseded this directory's cluster; "" for none
- * round     = [number, founder's member id]            the latest bootstrap round that this member has promised
+ * round     = [number, founder's member id]            the latest bootstrap round for which this member made a promise
  * draft     = [round, cluster id, configuration]       the initial cluster state that a founder proposed to this member
  * ```
  *
  * The file ids of all other files are derived from the member id, so a file from another directory is never accepted.
  *
- * A crash while the file is being rewritten leaves the old or the new file, and possibly `meta.tmp`.
+ * A crash while the file is being rewritten leaves either the old or the new file, and possibly also `meta.tmp`.
  *
  * When a directory is created, the log's first segment is made durable first. Then `meta.tmp` is written, fsynced and
  * renamed. So if `meta` is missing and the log holds only the opening batch of the first segment, the directory was
@@ -81,18 +82,18 @@ export interface Meta {
   readonly clusterName: string;
   /** The id of the cluster that the node has joined; empty until then. */
   readonly clusterId: string;
-  /** The latest bootstrap round that this member has promised, or null. */
+  /** The latest bootstrap round for which this member has made a promise, or null. */
   readonly promised: Round | null;
   /** The draft that this member has stored, or null. */
   readonly draft: Draft | null;
   /**
-   * The cluster's first log entry, if the node received that entry before it was replicated to the node's log.
-   * Otherwise null.
+   * The cluster's first log entry, if the node learned of that entry before a leader replicated the entry to the node's
+   * log. Otherwise null.
    */
   readonly firstEntry: ConfigurationEntry | null;
   /**
-   * This cluster's predecessors; null if it was bootstrapped from scratch, or if they were unknown when the node
-   * joined.
+   * This cluster's predecessors; null if the cluster was bootstrapped from scratch, or if the predecessors were unknown
+   * when the node joined.
    */
   readonly origin: ClusterOrigin | null;
   /**
@@ -114,7 +115,7 @@ interface FoundMeta {
 
 /** Creates or replaces the meta file. The file is durable when the promise resolves. Calls must not overlap. */
 export async function writeMeta(fileSystem: FileSystem, meta: Meta): Promise<void> {
-  // A failed attempt may have left this file.
+  // A failed attempt may have left the temporary file behind.
   if ((await fileSystem.list()).includes(temporaryName)) await fileSystem.remove(temporaryName);
   const file = await fileSystem.open(temporaryName, { create: true });
   try {
@@ -145,7 +146,8 @@ export async function readMeta(fileSystem: FileSystem): Promise<FoundMeta> {
   } finally {
     file.close();
   }
-  // The first half is decoded from the whole buffer, because in a truncated file it extends past the middle.
+  // The first half is decoded from the whole buffer, because if the file is truncated, the first half extends past the
+  // middle of the buffer.
   const halves = [bytes, bytes.subarray(bytes.length / 2)].map((half) => decodeHalf(half, directory));
   const intact = halves.find((half) => typeof half !== "string");
   if (intact === undefined) throw corruptError(directory, metaName, 0, halves.join("; and "));
@@ -233,7 +235,7 @@ export function writeRound(writer: CborWriter, { number, founder }: Round): void
   writer.text(founder);
 }
 
-/** Reads a round. Throws a {@link CborError}. */
+/** Reads a round. Throws a {@link CborError} if the input is invalid. */
 export function readRound(reader: CborReader): Round {
   reader.expectArray(2);
   return { number: reader.unsigned(), founder: readNodeId(reader) };
@@ -247,7 +249,7 @@ export function writeDraft(writer: CborWriter, { round, clusterId, configuration
   writeConfiguration(writer, configuration);
 }
 
-/** Reads a draft. Throws a {@link CborError}. */
+/** Reads a draft. Throws a {@link CborError} if the input is invalid. */
 export function readDraft(reader: CborReader): Draft {
   reader.expectArray(3);
   return { round: readRound(reader), clusterId: reader.text(), configuration: readConfiguration(reader) };
@@ -277,7 +279,7 @@ export class MetaFile {
    * the current content and returns the fields to change, or null to change nothing.
    */
   update(decide: (meta: Meta) => Partial<Meta> | null): Promise<void> {
-    // Another process may have opened the directory by now.
+    // After `close`, another process may have opened the directory.
     if (this.#isClosed) {
       return Promise.reject(new StorageError("io", `Cannot change ${this.#fileSystem.directory}: it has been closed`));
     }

@@ -11,21 +11,22 @@
  *
  * record    0  u32      checksum: CRC-32 (`encoding/checksums.ts`) of bytes 4 to the end, padding included
  *           4  u32      length of the payload in bytes, at most 16 MiB
- *           8  8 bytes  file id, which reveals a record from another file or directory
- *          16  u32      offset of the record in the file, in units of 8 bytes, which reveals a misdirected write
- *          20  u32      checksum of the record before it, which reveals a lost, repeated or replaced record
+ *           8  8 bytes  file id; detects a record from another file or directory
+ *          16  u32      offset of the record in the file, in units of 8 bytes; detects a misdirected write
+ *          20  u32      checksum of the previous record; detects a lost, repeated or replaced record
  *          24  u8       type
  *          25  u8       zero
- *          26  u48      sequence: the number of the batch (log) or of the block (snapshot) that it belongs to
+ *          26  u48      sequence: the number of the batch (log) or of the block (snapshot) that the record belongs to
  *          32  payload, then zeros up to a multiple of 8
  * ```
  *
  * The checksum covers all fields. If it omitted the length and type, a flipped bit could set a length to 0 and silently
  * end the log, or turn a hard state record into an entry without being noticed. Each record can be verified in
- * isolation, so a reader can search for intact records after a damaged one. Such records distinguish damage from a
- * write that was interrupted by a crash.
+ * isolation, so a reader can search for intact records after a damaged one. Finding such records lets the reader
+ * distinguish damage from a write that was interrupted by a crash.
  *
- * A crash may leave any subset of the sectors written since the last fsync. A durable record is never overwritten.
+ * After a crash, any subset of the sectors written since the last fsync may have reached the disk. A durable record is
+ * never overwritten.
  *
  * @module
  */
@@ -131,7 +132,7 @@ export function hasPreamble(bytes: Uint8Array, magic: Magic, directory: string, 
   if (version === formatVersion) return true;
   const remedy = version < formatVersion
     ? "Start the node with the version of Balsa that wrote it, save the data with `balsa export`, and load it with " +
-      "`balsa import` into a cluster of this version that started with empty directories."
+      "`balsa import` into a cluster that runs this version and was started with empty directories."
     : "Run the version of Balsa that wrote it, or a later one.";
   throw new StorageError(
     "version",

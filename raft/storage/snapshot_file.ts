@@ -11,7 +11,7 @@
  * Each record contains the checksum of the previous one, so the footer confirms the whole chain. Blocks have a fixed
  * size, so any offset can be located without an index. Every read verifies the blocks that it touches.
  *
- * A crash cannot damage the file, because it never changes once it has its final name (see `snapshot_store.ts`).
+ * A crash cannot damage the file, because the file never changes once it has its final name (see `snapshot_store.ts`).
  *
  * @module
  */
@@ -81,7 +81,7 @@ export class SnapshotFileWriter {
     this.#records = new RecordWriter(fileId, recordBytes(blockBytes));
   }
 
-  /** Creates the snapshot file `name`. Unlike the other methods, it removes the file on a DiskFullError. */
+  /** Creates the snapshot file `name`. Unlike the other methods, this method removes the file if the disk is full. */
   static async create(
     fileSystem: FileSystem,
     name: string,
@@ -171,8 +171,9 @@ export class SnapshotFileWriter {
 interface Geometry {
   readonly fileId: Uint8Array;
   readonly snapshot: SnapshotMeta;
-  /** Offset of the first block. The next field is the checksum of the header record. */
+  /** Offset of the first block. */
   readonly blocksStart: number;
+  /** Checksum of the header record. */
   readonly headerChecksum: number;
   /** Size of the snapshot's data, in bytes. */
   readonly bytes: number;

@@ -3,8 +3,8 @@
  * still hold the state.
  *
  * A snapshot is written to `snapshot-saving.tmp` (if it is local) or `snapshot-receiving.tmp` (if it comes from a
- * leader), fsynced, read back and verified. It is then renamed to `snapshot-INDEX-TERM.snap`, which is the commit
- * point, and the directory is fsynced. Finally the third newest snapshot is deleted.
+ * leader). The file is fsynced, read back and verified. It is then renamed to `snapshot-INDEX-TERM.snap`, and the
+ * directory is fsynced. The rename is the commit point. Finally the third newest snapshot is deleted.
  *
  * A crash before the rename leaves a temporary file, which is deleted on the next open, so a leader has to restart its
  * transfer. A crash after the rename may leave three snapshots; the oldest is deleted on the next open.
@@ -91,7 +91,10 @@ export class SnapshotStore {
   /** The retained snapshots, newest first. There are at most two. */
   #retained: RetainedSnapshot[];
   #receiving: Receiving | null = null;
-  /** These queues serialize received chunks, the renames of finished snapshots, and local saves. */
+  /**
+   * The three queues serialize, respectively, the storing of received chunks, the renames of finished snapshots, and
+   * local saves.
+   */
   #receiveQueue: Promise<unknown> = Promise.resolve();
   #adoptQueue: Promise<unknown> = Promise.resolve();
   #saveQueue: Promise<unknown> = Promise.resolve();
@@ -110,7 +113,7 @@ export class SnapshotStore {
 
   /**
    * The index up to which the log can be deleted. This is the last index of the older snapshot, or 0 if there are fewer
-   * than two. Keeping the later entries allows recovery if the newest snapshot is damaged.
+   * than two snapshots. Keeping the later entries allows recovery if the newest snapshot is damaged.
    */
   get coveredIndex(): number {
     return this.#retained.length < retainedCount
@@ -118,7 +121,10 @@ export class SnapshotStore {
       : (this.#retained[retainedCount - 1]?.file.snapshot.last.index ?? 0);
   }
 
-  /** Saves a snapshot after any earlier saves. Does nothing if a snapshot at this index or a later one exists. */
+  /**
+   * Saves a snapshot once all earlier saves have finished. Does nothing if there is already a snapshot with the same or
+   * a higher index.
+   */
   save(snapshot: SnapshotMeta, chunks: AsyncIterable<Uint8Array>): Promise<void> {
     const saved = this.#saveQueue.then(() => this.#save(snapshot, chunks));
     this.#saveQueue = saved.catch(() => {});

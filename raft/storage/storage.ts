@@ -2,8 +2,8 @@
  * The stable storage interface that the driver uses. `file_storage.ts` implements it on a {@link FileSystem}.
  *
  * Failures are fatal: after a failed write the storage rejects all further calls, and the node stops. An fsync is never
- * retried, since the kernel may have dropped the dirty pages and reports that only once. The exception is a
- * {@link DiskFullError}: the write changed nothing, so it can be retried.
+ * retried, since the kernel may have dropped the dirty pages and reports the failure only once. The only failure that
+ * is not fatal is a {@link DiskFullError}: the write changed nothing, so it can be retried.
  *
  * @module
  */
@@ -37,7 +37,10 @@ export interface WriteBatch {
   readonly hardState: HardState | null;
   /** If set, the log is discarded and restarts after this stored snapshot. */
   readonly logStart: SnapshotMeta | null;
-  /** Entries to append. If the log already has an entry at the first index, it is truncated from that index first. */
+  /**
+   * Entries to append. If the log already contains the index of the first entry, the log is truncated from that index
+   * before they are appended.
+   */
   readonly entries: readonly Entry[];
 }
 
@@ -73,8 +76,8 @@ export interface StorageStatus {
 /** Stable storage of one node. Calls may overlap, but only one {@link write} may be in flight at a time. */
 export interface Storage extends AsyncDisposable {
   /**
-   * The recovered state. Read it before the first {@link write}, because that call releases it. The caller must not
-   * keep references to the entries longer than necessary.
+   * The recovered state. Read it before the first {@link write}, because that call releases the state. The caller must
+   * not keep references to the entries longer than necessary.
    */
   readonly initial: StoredState;
 

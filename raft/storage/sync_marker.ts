@@ -7,21 +7,22 @@
  * started, and on close.
  *
  * ```text
- * sync marker = preamble, then a slot at 512, 1024 and 1536, each a record:
+ * sync marker = preamble, then three slots at offsets 512, 1024 and 1536; each slot holds one record:
  *           sequence: number of the batch
  *           payload:  file id of the segment (8 bytes), checksum of the commit record (u32), zero (u32),
  *                     last index (u64), last term (u64), currentTerm (u64), votedFor in UTF-8 (empty for no vote)
  * ```
  *
- * The valid slot with the highest batch number is the current one. The three slots rotate through three roles. The
- * first holds the most recently flushed note and is left untouched. The second receives new notes. The third receives
- * new notes while the second is being flushed.
+ * The valid slot with the highest batch number is the current one. The three slots rotate through three roles. One slot
+ * holds the most recently flushed note and is left untouched. A second slot receives new notes. While the second slot
+ * is being flushed, the third slot receives new notes.
  *
  * After a process crash, the marker holds the last or second-to-last note. After a power failure, it holds the most
- * recently flushed note or a later one. So *a log that ends before the batch in the sync marker has always lost
- * acknowledged entries*. If a log with a torn tail does contain that batch, it has normally lost nothing, and at worst
- * the entries acknowledged since the last flush. One ambiguity remains. If a batch is acknowledged less than
- * {@link flushDelayMs} before a power failure and is also damaged, it looks like an unfinished write.
+ * recently flushed note or a later one. So *if a log ends before the batch that the sync marker records, the log has
+ * certainly lost acknowledged entries*. If a log with a torn tail does contain that batch, the log has normally lost
+ * nothing; at worst it has lost the entries acknowledged since the last flush. One ambiguity remains. If a batch is
+ * acknowledged less than {@link flushDelayMs} before a power failure and is also damaged, it looks like an unfinished
+ * write.
  *
  * A missing or damaged sync marker is recreated from the log.
  *
@@ -256,7 +257,7 @@ export class SyncMarker {
     this.#flushing = null;
   }
 
-  /** Closes the file, after flushing it if `flush` is true. A storage that has failed passes false. */
+  /** Closes the file, after flushing it if `flush` is true. The storage passes false if it has failed. */
   async close(flush: boolean): Promise<void> {
     this.#timer?.cancel();
     this.#timer = null;

@@ -1,8 +1,8 @@
 /**
  * The write-ahead log: one log for hard state and entries, so that one fsync covers both.
  *
- * The log is a sequence of segments, `wal-000000000001.log` and so on. Each begins with a preamble and continues with batches of
- * records (`record.ts`):
+ * The log is a sequence of segments, `wal-000000000001.log` and so on. Each segment begins with a preamble and
+ * continues with batches of records (`record.ts`):
  *
  * ```text
  * segment = preamble, opening batch, batch, batch, …
@@ -13,23 +13,23 @@
  *                  base     EntryId of the last log entry before the segment
  *                  restart  true if the log starts over after the base, which makes earlier segments obsolete
  * hardState      [currentTerm, votedFor | null]
- * entries        consecutive entries, one CBOR item after another. If the log already has an entry at the first index,
- *                the log is truncated from that index first
+ * entries        consecutive entries, one CBOR item after another. If the log already contains the index of the first
+ *                entry, the log is truncated from that index before the entries are appended
  * commit         [offset of the batch in the file, number of preceding records in the batch, EntryId of the log's last
  *                entry, currentTerm, votedFor | null]
  * ```
  *
- * Each record stores the number of its batch and the checksum of the previous record, even if that record is in another
- * segment. The file id is a hash of the directory id, the segment number and the previous segment's last checksum. Each
- * commit record repeats the hard state, which costs only a few bytes. As a result, the term and vote can be recovered
- * from a log with a hole, as long as any later batch is intact (see `damaged_log.ts`).
+ * Each record stores the number of its batch and the checksum of the previous record, even if the previous record is in
+ * another segment. The file id is a hash of the directory id, the segment number and the previous segment's last
+ * checksum. Each commit record repeats the hard state, which costs only a few bytes. As a result, the term and vote can
+ * be recovered from a log with a hole, as long as at least one batch after the hole is intact (see `damaged_log.ts`).
  *
  * **Filler may follow the last batch.** Filler consists of 0xFE bytes up to the end of the file, and later batches
  * overwrite it. This preallocation saves a disk write, because an fsync of a growing file must also persist the new
- * size. The value 0xFE was chosen because no record ends in it, and because disks return zeros for lost data but never
- * 0xFE. The first release of Balsa treats filler as a torn tail and drops it, after consulting the other members if the
- * sync marker is behind. That release would reject filler in an older segment, so filler is truncated before the next
- * segment is started, and on close.
+ * size. The value 0xFE was chosen because no record ends with that byte, and because disks return zeros for lost data
+ * but never 0xFE. The first release of Balsa (commit 88bbc65) treats filler as a torn tail and drops it. If the sync
+ * marker is behind, that release consults the other members first. It would reject filler in any segment but the
+ * newest, so filler is truncated before the next segment is started, and on close.
  *
  * The effect of a crash depends on when it happens:
  *
@@ -39,13 +39,14 @@
  *   after batch n is durable, so such a record would prove that batch n was durable and is now damaged. For the very
  *   last batch, the log alone cannot distinguish damage from an unfinished write (see `sync_marker.ts`).
  * - *After the fsync*: the batch is complete.
- * - *After a write to a full disk* (`disk_space.ts`): part of the batch remains without its commit record, which is a
+ * - *After a write to a full disk* (`disk_space.ts`): part of the batch remains without its commit record, and forms a
  *   torn tail. The log truncates this tail. If the truncation fails, the node stops and leaves the tail in place. A
  *   torn tail in any segment except the newest counts as damage, and the retried batch may go to a new segment. For
  *   this reason the truncation is made durable before a new segment is started.
  * - *While a segment is being created*: `wal-….tmp` remains, and is deleted on the next open. The preamble and opening
  *   batch are written and fsynced before the rename, so a segment with its final name always has its opening batch.
- * - *While old segments are being deleted*: any of them may remain. Only the newest run of consecutive numbers is read.
+ * - *While old segments are being deleted*: any of them may remain. Recovery reads only the newest run of consecutively
+ *   numbered segments.
  *
  * `wal_recovery.ts` opens the log by these rules. It truncates a torn tail and fsyncs the file before anything is
  * written, so that no later scan finds the old bytes. If the sync marker does not confirm the fsync of the last batch,
@@ -85,7 +86,8 @@ const fillerByte = 0xfe;
 /** The filler that one preallocation writes. */
 const filler = new Uint8Array(64 * 1024).fill(fillerByte);
 /**
- * Size in bytes above which a batch is not followed by preallocation, because the fsync of such a batch is slow anyway.
+ * No filler is preallocated after a batch of more than this many bytes, because the fsync of such a batch is slow
+ * anyway.
  */
 const longBatchBytes = 8 * 1024;
 /**
@@ -140,8 +142,8 @@ export class Wal {
   /** Offset of the next batch. It is at least `preambleBytes`. */
   #offset: number;
   /**
-   * Size of the file. The bytes between `#offset` and `#end` are filler. It is Infinity after preallocation has failed
-   * on a full disk.
+   * Size of the file, or Infinity after preallocation has failed on a full disk. The bytes between `#offset` and `#end`
+   * are filler.
    */
   #end: number;
   /** Checksum of the last commit record. */
@@ -152,7 +154,7 @@ export class Wal {
   #last: EntryId;
   #hardState: HardState;
   #isRollRequested = false;
-  /** Whether the file was truncated and not synced since. */
+  /** Whether the file has been truncated since its last fsync. */
   #hasUnsyncedTruncation = false;
 
   private constructor(
@@ -236,8 +238,8 @@ export class Wal {
   }
 
   /**
-   * Makes the next batch start a new segment, so that old ones can be deleted. Ignored if the current segment is very
-   * small.
+   * Makes the next batch start a new segment, so that old segments can be deleted. Does nothing if the current segment
+   * is very small.
    */
   requestRoll(): void {
     if (this.#offset >= this.#limits.minimumSegmentBytes) this.#isRollRequested = true;
@@ -362,7 +364,8 @@ export async function writeLog(
 }
 
 /**
- * The content of a segment's opening batch. It always has the term and vote, because earlier segments will be deleted.
+ * The content of a segment's opening batch. The batch always includes the term and vote, because earlier segments will
+ * be deleted.
  */
 interface OpeningBatch {
   readonly hardState: HardState;

@@ -72,13 +72,13 @@ export interface RecoveredLog {
   readonly hardState: HardState;
   /** The end of the log. */
   readonly tail: LogTail;
-  /** The last batch if the sync marker does not confirm its fsync, otherwise null. */
+  /** The last batch, if the sync marker does not confirm that the batch was fsynced; otherwise null. */
   readonly unproven: { readonly offset: number; readonly bytes: Uint8Array } | null;
   /** The torn write after the last batch, or null. */
   readonly torn: TornTail | null;
 }
 
-/** Reads the log without modifying it. `syncMarker` is the newest note, or null. */
+/** Reads the log without modifying it. `syncMarker` is the sync marker's newest note, or null if there is none. */
 export async function recoverLog(
   fileSystem: FileSystem,
   names: readonly string[],
@@ -227,11 +227,21 @@ class Replay {
     }
     const last = this.image.last;
     if (last === null || last.index !== batch.commit.last.index || last.term !== batch.commit.last.term) {
-      throw corruptError(this.#directory, file, batch.start, "its commit record names another last entry");
+      throw corruptError(
+        this.#directory,
+        file,
+        batch.start,
+        "its commit record disagrees with the log about the last entry",
+      );
     }
     const { hardState } = batch.commit;
     if (!sameHardState(hardState, this.hardState)) {
-      throw corruptError(this.#directory, file, batch.start, "its commit record names another term or vote");
+      throw corruptError(
+        this.#directory,
+        file,
+        batch.start,
+        "its commit record disagrees with the log about the term or vote",
+      );
     }
     const syncMarker = this.#syncMarker;
     if (syncMarker !== null && syncMarker.batch === batch.number) {
@@ -294,8 +304,8 @@ class LogImage {
   }
 
   /**
-   * The last entry, or the base if the log is empty. Null if the term is unknown, which never happens in an intact log
-   * at the end of a batch.
+   * The last entry, or the base if the log is empty. Null if the log is empty and the term of the base is unknown. In
+   * an intact log, this never happens at the end of a batch.
    */
   get last(): EntryId | null {
     const last = this.#entries[this.#entries.length - 1];
@@ -310,11 +320,11 @@ class LogImage {
   }
 
   /**
-   * Appends the entries of one record, replacing any existing entries from the first index on. Returns a validation
-   * error, or null.
+   * Appends the entries of one record, replacing any existing entries from the record's first index on. Returns a
+   * validation error, or null if the entries are valid.
    */
   append(payload: Uint8Array): string | null {
-    // Copy the payload once for all entries of the record, so that they do not keep the whole segment in memory.
+    // Copy the payload once for all entries of the record, so that the entries do not keep the whole segment in memory.
     const bytes = payload.slice();
     const reader = new CborReader(bytes);
     while (reader.offset < bytes.length) {
@@ -322,7 +332,7 @@ class LogImage {
       const entry = readEntry(reader);
       const slot = entry.index - this.#base.index - 1;
       if (slot > this.#entries.length) return `entry ${entry.index} follows entry ${this.last?.index ?? 0}`;
-      // These entries replace a suffix that began in a deleted segment, so the term before them is unknown.
+      // These entries replace a suffix that began in a deleted segment, so the term of the preceding entry is unknown.
       if (slot < 0) this.#base = { index: entry.index - 1, term: null };
       this.#entries.length = Math.max(0, slot);
       this.#entries.push({ entry, bytes: reader.offset - start });
@@ -330,7 +340,10 @@ class LogImage {
     return null;
   }
 
-  /** Returns how the log relates to a snapshot (paper, section 7: entries after the snapshot's last one are kept). */
+  /**
+   * Returns how the log relates to a snapshot. As in section 7 of the paper, entries after the snapshot's last entry
+   * are kept.
+   */
   continuationOf(snapshot: SnapshotMeta): Continuation {
     const { index, term } = snapshot.last;
     if (index < this.#base.index) return { kind: "gap" };

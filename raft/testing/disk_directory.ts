@@ -2,10 +2,10 @@
  * A directory of a simulated disk: the file contents that programs see, and the contents that would survive a power
  * failure.
  *
- * Writes are visible immediately, and durable after a sync. For each unsynced write, a file keeps the bytes that it
- * replaced. A power failure undoes all unsynced writes, newest first, which restores the state of the last sync. It
- * then redoes some of them, either whole or torn at a 512-byte sector or at any byte, because a disk may write unsynced
- * data at any time.
+ * Writes are visible immediately, and durable after a sync. For each unsynced write, a file keeps the bytes that the
+ * write replaced. A power failure undoes all unsynced writes, newest first, which restores the state of the last sync.
+ * It then redoes some of the writes, because a disk may write unsynced data at any time. A redone write is either
+ * whole, or torn at a 512-byte sector boundary, or torn at an arbitrary byte.
  *
  * File names are durable only after the directory has been synced, even if the files themselves were synced.
  *
@@ -41,7 +41,7 @@ type NameChange =
   | { readonly kind: "rename"; readonly from: string; readonly to: string; readonly file: DiskFile }
   | { readonly kind: "remove"; readonly name: string };
 
-/** An unsynced change. */
+/** An unsynced change to the directory's entries, with its sequence number. */
 interface NumberedChange {
   readonly number: number;
   readonly change: NameChange;
@@ -154,8 +154,8 @@ export class DiskDirectory {
   }
 
   /**
-   * Durably replaces all files. With `isCopy` they get new identities, as when a backup is restored. Otherwise they
-   * keep their identities and only the contents change, as when a disk is corrupted.
+   * Durably replaces all files. If `isCopy` is true, the files get new identities, as when a backup is restored.
+   * Otherwise they keep their identities and only the contents change, as when a disk is corrupted.
    */
   restore(image: DirectoryImage, isCopy = false): void {
     if (isCopy) this.#copies++;
@@ -226,7 +226,7 @@ const noBytes: Uint8Array = new Uint8Array(0);
 /** Memory for unsynced bytes, which are needed only briefly. */
 const changePool = new Pool();
 
-/** The contents of one file. The directory stores the file's name. */
+/** The contents of one file. The file's name is stored in the directory, not here. */
 export class DiskFile {
   /** See `StorageFile.identity`. */
   readonly identity: string;
@@ -282,8 +282,8 @@ export class DiskFile {
   }
 
   /**
-   * Starts a sync, and returns a function that completes it. That function makes the changes from before the start
-   * durable, unless the power has failed in the meantime.
+   * Starts a sync, and returns a function that completes it. That function makes durable all changes that were made
+   * before the sync started, unless the power has failed in the meantime.
    */
   beginSync(): () => void {
     const covered = new Set(this.#pending);
@@ -378,7 +378,10 @@ export class DiskFile {
     else this.#redoSomeSectors(change, random);
   }
 
-  /** Redoes a prefix of a write. The file may still have grown to its full size, with zeros or garbage in the rest. */
+  /**
+   * Redoes a prefix of a write. The file may still grow as if the whole write had survived; the rest of the written
+   * range then holds zeros or garbage.
+   */
   #redoTornAtByte(change: PendingChange, random: SeededRandom): void {
     if (change.bytes.length === 0) return;
     this.#growMaybe(change, random);
@@ -439,7 +442,7 @@ export class DiskFile {
 function stillLost(dropped: PendingChange, synced: readonly PendingChange[]): PendingChange[] {
   const size = synced.at(-1)?.sizeAfter;
   if (size === undefined) return [dropped];
-  // Where the file had no bytes before, it now has zeros.
+  // Where the dropped change extended the file, the previous contents count as zeros.
   const before = new Uint8Array(dropped.bytes.length);
   before.set(dropped.before.subarray(0, before.length));
   let ranges: (readonly [from: number, to: number])[] = [[dropped.offset, dropped.offset + before.length]];

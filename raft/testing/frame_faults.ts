@@ -16,7 +16,7 @@ export type FrameKind = "request" | "reply" | "other";
 
 /** Delays individual frames, so that later frames overtake them. */
 export interface FrameDelay {
-  /** Probability for each frame, in [0, 1]. */
+  /** Probability that a frame is delayed, in [0, 1]. */
   readonly probability: number;
   /** Minimum delay in milliseconds, in addition to the link's latency. */
   readonly minMs: number;
@@ -45,14 +45,15 @@ export interface KindFaults {
 
 /** Faults for each kind of frame. Handshakes and pings are never affected. */
 export interface FrameFaults {
-  /** Faults for client requests, and for messages between peers that expect a reply. */
+  /** Faults for client requests, and for those peer messages that expect a reply. */
   readonly request?: KindFaults;
   /** Faults for replies. */
   readonly reply?: KindFaults;
 }
 
 /**
- * The course's `Reliable(false)`: every request is delayed by 0 to 26 ms, and 10 % of requests and of replies are lost.
+ * The course's `Reliable(false)`: every request is delayed by 0 to 26 ms, and 10 % of requests and 10 % of replies are
+ * lost.
  */
 export const courseUnreliable: FrameFaults = {
   request: { drop: 0.1, delay: { probability: 1, minMs: 0, spreadMs: 27 } },
@@ -137,8 +138,8 @@ const headerBytes = 4;
 const emptyArray = 0x80;
 
 /**
- * First byte of a CBOR array with one element, which is how a numbered ping between peers and the reply to it are
- * encoded (`wire/frame.ts`).
+ * First byte of a CBOR array with one element. Numbered pings between peers, and the replies to those pings, are
+ * encoded as such arrays (`wire/frame.ts`).
  */
 const arrayOfOne = 0x81;
 
@@ -151,7 +152,10 @@ export function roleOfHello(frame: Uint8Array): ConnectionRole | null {
   return outcome.kind === "ok" ? outcome.hello.role : null;
 }
 
-/** Classifies a frame sent after the handshake. `isFromInitiator` is true if the side that dialed sent it. */
+/**
+ * Classifies a frame sent after the handshake. `isFromInitiator` is true if the frame was sent by the side that opened
+ * the connection.
+ */
 export function kindOfFrame(frame: Uint8Array, role: ConnectionRole | null, isFromInitiator: boolean): FrameKind {
   if (role === null || frame.length <= headerBytes || frame[headerBytes] === emptyArray) return "other";
   if (role !== "peer" || frame[headerBytes] === arrayOfOne) return isFromInitiator ? "request" : "reply";
@@ -174,7 +178,7 @@ export class FrameSplitter {
   #partial: Uint8Array = noBytes;
   #isRaw: boolean;
 
-  /** Without `framing`, each write is passed on unchanged. */
+  /** If `framing` is false, each write is passed on unchanged. */
   constructor(framing: boolean) {
     this.#isRaw = !framing;
   }

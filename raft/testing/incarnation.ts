@@ -1,7 +1,7 @@
 /**
  * One run of a simulated process. All its events (timers, received bytes, disk completions) pass through
- * {@link Incarnation.deliver}, so a killed process stops immediately, and a paused one (SIGSTOP) receives no events
- * until it is resumed.
+ * {@link Incarnation.deliver}, so a killed process stops immediately, and a paused process (as with SIGSTOP) receives
+ * no events until it is resumed.
  *
  * @module
  */
@@ -73,7 +73,7 @@ export class Incarnation {
   }
 
   /**
-   * Returns a promise that settles through {@link deliver}, and therefore never after the process has died. If the
+   * Returns a promise that settles through {@link deliver}, so it never settles after the process has died. If the
    * process is already dead, `start` is not called and the promise stays pending.
    */
   promise<T>(start: (resolve: (value: T) => void, reject: (error: unknown) => void) => void): Promise<T> {

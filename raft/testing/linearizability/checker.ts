@@ -15,16 +15,17 @@ import { storeVersionedSpecification, versionedSpecification } from "./versioned
 /** The specification to check against, and the limits of the search. */
 export interface CheckOptions {
   /**
-   * The sequential specification. By default it is chosen for each key from the functions called; see {@linkcode
-   * chooseSpecification}.
+   * The sequential specification. By default it is chosen separately for each key, based on the functions that were
+   * called on that key; see {@linkcode chooseSpecification}.
    */
   readonly specification?: Specification;
   /**
-   * Maximum number of configurations to try per partition before giving up. The default of 5,000,000 takes 2 to 5 s and
-   * uses up to about 300 MB.
+   * Maximum number of configurations to try per partition before giving up. The default is 5,000,000. Trying that many
+   * takes 2 to 5 s and uses up to about 300 MB.
    *
-   * If every write has a unique value, a history seldom needs more than a few steps per call. If many clients write the
-   * same few values to one key, or delete it frequently, the number of orders to distinguish grows exponentially.
+   * If every write has a unique value, the search seldom needs more than a few steps per call. If many clients write
+   * the same few values to one key, or delete that key frequently, the number of orders to distinguish grows
+   * exponentially.
    */
   readonly maxSteps?: number;
   /** Time limit for the whole check, in milliseconds. Default: no limit. */
@@ -54,7 +55,9 @@ export interface NotLinearizable {
   readonly partition: string;
   /** The name of the specification that the partition was checked against. */
   readonly specification: string;
-  /** The first call whose result cannot be explained: the history is linearizable until just before it returns. */
+  /**
+   * The first call whose result cannot be explained: the history is linearizable until just before this call returns.
+   */
   readonly offending: Operation;
   /** A linearization of the longest correct prefix of this partition's history. */
   readonly longestPartial: readonly Operation[];
@@ -117,9 +120,9 @@ export function checkLinearizability(history: History, options: CheckOptions = {
 }
 
 /**
- * Chooses the specification for the calls on one key. It is a lock if the calls acquire, renew or release, a versioned
- * register if they use versions, and a plain register otherwise. `all` holds the calls on all keys. If any of those is
- * a delete, the versions of new keys need not start at 1.
+ * Chooses the specification for the calls on one key. The key is treated as a lock if the calls include acquire, renew
+ * or release, as a versioned register if they use versions, and as a plain register otherwise. `all` holds the calls on
+ * all keys. If `all` contains a delete, the versions of new keys need not start at 1.
  */
 export function chooseSpecification(operations: readonly Operation[], all = operations): Specification {
   const functions = new Set(operations.map((operation) => operation.f));
@@ -234,7 +237,8 @@ type PartResult =
   | { readonly kind: "gaveUp" };
 
 function inSearchOrder(operations: readonly Operation[]): readonly Operation[] {
-  // Infinity - Infinity is NaN, so unknown operations are compared by invocation.
+  // Operations with an unknown outcome are compared by invocation, because subtracting their return lines (Infinity -
+  // Infinity) would give NaN.
   return [...operations].sort((left, right) =>
     left.returnLine === right.returnLine ? left.invokeLine - right.invokeLine : left.returnLine - right.returnLine
   );
@@ -302,9 +306,8 @@ function giveUp(partition: string, budget: Budget): Undecided {
     kind: "undecided",
     partition,
     reason,
-    explanation:
-      `Key ${partition} was not decided: ${reason} ran out after ${budget.steps} steps. This is not a pass; ` +
-      `raise ${reason}, or record shorter histories or ones with fewer concurrent calls.`,
+    explanation: `Key ${partition} was not decided: the limit ${reason} was reached after ${budget.steps} steps. ` +
+      `This is not a pass; raise ${reason}, or record histories that are shorter or have fewer concurrent calls.`,
     steps: budget.steps,
   };
 }
@@ -326,7 +329,10 @@ function mergeOrders(orders: readonly (readonly Operation[])[]): readonly Operat
   return placed.sort((left, right) => left.line - right.line).map(({ operation }) => operation);
 }
 
-/** Truncates a string to `length` characters, ending in "…". Never leaves half of a surrogate pair. */
+/**
+ * Truncates a string to at most `length` characters. A truncated string ends in "…". Never leaves half of a surrogate
+ * pair.
+ */
 export function shorten(text: string, length: number): string {
   if (text.length <= length) return text;
   return length < 1 ? "" : `${text.slice(0, length - 1).toWellFormed()}…`;

@@ -1,7 +1,7 @@
 /**
  * The configurations of a search: which operations of a partition are linearized so far, which may come next, and which
  * configurations have been visited. Memoizing visited configurations is what makes the search feasible; Lowe 2017
- * ("Testing for linearizability", section 4) added it to the algorithm of Wing & Gong.
+ * ("Testing for linearizability", section 4) added this memoization to the algorithm of Wing & Gong.
  *
  * @module
  */
@@ -12,8 +12,8 @@ export interface Timing {
   readonly callPositions: readonly number[];
   /**
    * The position of each operation's return. Completed operations come first, in ascending order; they are "required"
-   * and must be linearized. Operations with an unknown outcome follow in order of invocation, with Infinity; they are
-   * "optional".
+   * and must be linearized. Operations with an unknown outcome follow in order of invocation; they are "optional", and
+   * their position is Infinity.
    */
   readonly returnPositions: readonly number[];
 }
@@ -28,7 +28,7 @@ export class OpenOperations {
   readonly requiredCount: number;
   /**
    * The untaken required operation that returns first, or `requiredCount` if all required operations are taken. An
-   * operation that was invoked after this return cannot come next.
+   * operation that was invoked after the frontier operation returned cannot come next.
    */
   frontier = 0;
   /** Hash of the taken set; equal sets have equal hashes. */
@@ -69,7 +69,10 @@ export class OpenOperations {
     this.#reach = this.#computeReach(order);
   }
 
-  /** The earliest return of an untaken operation. Only operations invoked before it may come next. */
+  /**
+   * The position of the earliest return of an untaken operation. Only operations invoked before this position may come
+   * next.
+   */
   get limit(): number {
     return this.#returnPositions[this.frontier] ?? Infinity;
   }
@@ -84,7 +87,7 @@ export class OpenOperations {
     return this.#within(this.#next[this.#optionalHead] ?? -1);
   }
 
-  /** The successor of `operation` in its list, if it may come next; otherwise -1. */
+  /** The successor of `operation` in its list, if that successor may come next; otherwise -1. */
   after(operation: number): number {
     return this.#within(this.#next[operation] ?? -1);
   }
@@ -198,7 +201,10 @@ export interface TakenSet {
  * positives.
  */
 export class VisitedConfigurations {
-  /** Packed configurations: the state, the frontier, and the words of the set that the frontier does not determine. */
+  /**
+   * Packed configurations. Each consists of the state, the frontier, and those words of the taken set that cannot be
+   * derived from the frontier.
+   */
   #arena = new Int32Array(1024);
   #arenaLength = 0;
   /** Hash table with open addressing. Each slot holds an offset in #arena plus 1, or 0 if the slot is free. */
@@ -278,7 +284,7 @@ export class VisitedConfigurations {
   }
 }
 
-/** Spreads a hash over its low bits (the finalizer of MurmurHash3). */
+/** Mixes a hash so that all of its bits affect the low bits (the finalizer of MurmurHash3). */
 function mix(hash: number): number {
   let mixed = hash ^ (hash >>> 16);
   mixed = Math.imul(mixed, 0x85ebca6b);

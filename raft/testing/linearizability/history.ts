@@ -34,7 +34,7 @@ export interface HistoryEvent {
    * `info` event.
    */
   readonly process: number;
-  /** Whether the event is an invocation or a completion, and which kind of completion. */
+  /** Whether the event is an invocation or a completion, and in the latter case, the kind of completion. */
   readonly type: EventType;
   /** The function called: "put", "get", "append", "delete", "putIfVersion", "getWithVersion", "acquire", "release" … */
   readonly f: string;
@@ -83,7 +83,10 @@ export interface History {
   readonly operations: readonly Operation[];
 }
 
-/** Thrown for a history that is truncated, out of order or malformed. No part of it was checked. */
+/**
+ * Thrown for a history that is truncated, out of order or malformed. No part of such a history is checked for
+ * linearizability.
+ */
 export class HistoryError extends Error {
   /** The class name, for logs. */
   override readonly name = "HistoryError";
@@ -146,15 +149,15 @@ export class HistoryBuilder {
     if (open !== undefined) {
       throw new HistoryError(
         line,
-        `process ${event.process} invokes "${event.f}" while its "${open.event.f}" of line ${open.line} is open; ` +
-          "a process has one call at a time",
+        `process ${event.process} invokes "${event.f}" while its "${open.event.f}" call on line ${open.line} is ` +
+          "still open; a process may have only one open call at a time",
       );
     }
     const retired = this.#retiredAtLine.get(event.process);
     if (retired !== undefined) {
       throw new HistoryError(
         line,
-        `process ${event.process} invokes "${event.f}" after its "info" of line ${retired}; ` +
+        `process ${event.process} invokes "${event.f}" after its "info" event on line ${retired}; ` +
           "its last call may still be running, so further calls need a new process number",
       );
     }
@@ -184,7 +187,7 @@ export class HistoryBuilder {
     if (event.f !== operation.f || event.key !== operation.key) {
       throw new HistoryError(
         line,
-        `process ${event.process} completes "${event.f}" of key ${JSON.stringify(event.key)}, but its open call of ` +
+        `process ${event.process} completes "${event.f}" of key ${JSON.stringify(event.key)}, but its open call on ` +
           `line ${open.line} is "${operation.f}" of key ${JSON.stringify(operation.key)}`,
       );
     }
@@ -204,8 +207,8 @@ export class HistoryBuilder {
 }
 
 /**
- * Builds a history from events in memory. Throws {@linkcode HistoryError} with the event's one-based position as the
- * line number.
+ * Builds a history from events in memory. If an event is invalid, throws {@linkcode HistoryError} with that event's
+ * one-based position as the line number.
  */
 export function historyOf(events: Iterable<HistoryEvent>): History {
   const builder = new HistoryBuilder();
@@ -370,7 +373,10 @@ export interface CallDescription {
   readonly value?: JsonValue;
 }
 
-/** A call in progress. Call one of `ok`, `fail` and `info` once; otherwise the outcome counts as unknown. */
+/**
+ * A call in progress. Invoke exactly one of `ok`, `fail` and `info`, once. If none is invoked, the outcome counts as
+ * unknown.
+ */
 export interface RecordedCall {
   /** The process number the call was given. */
   readonly process: number;
@@ -422,7 +428,9 @@ export class HistoryRecorder {
     const end = (type: "ok" | "fail" | "info", result: JsonValue): void => {
       if (ended !== undefined) {
         throw new TypeError(
-          `Cannot end "${f}" of key ${JSON.stringify(key)} as ${type}: it has ended as ${ended}; begin a new call`,
+          `Cannot end "${f}" of key ${
+            JSON.stringify(key)
+          } as ${type}: it has already ended as ${ended}; begin a new call`,
         );
       }
       ended = type;

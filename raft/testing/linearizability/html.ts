@@ -17,8 +17,8 @@ export interface DrawOptions {
 
 /**
  * Draws a history and its verdict, with one section per key, one lane per process and one bar per call. Bars are
- * numbered by their position in the linearization. If there is no linearization, the longest correct prefix is numbered
- * and the offending call is red. Throws {@linkcode ModelError} as the checker does.
+ * numbered by their position in the linearization. If there is no linearization, the calls of the longest correct
+ * prefix are numbered and the offending call is red. Throws {@linkcode ModelError} in the same cases as the checker.
  *
  * @example
  * ```ts
@@ -94,10 +94,12 @@ function remark(verdict: Verdict, partition: string): string {
   if (verdict.kind === "linearizable") return "";
   if (partition !== verdict.partition) return ` <small>no order shown</small>`;
   if (verdict.kind === "undecided") return ` <small>not decided</small>`;
-  return ` <small>not linearizable; explained up to ${escapeHtml(shorten(verdict.stateAfterPartial, 300))}</small>`;
+  return ` <small>not linearizable; the last explained state is ${
+    escapeHtml(shorten(verdict.stateAfterPartial, 300))
+  }</small>`;
 }
 
-// One partition of a history as an SVG image: a lane per process, a bar per call.
+// Draws one partition of a history as an SVG image, with one lane per process and one bar per call.
 
 /** The input of {@linkcode drawLanes}. */
 interface Lanes {
@@ -242,7 +244,7 @@ function escapeHtml(text: string): string {
 }
 
 const legend = `<ul class="legend">
-<li><span class="swatch placed"></span>in the order, at the dot</li>
+<li><span class="swatch placed"></span>in the order; takes effect at the dot</li>
 <li><span class="swatch offending"></span>cannot be explained</li>
 <li><span class="swatch rest"></span>not in the order</li>
 <li><span class="swatch unknown"></span>outcome unknown: may take effect later, or never</li>

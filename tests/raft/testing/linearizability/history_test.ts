@@ -133,25 +133,25 @@ const badHistories: readonly { name: string; text: string; line: number; reason:
     name: "a process has two calls open",
     text: replaced(2, '{"process":0,"type":"invoke","f":"get","key":"x","value":null,"time":5}'),
     line: 2,
-    reason: 'process 0 invokes "get" while its "put" of line 1 is open',
+    reason: 'process 0 invokes "get" while its "put" call on line 1 is still open',
   },
   {
     name: "a process calls after info",
     text: replaced(9, '{"process":1,"type":"invoke","f":"get","key":"x","value":null,"time":14}'),
     line: 9,
-    reason: 'after its "info" of line 8',
+    reason: 'after its "info" event on line 8',
   },
   {
     name: "a completion names another function",
     text: replaced(3, '{"process":0,"type":"ok","f":"append","key":"x","value":null,"time":7}'),
     line: 3,
-    reason: 'its open call of line 1 is "put"',
+    reason: 'its open call on line 1 is "put"',
   },
   {
     name: "a completion has a string key, but its invocation has a numeric key",
     text: replaced(6, '{"process":0,"type":"ok","f":"append","key":"7","value":null,"time":11}'),
     line: 6,
-    reason: 'its open call of line 5 is "append" of key 7',
+    reason: 'its open call on line 5 is "append" of key 7',
   },
 ];
 

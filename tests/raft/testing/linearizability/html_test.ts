@@ -51,7 +51,7 @@ Deno.test("in an incorrect history, the offending call is marked and its key com
   assertEquals(count(page, /class="break"/g), 1);
   assertEquals(count(page, /class="number"/g), 1);
   assert(page.indexOf("&quot;x&quot;</code>") < page.indexOf("&quot;fine&quot;</code>"));
-  assertStringIncludes(page, "explained up to &quot;a&quot;");
+  assertStringIncludes(page, "the last explained state is &quot;a&quot;");
   assertBalanced(page);
 });
 

@@ -24,7 +24,7 @@ Deno.test("a call can complete only once", () => {
   const recorder = new HistoryRecorder(() => 0);
   const call = recorder.begin({ f: "put", key: "x", value: "a" });
   call.info();
-  assertThrows(() => call.ok(), TypeError, 'Cannot end "put" of key "x" as ok: it has ended as info');
+  assertThrows(() => call.ok(), TypeError, 'Cannot end "put" of key "x" as ok: it has already ended as info');
   assertEquals(recorder.events().length, 2);
 });
 
