@@ -22,8 +22,8 @@ export function snapshotOf(machine: KvMachine): Uint8Array {
 }
 
 /**
- * Restores a snapshot in chunks whose sizes `size` returns. Overwrites each chunk after it was read, to detect a reader
- * that keeps a reference to it.
+ * Restores a snapshot in chunks, and calls `size` to get the size of each chunk. Overwrites each chunk after it was
+ * read, to detect a reader that keeps a reference to the chunk.
  */
 export function restore(machine: KvMachine, snapshot: Uint8Array, size = () => 1000): void {
   const restoring = machine.restoring();

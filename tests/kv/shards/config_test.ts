@@ -88,7 +88,7 @@ Deno.test("configurations: the order in which groups are given does not matter",
   assertEquals(left.shards, [1, 1, 1, 1, 2, 2, 2, 3, 3, 3]);
 });
 
-Deno.test("configurations: an impossible change returns its reason", () => {
+Deno.test("configurations: an impossible change is refused with a reason", () => {
   const configuration = changed(join(firstConfiguration(10), groups(1, 2)));
   const before = structuredClone(configuration);
   const refusals: [ShardChange, object][] = [

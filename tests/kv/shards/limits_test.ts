@@ -1,6 +1,6 @@
 /**
- * Tests that the messages of groups and the controller stay within the CBOR limits, and that the controller refuses
- * configurations that would stop a group.
+ * Tests that messages from the groups and from the controller stay within the CBOR limits, and that the controller
+ * refuses configurations that would stop a group.
  */
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { transactionOf } from "../../../kv/client/options.ts";

@@ -82,7 +82,7 @@ export function configuration(number: number, ...shards: GroupId[]): ShardConfig
 }
 
 /**
- * Returns three groups at configuration 1. The first group owns both shards, and has a session and a value in shard 1.
+ * Returns three groups at configuration 1. The first group owns both shards. Shard 1 contains a session and a value.
  */
 export function threeGroups(): {
   readonly one: Group;

@@ -63,7 +63,7 @@ Deno.test("sequence numbers: the replicated formulas are unchanged, and the sum 
   }
 });
 
-Deno.test("sequence numbers: only a scoped configuration makes new shards start at a time-based number", () => {
+Deno.test("sequence numbers: new shards start at a time-based number only if the configure command sets isScoped", () => {
   for (const isScoped of [false, true]) {
     const machine = new ShardGroupMachine(1);
     for (const [index, next] of [firstConfiguration(2), configuration(1, 1, 1)].entries()) {

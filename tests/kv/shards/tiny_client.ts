@@ -115,7 +115,7 @@ export class TinyClient {
   /** Session and last serial number at each shard. */
   readonly #sessions = new Map<number, [session: number, serial: number]>();
 
-  /** `controller` is the address of a controller with one server. */
+  /** `controller` is the address of the controller, which must have only one server. */
   constructor(controller: string) {
     this.#controller = controller;
   }
@@ -150,7 +150,10 @@ export class TinyClient {
     return (hash >>> 0) % owners.length;
   }
 
-  /** Sends a request to the shard's group until it is answered. Each group must have one server. */
+  /**
+   * Sends a request to the shard's group, and retries until the request is answered. Each group must have exactly one
+   * server.
+   */
   async #call(shard: number, request: Item): Promise<readonly Item[]> {
     for (;;) {
       const [, , owners, groups] = await this.#configuration() as [number, string, number[], [number, string[]][]];

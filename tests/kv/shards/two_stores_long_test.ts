@@ -13,7 +13,7 @@ async function onStage(test: (stage: Stage) => Promise<void>): Promise<void> {
   await simulation.run(() => test(new Stage(simulation)), { timeoutMs: 300_000 });
 }
 
-Deno.test("two stores: a group keeps serving if its controller is down or empty, but stops while the controller belongs to another store", () =>
+Deno.test("two stores: a group keeps serving if its controller is down or empty, but stops serving while the controller belongs to another store", () =>
   onStage(async (stage) => {
     const world = stage.start(1, 2);
     await stage.bootstrap(world);
@@ -76,7 +76,7 @@ Deno.test("two stores: unrelated stores are both listed, and a client sticks to 
     await assertRejects(() => clerk.get("store"), ClerkError);
   }));
 
-Deno.test("two stores: after a store is rebuilt, unsent calls go to the new store, and restoring a backup into it is refused", () =>
+Deno.test("two stores: after a store is rebuilt, unsent calls go to the new store, and restoring a backup into the new store is refused", () =>
   onStage(async (stage) => {
     const world = stage.start(1);
     await stage.bootstrap(world);

@@ -11,7 +11,7 @@ import { restored, snapshotOf } from "../snapshots.ts";
 const startMs = 1_700_000_000_000;
 const everything = { isPrefix: true, key: "" };
 
-/** A machine whose commands run at the cluster time that the test specifies, relative to the start. */
+/** A machine whose commands run at the cluster time that the test specifies. Times are relative to `startMs`. */
 class TimedMachine {
   machine: KvMachine;
   sequence = 1;
@@ -44,7 +44,7 @@ class TimedMachine {
     return "kind" in page && page.kind === "range" ? page.entries.map(({ key }) => key).join(" ") : "";
   }
 
-  /** Returns the leases as [id, remaining time, keys], as a server reports them at this time. */
+  /** Returns the leases as [id, remaining time, number of keys], as a server would report them at `atMs`. */
   leasesAt(atMs: number): number[][] {
     this.#wallMs = startMs + atMs;
     const answer = this.machine.query({ kind: "leases", after: 0, limit: 100 });
@@ -112,7 +112,7 @@ Deno.test("leases: revoking a lease deletes its keys immediately", () => {
   assertEquals(timed.write(1, { kind: "revokeLease", lease: one }), failed("unknownLease"));
 });
 
-Deno.test("leases: put and delete detach a key; append, increment and failed writes do not", () => {
+Deno.test("leases: put and delete detach a key from its lease; append, increment and failed writes do not", () => {
   const writes: readonly (readonly [Operation, isAttached: boolean])[] = [
     [{ kind: "append", key: "k", value: "1" }, true],
     [{ kind: "increment", key: "k", by: 1 }, true],

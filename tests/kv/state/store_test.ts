@@ -86,13 +86,13 @@ Deno.test("Store: with monotonic versions, a new key's version is above those of
   assertEquals([store.append("d", "1"), store.increment("e", 7), store.read("e").version], [10, 7, 10]);
 });
 
-Deno.test("Store: replicas agree after keepVersions, and the leader proposes it again if a key was deleted in the meantime", () => {
+Deno.test("Store: replicas agree after keepVersions, and the leader proposes the command again if a key was deleted in the meantime", () => {
   const [leader, late] = [new Store(), new Store()];
   leader.put("a", "1");
   leader.put("a", "2");
   const proposed = leader.versionToKeep ?? -1;
   leader.delete("a");
-  // `late` stands for a replica that was restored from a snapshot in between, so it has never seen the key.
+  // `late` stands for a replica that was restored from a snapshot taken after the delete, so it has never seen the key.
   for (const store of [leader, late]) store.keepVersions(proposed);
   assertEquals([proposed, leader.deletedVersion, late.deletedVersion], [0, 0, 0]);
   assertEquals([leader.versionToKeep, late.versionToKeep], [2, null]);
@@ -225,7 +225,7 @@ Deno.test("Store: the hash depends on key, value, type and version", () => {
   assertNotEquals(hashes[1], hashes[2]);
 });
 
-Deno.test("Store: the digest changes with the hash", () => {
+Deno.test("Store: the digest changes whenever the hash changes", () => {
   const one = new Store();
   const other = new Store();
   assertEquals(one.digest(), other.digest());
@@ -256,7 +256,7 @@ Deno.test("Store: scrub detects a value that was corrupted in memory, and accept
   }
 });
 
-Deno.test("Store: scrub checks a value that exceeds its budget once enough budget has accumulated", () => {
+Deno.test("Store: scrub checks a value that is larger than the budget of one call, once enough budget has accumulated", () => {
   const store = new Store();
   store.put("a", "small");
   store.put("b", "x".repeat(10_000));
@@ -288,7 +288,7 @@ Deno.test("Store: 100,000 appends to one key take linear time, for strings and f
     const late = fastest(30_000);
     // If each append read the whole value, the late appends would take more than a second. The margin is for garbage
     // collection of large values, which takes tens of milliseconds on a busy machine.
-    assert(late < early + 300, `3,000 appends took ${early} ms, later ${late} ms`);
+    assert(late < early + 300, `3,000 appends took ${early} ms early in the test, and ${late} ms later on`);
     assertEquals(store.read("k").value.length, 1_000_000);
   }
 });

@@ -44,7 +44,7 @@ Deno.test("WatchHistory: every kind of write records its changes; other commands
   assertEquals(found({ kind: "putIfVersion", key: "a", value: "y", version: 3 }), []);
   assertEquals(found({ kind: "increment", key: "a", by: 1 }), [], "refused");
   assertEquals(found({ kind: "delete", key: "a" }), [["a", 0, ""]]);
-  assertEquals(found({ kind: "delete", key: "a" }), [], "it was missing");
+  assertEquals(found({ kind: "delete", key: "a" }), [], "the key was missing");
   assertEquals(found({ kind: "acquireLock", name: "a", leaseMs: 1000 }), []);
   found(put("b1", "x"));
   found(put("b2", "x"));
@@ -130,7 +130,7 @@ Deno.test("WatchHistory: restoring a snapshot clears the history", () => {
   assertEquals(fromNow, { kind: "changes", changes: [], index: 5, offset: 0, isAll: true });
 });
 
-Deno.test("WatchHistory: applying the changes one by one gives the same store", () => {
+Deno.test("WatchHistory: replaying the recorded changes one by one reproduces the store", () => {
   for (let seed = 1; seed <= 10; seed++) {
     const random = seededRandom(seed);
     const pick = (count: number): number => Math.floor(random() * count);
@@ -168,7 +168,7 @@ Deno.test("WatchHistory: applying the changes one by one gives the same store", 
   }
 });
 
-Deno.test("WatchHistory: a node keeps few changes before its first watch", () => {
+Deno.test("WatchHistory: a node keeps only a short history until it receives its first watch", () => {
   const history = new WatchHistory();
   const entry = { value: "v", version: 1, bytes: 1, hash: 0 };
   const record = (from: number, to: number): void => {

@@ -106,7 +106,7 @@ Deno.test('WatchRegistry: after the history is cleared, a watch that may have mi
   assertEquals(answerTo("future"), "a@60 then 61");
 });
 
-Deno.test("WatchRegistry: close answers all watches with their changes and position, and leaves no timer", async () => {
+Deno.test("WatchRegistry: close answers all watches with their pending changes and the position to resume from, and leaves no timer", async () => {
   const { registry, clock, wait, change, answerTo } = registryWith();
   wait("1", key("a"));
   wait("2", prefix("b"));
@@ -117,7 +117,7 @@ Deno.test("WatchRegistry: close answers all watches with their changes and posit
   assertEquals([answerTo("1"), answerTo("2"), clock.pendingTimers], ["a@2 then 3", " then 3", 0]);
 });
 
-Deno.test("WatchRegistry: if a command's changes overflow the history, the affected watches get a compacted answer", async () => {
+Deno.test("WatchRegistry: if a command's changes overflow the history, the affected watches get the answer 'compacted'", async () => {
   const { wait, change, answerTo } = registryWith(100, 2);
   for (const name of ["a", "other"]) wait(name, key(name));
   change("a", "b", "c");

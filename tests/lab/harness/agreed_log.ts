@@ -44,8 +44,10 @@ export class AgreedLog implements AppliedObserver {
     if (differing < 0 && commands.length === known.length && this.#slots[last.index]?.term === last.term) return;
     throw new LabFailure(
       `${server} restores a snapshot of index ${last.index}, term ${last.term}, with ${commands.length} commands; ` +
-        `${known.length} were applied up to that index` +
-        (differing < 0 ? "" : `, and number ${differing + 1} is ${known[differing]}, not ${commands[differing]}`),
+        `${known.length} commands were applied up to that index` +
+        (differing < 0
+          ? ""
+          : `, and command ${differing + 1} should be ${known[differing]}, not ${commands[differing]}`),
     );
   }
 }

@@ -17,7 +17,10 @@ interface Slot {
 
 /** Tracks enough of one node's log to number its commands. */
 export class IndexMap {
-  /** The entries that the node has written, by log index. Entries before its first snapshot are missing. */
+  /**
+   * The entries that the node has written, by log index. Entries that precede the last installed or recovered snapshot
+   * are missing.
+   */
   readonly #slots: Slot[] = [];
   /** Maps each applied or restored log index to the number of commands up to that index. */
   readonly #applied = new Map<LogIndex, CommandIndex>([[0, 0]]);
@@ -29,7 +32,7 @@ export class IndexMap {
 
   /** Records a write. */
   wrote(batch: WriteBatch): void {
-    // An installed snapshot replaces the earlier entries. Counting resumes once it is restored.
+    // An installed snapshot replaces the earlier entries. Counting resumes once the snapshot is restored.
     if (batch.logStart !== null) this.#slots.length = 0;
     this.#add(batch.entries);
   }

@@ -14,8 +14,8 @@ import { KvProcess } from "./server_processes.ts";
 import { demand, type LabWorld, type WorldProfile } from "./world.ts";
 
 /**
- * The default attempt timeout. It is longer than the 400 ms for which a node holds calls during an election, because a
- * client that times out sooner never learns the outcome of those calls.
+ * The default attempt timeout. During an election, a node holds calls for up to 400 ms. The timeout is longer than
+ * that, because a client that times out sooner never learns the outcome of those calls.
  */
 const defaultAttemptTimeoutMs = 500;
 
@@ -136,7 +136,7 @@ export class KvCluster extends LabCluster<KvInstance> {
     demand(bytes <= 8 * this.maxRaftState, `the Raft state was not trimmed: ${bytes} > 8 * ${this.maxRaftState} bytes`);
   }
 
-  /** Closes all clients, and fails unless their history is linearizable. An undecided check is a failure. */
+  /** Closes all clients, and fails unless their history is linearizable. An inconclusive check counts as a failure. */
   async finish(): Promise<void> {
     await Promise.all(this.#clerks.map((clerk) => clerk.close()));
     const verdict = checkLinearizability(this.#recorder.history());

@@ -27,7 +27,9 @@ export interface KvInstanceOptions {
   readonly onState?: (state: { readonly term: number; readonly isLeader: boolean }) => void;
 }
 
-/** Returns the addresses at which the machine `name` dials `servers`, which defaults to all servers in the world. */
+/**
+ * Returns the addresses at which the machine `name` dials `servers`. By default, all servers in the world are included.
+ */
 export function addressesOf(world: ServerHost, name: string, servers?: readonly string[]): Record<string, string> {
   const all = Object.entries(world.addressesFor(name));
   return Object.fromEntries(all.filter(([server]) => servers === undefined || servers.includes(server)));

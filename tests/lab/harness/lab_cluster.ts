@@ -6,7 +6,7 @@
  */
 import { LabFailure, type LabWorld, type WorldProfile } from "./world.ts";
 
-/** The course's RaftElectionTimeout: a generous bound on the time that an election takes. */
+/** The course's RaftElectionTimeout: a generous upper bound on the duration of an election. */
 export const electionTimeoutMs = 1_000;
 
 /** One instance of a server, from its start until it crashes. */
@@ -176,7 +176,9 @@ export abstract class LabCluster<Instance extends ServerInstance> {
     const { clock } = this.world;
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     while (!condition()) {
-      if (clock.monotonicMs() >= deadlineMs) throw new LabFailure(`waited ${timeoutMs} ms for ${what}`);
+      if (clock.monotonicMs() >= deadlineMs) {
+        throw new LabFailure(`timed out after ${timeoutMs} ms waiting for ${what}`);
+      }
       await this.world.sleep(20);
     }
   }

@@ -153,8 +153,8 @@ export class RaftCluster extends LabCluster<RaftInstance> {
   }
 
   /**
-   * Waits until at least `expected` servers have applied the command at `index`, and returns it. Returns null if any
-   * server's term has advanced past `startTerm`.
+   * Waits until at least `expected` servers have applied the command at `index`, and returns the command. Returns null
+   * if any server's term has advanced past `startTerm`.
    */
   async wait(index: CommandIndex, expected: number, startTerm: number | null): Promise<string | null> {
     let pauseMs = 10;
@@ -165,7 +165,7 @@ export class RaftCluster extends LabCluster<RaftInstance> {
       if (startTerm !== null && this.everyone.some((server) => this.state(server).term > startTerm)) return null;
     }
     const { count, command } = this.committed(index);
-    demand(count >= expected, `only ${count} servers decided index ${index}, expected ${expected}`);
+    demand(count >= expected, `only ${count} servers have applied index ${index}, expected ${expected}`);
     return command;
   }
 

@@ -216,7 +216,7 @@ export class RaftServer implements Applier, RaftInstance {
   #resolveIndex(entry: EntryId, settle: (started: Started | null) => void): void {
     const index = this.#map?.commandIndex(entry) ?? null;
     if (index !== null) return settle({ index, term: entry.term });
-    // The term's no-op is not written yet, or a snapshot is not restored yet. Both take only one disk operation, so
+    // The term's no-op is not written yet, or a snapshot is not restored yet. Either takes only one disk operation, so
     // retry soon.
     if (this.#isAlive) this.#options.world.clock.after(1, () => this.#resolveIndex(entry, settle));
   }

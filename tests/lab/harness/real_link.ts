@@ -54,7 +54,7 @@ export class RealLink {
     return this.#isCut;
   }
 
-  /** Cuts or restores the link. Restoring it closes the connections whose handshake was dropped while it was cut. */
+  /** Cuts or restores the link. Restoring the link closes any connection that lost its handshake during the cut. */
   set isCut(isCut: boolean) {
     this.#isCut = isCut;
     if (isCut) return;

@@ -1,6 +1,6 @@
 /**
- * The main program of a server that runs in a separate process, so that it can be killed with SIGKILL. Its argument is
- * a `ServerSettings`.
+ * The main program of a server that runs in a separate process, so that it can be killed with SIGKILL. The program's
+ * argument is a `ServerSettings` object in JSON.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * The harness's handles to servers in separate processes. Each handle mirrors the state that its process reports, with
- * a short delay.
+ * The harness's handles to servers in separate processes. After a short delay, each handle mirrors the state that its
+ * process reports.
  *
  * @module
  */

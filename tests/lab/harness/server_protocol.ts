@@ -21,7 +21,7 @@ export interface ServerSettings {
   readonly takesSnapshots: boolean;
 }
 
-/** A request to a process, which answers with a `reply` that has the same `call` id. */
+/** A request to a server process. The process answers with a `reply` event that has the same `call` id. */
 export type ServerRequest =
   & { readonly call: number }
   & (

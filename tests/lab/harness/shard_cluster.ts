@@ -44,7 +44,8 @@ export const groupSize = 3;
 const attemptTimeoutMs = 250;
 
 /**
- * Shard configurations list the groups' addresses as seen from this machine, so every machine dials the same addresses.
+ * The name of an extra machine. Shard configurations list the groups' addresses as seen from that machine, so that all
+ * machines dial the same addresses.
  */
 const commonMachine = "common";
 
@@ -258,7 +259,7 @@ export class ShardLab {
     return [...this.groups.values()].flatMap((group) => group.instances);
   }
 
-  /** Closes all clients, and fails unless their history is linearizable. An undecided check is a failure. */
+  /** Closes all clients, and fails unless their history is linearizable. An inconclusive check counts as a failure. */
   async finish(): Promise<void> {
     await Promise.all(this.#closing.map((close) => close()));
     const verdict = checkLinearizability(this.#recorder.history());
@@ -278,7 +279,7 @@ export class ShardLab {
   }
 }
 
-/** A client of the controller that fails the test if a change is not applied. */
+/** A client of the controller. It fails the test if a change is not applied. */
 export class LabController {
   /** The name of the client's machine. */
   readonly name: string;

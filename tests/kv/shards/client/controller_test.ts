@@ -36,7 +36,7 @@ Deno.test("controller: accepts only writes of the next configuration, and reject
   assertEquals([read("shards/latest"), read("color") === null], [null, false]);
 });
 
-Deno.test("controller: reading from an empty controller writes nothing, and calls of an ordinary client are rejected", async () => {
+Deno.test("controller: reading from an empty controller writes nothing, and calls from an ordinary client are rejected", async () => {
   using simulation = new Simulation({ seed: 1 });
   const world = new ShardedWorld(simulation, { groups: [1], servers: 1 });
   await simulation.run(async () => {
@@ -55,7 +55,7 @@ Deno.test("controller: reading from an empty controller writes nothing, and call
   });
 });
 
-Deno.test("join check: a majority must answer, belong to one cluster and to this store, and follow its controller", () => {
+Deno.test("join check: a majority of the group's servers must answer, belong to one cluster and to this store, and follow this store's controller", () => {
   const silent = { address: "a:1", status: null, reason: "a:1 does not answer", isOther: false };
   const at = (address: string, part: Partial<GroupStatus> = {}): Introduction => {
     const status = { group: 3, id: "a", clusterId: "ann", store: "s", role: "leader", isServing: true, problem: "" };
@@ -81,7 +81,7 @@ Deno.test("join check: a majority must answer, belong to one cluster and to this
   assertEquals(outcomeOf("s", at("b:1", { clusterId: "" })), "silentGroup");
 });
 
-Deno.test("attempts: each group has its own slots; failed steps back off, and an unreachable group gets one request at a time", () => {
+Deno.test("attempts: each group has its own limit on concurrent steps; failed steps back off, and an unreachable group gets one request at a time", () => {
   const clock = new ManualClock();
   const attempts = new Attempts(clock, 100);
   const begin = (group: number, ...names: readonly string[]) => names.filter((name) => attempts.begin(group, name));

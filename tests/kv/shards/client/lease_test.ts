@@ -8,7 +8,7 @@ import { inWorld, numberOf } from "../in_world.ts";
 
 const keys = Array.from({ length: 20 }, (_, at) => `key ${at}`);
 
-Deno.test("shards: a lease's keys exist while it is held, even across moves, and are deleted when it is released", async () => {
+Deno.test("shards: the keys of a held lease survive shard moves, and are deleted when the lease is released", async () => {
   await inWorld({ groups: [1, 2] }, async (world, simulation) => {
     const controller = world.controller();
     await controller.join(world.groups(1));
@@ -33,7 +33,7 @@ Deno.test("shards: a lease's keys exist while it is held, even across moves, and
   });
 });
 
-Deno.test("shards: a dead holder's keys expire on time, even after a leader has died or the shard has moved", async () => {
+Deno.test("shards: the keys of a lease whose holder has died expire on time, even after a leader has died or the shard has moved", async () => {
   await inWorld({ groups: [1, 2], maxRaftState: 2_000 }, async (world, simulation) => {
     const controller = world.controller();
     await controller.join(world.groups(1, 2));
@@ -57,7 +57,7 @@ Deno.test("shards: a dead holder's keys expire on time, even after a leader has 
   });
 });
 
-Deno.test("shards: when a group is given up, a lease with keys in that group is released in all shards and its signal is aborted", async () => {
+Deno.test("shards: when a group is given up, a lease with keys in that group is released in all shards and the lease's signal is aborted", async () => {
   await inWorld({ groups: [1, 2] }, async (world) => {
     const controller = world.controller();
     await controller.join(world.groups(1, 2));

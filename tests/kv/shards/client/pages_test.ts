@@ -16,7 +16,7 @@ Deno.test("pages of several shards: the merged page ends where a shard may have 
   assertEquals(mergedPage([page(null, "a"), page(null, "b", "c")], 10, false).index, 3);
 });
 
-Deno.test("pages of several shards: each shard is asked for a little more than its share, and the merged pages are full", () => {
+Deno.test("pages of several shards: each shard is asked for a little more than its share of the limit, and the merged pages are full", () => {
   const shardCount = 256;
   const all = Array.from({ length: 20_000 }, (_, at) => `key ${at}`).toSorted();
   const limit = limitPerShard(1_000, shardCount);

@@ -118,7 +118,7 @@ Deno.test("shards: a watch that has missed changes because of a move fails, or y
   });
 });
 
-Deno.test("shards: a watch of a prefix covers all shards, with one snapshot of all keys", async () => {
+Deno.test("shards: a watch of a prefix covers all shards, and yields a single snapshot of all matching keys", async () => {
   await inWorld({ groups: [1, 2], servers: 1 }, async (world) => {
     const controller = world.controller();
     await controller.join(world.groups(1));
@@ -178,7 +178,8 @@ Deno.test("shards: writes are not queued behind thousands of watches", async () 
   await inWorld({ groups: [1], shardCount: 256 }, async (world, simulation) => {
     await world.controller().join(world.groups(1));
     const clerk = world.clerk();
-    // Each watch has a query at each shard. One connection may have 4,096 requests in flight.
+    // Each watch sends a query to each shard, so 17 watches exceed the limit of 4,096 requests in flight per
+    // connection.
     const watches = Array.from({ length: 17 }, (_, n) => clerk.watch({ prefix: `${n}/` }));
     await Promise.all(watches.map(({ started }) => started));
     const next = watches.map((watch) => watch.next());

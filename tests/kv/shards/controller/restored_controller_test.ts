@@ -1,5 +1,5 @@
 /**
- * Tests a controller that was restored from an older backup. Clients must find all shards again, and the controller
+ * Tests a controller that was restored from an outdated backup. Clients must find all shards again, and the controller
  * must accept no change until it has caught up.
  */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
@@ -94,7 +94,7 @@ function servingGroups(world: ShardedWorld, shard: number): number[] {
   return rows.map(({ group }) => group);
 }
 
-Deno.test("shards: if the only group with a newer configuration is given up while partitioned, it stops serving when the partition heals", async () => {
+Deno.test("shards: if only one group has a newer configuration than the restored controller, and is given up while partitioned, that group stops serving when the partition heals", async () => {
   await inWorld({ groups: [1, 2], servers: 1, shardCount: 12 }, async (world, simulation) => {
     const controller = world.controller();
     await controller.join(world.groups(1, 2));
@@ -127,7 +127,7 @@ Deno.test("shards: if the only group with a newer configuration is given up whil
   });
 });
 
-Deno.test("shards: if the restored controller has lost a group's join, that group cannot fetch shards that now belong to another group", async () => {
+Deno.test("shards: if the restored controller does not know that a group has joined, that group cannot fetch shards that now belong to another group", async () => {
   await inWorld({ groups: [1, 2, 3, 4], servers: 1, shardCount: 12 }, async (world, simulation) => {
     const controller = world.controller();
     await controller.join(world.groups(1, 2));
@@ -144,7 +144,7 @@ Deno.test("shards: if the restored controller has lost a group's join, that grou
     const reconnect = world.separate([3], world.controllerNames);
     heal();
     await world.restoreController(backup);
-    // The new group is assigned the same shards, but is slower to fetch them.
+    // Group 4 is assigned the same shards as group 3 was, but is slower than group 3 to fetch them.
     const unblock = world.separate([4], [...world.namesOf(1), ...world.namesOf(2)]);
     assertEquals((await controller.join(world.groups(4), { timeoutMs: 20_000 })).kind, "changed");
     await simulation.sleep(2_000);
@@ -161,7 +161,7 @@ Deno.test("shards: if the restored controller has lost a group's join, that grou
   });
 });
 
-Deno.test("shards: if a lost configuration makes a second group request the replacement for a lost copy, only the current owner gets it", async () => {
+Deno.test("shards: if two groups request the replacement for a lost copy because a restore discarded a configuration, only the shard's current owner gets the replacement", async () => {
   await inWorld({ groups: [1, 2, 3, 4], servers: 1, shardCount: 3 }, async (world, simulation) => {
     const controller = world.controller();
     await controller.join(world.groups(1, 2));
@@ -176,7 +176,7 @@ Deno.test("shards: if a lost configuration makes a second group request the repl
     world.turnOff(3);
     heal();
     const backup = await world.backup();
-    // Only group 4 learns that it should take over.
+    // Only group 4 learns that it should take over shard 2.
     const undo = [1, 2].map((group) => world.separate([group], world.controllerNames));
     await controller.join(world.groups(4));
     await controller.giveUp(3);

@@ -56,7 +56,7 @@ class Group {
     return answer !== undefined && "value" in answer ? answer.value : null;
   }
 
-  /** Takes one step of a move, as the mover does; returns false if none is possible. */
+  /** Takes one step of a move, as the mover does; returns false if no step is possible. */
   move(groups: readonly Group[]): boolean {
     const { gaining, obligations } = this.machine.state;
     for (const [shard, { source, bytes }] of gaining) {
@@ -99,7 +99,7 @@ class Controller {
     this.run(answerOf(id, { clusterId: "new", configuration, moves }));
   }
 
-  /** Runs all recovery steps that are possible after the question has been open for `askingMs`. */
+  /** Runs all recovery steps that are possible once the controller has been querying the groups for `askingMs`. */
   advance(askingMs = 0): void {
     for (let step = this.state.nextStep(askingMs); step !== null; step = this.state.nextStep(askingMs)) this.run(step);
   }
@@ -141,7 +141,8 @@ Deno.test("controller: the configurations recovered from the groups' answers bri
       const command = { kind: "plain", commands: [{ kind: "put", key: "k", value: `${shard}` }] } as const;
       groups[0]!.run({ kind: "shard", shard, command });
     }
-    // Changes, configuration steps and moves happen in any order; some groups are offline for a long time.
+    // The controller makes changes, and groups apply configurations and move shards, in any order. Some groups are
+    // offline for a long time.
     const rates = groups.map(() => random.pick([0.02, 0.3, 1]));
     for (let turn = random.integer(80); turn >= 0; turn--) {
       const latest = history.at(-1)!;
@@ -161,7 +162,7 @@ Deno.test("controller: the configurations recovered from the groups' answers bri
     const answered = new Set<GroupId>();
     // Groups answer in any order, until no more answers are needed.
     for (const group of groups.toSorted(() => random.next() - 0.5)) {
-      // Only groups without a newer configuration can be left out.
+      // A group's answer may be left out only if the group has no newer configuration than those already reported.
       const newest = Math.max(-1, ...groups.filter(({ id }) => answered.has(id)).map(({ number }) => number));
       controller.advance(newest === known ? 2_000 : 0);
       if (!controller.state.isAsking) continue;
@@ -258,7 +259,7 @@ Deno.test("controller: a controller that knows of no group refuses a join until 
   assertEquals([controller.state.isAsking, controller.state.latest], [false, history[1]]);
 });
 
-Deno.test("controller: reconstructed configurations place each unfinished move at its number, and other changes as early as possible", () => {
+Deno.test("controller: reconstructed configurations place each unfinished move at its recorded configuration number, and other changes as early as possible", () => {
   const below = { ...configured(join(firstConfiguration(3), { ...addresses(1), ...addresses(2) })), shards: [1, 1, 1] };
   const above = { ...below, number: 5, shards: [2, 2, 1] };
   const moves = [{ shard: 0, at: 4, from: 1, to: 2 }, { shard: 2, at: 3, from: 2, to: 1 }];

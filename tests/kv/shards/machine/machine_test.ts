@@ -69,7 +69,7 @@ Deno.test("group: chunks that are repeated, misplaced, corrupt or from another c
   assertEquals(install(first), notExpected);
 });
 
-Deno.test("group: a shard that was lost twice has two copies, and a drop deletes only the copy that it names", () => {
+Deno.test("group: a group that gave away the same shard twice keeps two copies, and a drop deletes only the copy that it names", () => {
   const { one, two } = threeGroups();
   configureAll([one, two], configuration(2, 1, 2));
   transfer(one, two, 1, 2);
@@ -82,7 +82,7 @@ Deno.test("group: a shard that was lost twice has two copies, and a drop deletes
   assertEquals([...one.machine.state.lost.keys()], ["1/4"]);
 });
 
-Deno.test("group: a snapshot is due after the last copy is dropped, or earlier if half of the data was dropped, but not for a few bytes", () => {
+Deno.test("group: a snapshot is due after the last copy is dropped, or earlier if half of the data was dropped, but not if only a few bytes were freed", () => {
   const group = new Group(1);
   configureAll([group], firstConfiguration(8), configuration(1, 1, 1, 1, 1, 1, 1, 1, 1));
   for (let shard = 0; shard < 8; shard++) group.append(shard, group.openSession(shard), 1, "x".repeat(1_100));
@@ -108,10 +108,11 @@ Deno.test("group: a snapshot is due after the last copy is dropped, or earlier i
   assertEquals(lose(5, 6, 7), [false, false, true]);
 });
 
-Deno.test("group: a change of ownership waits until the shard is fetched; changes of other shards do not wait", () => {
+Deno.test("group: a shard's next change of owner waits until the shard has been fetched; changes to other shards do not wait", () => {
   const { one, two, three, session } = threeGroups();
   const all = [one, two, three];
-  // Shard 1 changes owner several times and returns before any group has fetched it; shard 0 moves in the meantime.
+  // Shard 1 changes owner several times and is reassigned to group 1 before any group has fetched it. Shard 0 moves in
+  // the meantime.
   configureAll(all, configuration(2, 1, 2), configuration(3, 1, 3), configuration(4, 2, 2), configuration(5, 2, 1));
   transfer(one, two, 0, 4);
   assertEquals(two.openSession(0) > 0, true);
@@ -140,7 +141,7 @@ Deno.test("group: no command is executed in a term whose leader has not checked 
   const command = { kind: "batch", session, firstSerial: 2, lowestSerial: 1, commands: [operation] } as const;
   const append = (): GroupResult => one.run({ kind: "shard", shard: 1, command }, 7);
   assertEquals([append(), one.machine.isOpenIn(7)], [{ kind: "elsewhere", number: 1 }, false]);
-  // The command was proposed in an earlier term, so its check may be out of date.
+  // The "open" command was proposed in an earlier term, so the check for a newer configuration may be out of date.
   assertEquals(one.run({ kind: "open", term: 6, quotaBytes: 10_000 }, 7), { kind: "refused", reason: "late" });
   assertEquals(append().kind, "elsewhere");
   assertEquals(one.run({ kind: "open", term: 7, quotaBytes: 10_000 }, 7).kind, "accepted");
@@ -168,7 +169,7 @@ function afterLoss(isTaken: boolean) {
 
 const replacement = { group: 1, frozenAt: 2, since: 3 };
 
-Deno.test("group: all shards share the leader's quota, and moving a shard away frees its part of the quota", async () => {
+Deno.test("group: all shards share the quota that the leader sets, and moving a shard away frees its part of the quota", async () => {
   const [one, two] = [new Group(1), new Group(2)];
   configureAll([one, two], firstConfiguration(2), configuration(1, 1, 1));
   const sessions = [one.openSession(0), one.openSession(1)] as const;
@@ -304,7 +305,7 @@ Deno.test("group: the group's log decides whether a shard uses monotonic key ver
   configureAll([one, two, three], configuration(2, 1, 2));
   transfer(one, two, 1, 2);
   assertEquals(recreate(two), 4);
-  // Members running an older release would ignore the version floor in the copy.
+  // Group 3 must not use the version floor in the copy, because members running an older release would ignore it.
   configureAll([one, two, three], configuration(3, 1, 3));
   transfer(two, three, 1, 3);
   assertEquals([recreate(three), recreate(three)], [1, 1]);

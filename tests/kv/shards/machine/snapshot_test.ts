@@ -11,7 +11,7 @@ import { ShardGroupMachine } from "../../../../kv/shards/machine/machine.ts";
 import { ShapeError } from "../../../../raft/encoding/fields.ts";
 import { configuration, configureAll, Group, threeGroups, transfer } from "../some_groups.ts";
 
-Deno.test("group: a snapshot at any moment of a move restores the whole state, in chunks of any size", async () => {
+Deno.test("group: a snapshot taken at any moment of a move contains the whole state, and can be restored in chunks of any size", async () => {
   const { one, two, three } = threeGroups();
   const check = async (group: Group): Promise<void> => {
     const all = group.bytes();

@@ -106,7 +106,7 @@ Deno.test("shards: a token grants access to its keys in all groups, even after m
   await refusal(() => events.next());
 });
 
-Deno.test("shards: changing groups, members and tokens, and fetching a shard's data, require the admin right", async () => {
+Deno.test("shards: the admin right is required to change groups, members or tokens, and to fetch a shard's data", async () => {
   await using store = await Store.start();
   const { platform, controllers, groups } = store;
   await using first = store.tokens();
@@ -134,12 +134,12 @@ Deno.test("shards: changing groups, members and tokens, and fetching a shard's d
       assertEquals(Array.isArray(reply) && reply[0], 10, "forbidden");
     }
   }
-  // The token commands of ordinary clusters fail, and name the commands to use instead.
+  // The token commands for ordinary clusters fail on a sharded store, and the error names the commands to use instead.
   await using usual = new TokensClient(controllers, { ...platform, token: ops });
   await assertRejects(() => usual.list(), Error, "balsa shards token");
 });
 
-Deno.test("shards: over TLS groups authorize each other by certificate, and clients cannot fetch shards", async () => {
+Deno.test("shards: over TLS, groups authorize each other by certificate, and clients cannot fetch shards", async () => {
   const certificates = await TestCertificates.make();
   const [tls, dataDir] = [certificates.of("client"), await Deno.makeTempDir({ prefix: "balsa-shards-access-" })];
   {

@@ -41,7 +41,7 @@ for (const shardCount of [64, 256]) {
   });
 }
 
-Deno.test("shards: groups that wait for a dead group still apply new configurations, and their own shards move (64 shards)", async () => {
+Deno.test("shards: groups that wait for a dead group still apply new configurations, and their other shards still move (64 shards)", async () => {
   await inWorld({ groups: [1, 2, 3, 4], servers: 1, shardCount: 64 }, async (world, simulation) => {
     const controller = world.controller();
     await controller.join(world.groups(1, 2, 3));
@@ -146,7 +146,8 @@ Deno.test("shards: after a lost group is given up, its shards start empty as los
     const found = keys.map((key, shard) => shards[shard] === 1 ? "" : key);
     assertEquals(await Promise.all(keys.map((key) => clerk.get(key))), found);
     for (const key of keys) await clerk.append(key, "new");
-    // The lost group comes back, and gets no newer configuration either.
+    // The lost group comes back. Like the old client, it is cut off from the controller and gets no newer
+    // configuration.
     for (const controllerName of world.controllerNames) {
       for (const name of ["old client", ...world.namesOf(1)]) {
         simulation.network.block(name, controllerName);

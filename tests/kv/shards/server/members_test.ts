@@ -42,7 +42,7 @@ Deno.test("shards: a group's addresses are updated when its members change, and 
   assertEquals(next([moved], { "b:1": null }), ["new:1"]);
   assertEquals(next([a, b], { "a:1": "a", "b:1": "b", "c:1": "c" }), ["a:1", "b:1"]);
   assertEquals(next([a, b, c], { "a:1": "a" }), ["a:1", "b:1", "c:1"]);
-  // A member that is down may come back at its old address, so nothing is dropped until all members are found.
+  // A member that is down may come back at its old address, so no address is dropped until all members are found.
   const down = member("b", "b:1", false);
   assertEquals(next([a, down, c], { "a:1": "a", "b:1": null, "c:1": "c" }), ["a:1", "b:1", "c:1"]);
   assertEquals(next([a, member("b", "new:1", false), c], { "a:1": "a", "b:1": null, "c:1": "c" }), [

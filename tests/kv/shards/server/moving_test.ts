@@ -92,7 +92,7 @@ Deno.test("shards: clients append while shards move and leaders die; each append
   });
 });
 
-Deno.test("shards: a large shard moves in chunks, and the move survives a change of both leaders", async () => {
+Deno.test("shards: a large shard moves in chunks, and the move survives a leader change in both groups", async () => {
   await inWorld({ groups: [1, 2], shardCount: 1, maxRaftState: 100_000 }, async (world, simulation) => {
     const controller = world.controller();
     await controller.join(world.groups(1));
@@ -118,7 +118,7 @@ Deno.test("shards: a large shard moves in chunks, and the move survives a change
   });
 });
 
-Deno.test("shards: when the last group leaves, the next group to join gets its data", async () => {
+Deno.test("shards: when the last group leaves, its data goes to the next group that joins", async () => {
   await inWorld({ groups: [1, 2], servers: 1 }, async (world) => {
     const controller = world.controller();
     await controller.join(world.groups(1));

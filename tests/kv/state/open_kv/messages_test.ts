@@ -62,7 +62,7 @@ Deno.test("KV Connect's messages: large messages survive encoding and decoding",
   assertEquals(atomicWrite.decode(atomicWrite.encode(write)), write);
 });
 
-Deno.test("KV Connect's messages: a zero versionstamp (old npm clients) means a missing key, and one that Balsa did not issue never matches", () => {
+Deno.test("KV Connect's messages: a zero versionstamp, which old npm clients send, means a missing key; a versionstamp that Balsa did not issue never matches", () => {
   const versionOf = (stamp: string) => atomicWrite.decode(hex(`0a 0f 0a 01 61 12 0a ${stamp}`)).checks[0]?.version;
   assertEquals(["00000000000000000000", "00000000000000070001"].map(versionOf), [0, -1]);
 });

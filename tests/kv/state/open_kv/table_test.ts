@@ -18,7 +18,7 @@ Deno.test("Deno KV's table: a write applies its mutations atomically and in orde
   assertEquals(table.do([]), 4);
 });
 
-Deno.test("Deno KV's table: a check holds for exactly one version, and a key that is set again gets a new version", () => {
+Deno.test("Deno KV's table: a check passes for exactly one version, and a key that is set again gets a new version", () => {
   const table = new LocalTable();
   const set = [mutation("set", "a", bytesOf("1"))];
   assertEquals(table.do(set, [{ key: "a", version: 0 }]), 1);
