@@ -1,4 +1,7 @@
-/** Commands are ordinary functions. Unsupported values are rejected with their path and a suggested fix. */
+/**
+ * Commands are ordinary functions. An unsupported value is rejected with an error that gives its path and suggests a
+ * fix.
+ */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { inspect } from "node:util";
 import vm from "node:vm";
@@ -167,7 +170,7 @@ Deno.test("replicate: a command's error keeps its code, and each call accepts it
   await assertRejects(() => app.call.pay(undefined, { timeoutMs: -1 }), Error, "timeoutMs is -1");
 });
 
-Deno.test("replicate: starting a node twice in one process fails with the running node's name and a suggested fix", async () => {
+Deno.test("replicate: starting a node twice in one process fails with an error that names the running node and suggests a fix", async () => {
   const dataDir = await Deno.makeTempDir();
   const listen = "127.0.0.1:0";
   const options = { id: "n1", listen, peers: { n1: listen }, dataDir, state: () => ({}), commands: {} };
@@ -181,7 +184,7 @@ Deno.test("replicate: starting a node twice in one process fails with the runnin
   await Deno.remove(dataDir, { recursive: true });
 });
 
-Deno.test("replicate: a command that assigns to a destructured variable instead of the state is detected", () => {
+Deno.test("replicate: a command that assigns to a destructured variable instead of to the state is detected", () => {
   interface State {
     readonly visits: number;
     readonly name: string;

@@ -46,7 +46,7 @@ Deno.test("plain state: random commands have the same effect as on ordinary obje
       const next = copyPlain(model, "model");
       try {
         expected = program(next);
-        // An object in two places becomes two objects, as in the state.
+        // An object that is stored in two places becomes two objects, as it does in the state under test.
         same = new PlainState(next);
       } catch (error) {
         assert(error instanceof StateError, `seed ${seed}, command ${command}: ${error}`);

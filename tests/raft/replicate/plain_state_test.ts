@@ -90,7 +90,7 @@ Deno.test("plain state: stored objects are copied when the command ends, so an o
   assertEquals(state.read(({ rows }) => rows.map(({ n }) => n)), [2, 1, 1]);
 });
 
-Deno.test("plain state: a constant that a command stores and modifies is reset afterwards", () => {
+Deno.test("plain state: if a command stores a constant object and modifies it, the constant is restored afterwards", () => {
   const defaults = { theme: "light", tags: ["a"], seen: new Map([["x", new Date(1)]]), bytes: Uint8Array.of(1) };
   const before = structuredClone(defaults);
   const state = new PlainState<{ settings?: typeof defaults }>({});
@@ -139,7 +139,7 @@ Deno.test("plain state: objects keep their identity during a command", () => {
   });
 });
 
-Deno.test("plain state: invalid values are rejected with their path, and the command is undone", () => {
+Deno.test("plain state: an invalid value is rejected with an error that gives its path, and the command is undone", () => {
   class Money {}
   const cycle: unknown[] = [];
   cycle.push({ cycle });
@@ -209,7 +209,7 @@ Deno.test("plain state: an async command is rejected, and its continuation chang
   assertEquals(bank.encode(), before);
 });
 
-Deno.test("plain state: proxies that escape a command throw after it finishes, even in the next command", () => {
+Deno.test("plain state: a proxy that outlives its command throws when it is used, even inside the next command", () => {
   const bank = newBank();
   const { accounts, log, open, keys } = keep(bank);
   const uses = [
@@ -294,7 +294,7 @@ Deno.test("plain state: a command that exceeds the entry limit is rolled back, a
   assertThrows(() => new PlainState(Array(maxEntries + 1).fill(0)), StateError, "in a ReplicatedMap");
 });
 
-Deno.test("plain state: entries of a removed object do not count, whatever the command does to it", () => {
+Deno.test("plain state: changes to an object that is detached from the state do not affect the entry count", () => {
   const state = new PlainState<{ queue: { tries: number[] }[]; running: Record<string, unknown> }>({
     queue: [{ tries: [1] }],
     running: {},

@@ -11,7 +11,7 @@ const keys = ["a", "b", "cd", "7", "10", "__proto__", "constructor", "then", ""]
 
 type Properties = Record<string, unknown>;
 
-/** A random value, nested at most `depth` deep. */
+/** Returns a random value that is nested at most `depth` levels deep. */
 export function randomPlain(random: SeededRandom, depth: number): unknown {
   const several = <Item>(make: () => Item): Item[] => Array.from({ length: random.integer(5) }, make);
   const inner = () => randomPlain(random, depth - 1);
@@ -46,16 +46,16 @@ export function randomPlain(random: SeededRandom, depth: number): unknown {
   }
 }
 
-/** Executes `steps` random operations on the state. Returns the values that it read. */
+/** Executes `steps` random operations on the state. Returns the values that the operations read. */
 export function runProgram(state: object, random: SeededRandom, steps: number): unknown[] {
   const seen: unknown[] = [];
-  // Parts that the program has read, including removed ones.
+  // The parts of the state that the program has read, including parts that it has since removed.
   const parts: object[] = [state];
   for (let step = 0; step < steps; step++) {
     const part = random.pick(parts);
     const found = change(part, random, () => {
       if (random.chance(0.8)) return randomPlain(random, 2);
-      // The same object in two places, or a cycle.
+      // Reusing a part puts the same object in two places, or creates a cycle.
       const other = random.pick(parts);
       return random.chance(0.5) ? other : copyPlain(other, "copy");
     });

@@ -48,7 +48,9 @@ function sorted(model: ReadonlyMap<Key, unknown>, { from, to, reverse }: Replica
   return reverse ? entries.reverse() : entries;
 }
 
-/** Executes the same operations on any map. Returns the values that it read. */
+/**
+ * Executes random operations, which are the same for either kind of map. Returns the values that the operations read.
+ */
 function change(map: EitherMap, random: SeededRandom, steps: number, isLarge: boolean): unknown[] {
   const seen: unknown[] = [];
   for (let step = 0; step < steps; step++) {
@@ -154,7 +156,7 @@ Deno.test("replicated map: a command can create, move and remove a map without c
   assertEquals(state.entries, 3);
 });
 
-Deno.test("replicated map: entries do not count towards the state's entry limit, and a map is rejected outside the state", () => {
+Deno.test("replicated map: entries do not count towards the state's entry limit, and a map can only be stored in the state", () => {
   const state = new PlainState({ map: new ReplicatedMap<number, unknown>() });
   state.run(({ map }) => {
     for (let key = 0; key < 20_000; key++) map.set(key, { key });
@@ -173,7 +175,7 @@ Deno.test("replicated map: entries do not count towards the state's entry limit,
   assertEquals(state.read(({ map }) => map.size), 20_000);
 });
 
-Deno.test("replicated map: a snapshot is a point-in-time copy in bounded slices, and invalid bytes are rejected", () => {
+Deno.test("replicated map: a snapshot is a point-in-time copy that is produced in slices of bounded size, and invalid bytes are rejected", () => {
   const state = new PlainState({ map: new ReplicatedMap<number, unknown>(), name: "a" });
   const fill = (value: string) =>
     state.run(({ map }) => {

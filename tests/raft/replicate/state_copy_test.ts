@@ -67,7 +67,7 @@ function test(name: string, body: (world: World) => Promise<void>): void {
 const faults: Record<string, (answer: Extract<FeedAnswer, { kind: "chunk" }>) => FeedAnswer> = {
   "wrong bytes": (chunk) => chunk.at === 5 ? { ...chunk, bytes: chunk.bytes.map(() => 98) } : chunk,
   "undecodable bytes": (chunk) => ({ ...chunk, bytes: chunk.bytes.map(() => 255) }),
-  "another id and no checksum, as from an older node": (chunk) => ({
+  "a different id and no checksum (older nodes send none)": (chunk) => ({
     ...chunk,
     checksum: null,
     ...chunk.at === 5 && { id: 99, bytes: chunk.bytes.map(() => 98) },
@@ -135,7 +135,7 @@ test("follow() does not reload when a node does not know the copy's id, and surv
   assert(world.queries.length < 60, `${world.queries.length} queries`);
 });
 
-test("follow() gets the error of a refused long poll", async (world) => {
+test("if a long poll is refused, follow() fails with the same error", async (world) => {
   await world.copy.update();
   world.wait = () => Promise.reject(new CallError("notDone", "forbidden", "no token"));
   await assertRejects(() => world.copy.nextChange(world.copy.closed), CallError, "no token");

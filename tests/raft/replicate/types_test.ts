@@ -48,7 +48,7 @@ const programs = {
         add(state, todo: Todo) {
           // @ts-expect-error: TypeScript cannot infer the item type of an empty array.
           state.todos.push(todo);
-          // Only the error message itself is accepted.
+          // The inferred item type is the text of the error message, so only that string is accepted.
           state.todos.push("Give the empty list its type, as in `todos: [] as Todo[]`");
         },
         // A command can declare the item type, or replace the array.
@@ -66,7 +66,7 @@ const programs = {
     await app.read((state) => state.count++);
     // @ts-expect-error: nor can it write to nested objects.
     await app.read((state) => state.todos[0]!.done = true);
-    // An answer is a copy.
+    // The result of a read is a copy, so it may be modified.
     const todo = await app.read(({ todos }) => todos[0]);
     if (todo !== undefined) todo.done = true;
     const all: Todo[] = await app.read(({ todos }) => todos.filter(({ done }) => done));

@@ -27,7 +27,7 @@ const edited = {
   },
 };
 
-/** Three nodes. Each can be started with another version of Balsa and of the program. */
+/** A cluster of three nodes. Each node can run its own version of Balsa and of the program. */
 class Shops extends AppCluster<Shop, typeof first> {
   readonly stops = new Map<string, string>();
   /** See `MachineOptions.maxRaftState`. */
@@ -37,7 +37,7 @@ class Shops extends AppCluster<Shop, typeof first> {
     super(simulation, { state: () => ({ stock: 1000, sales: 0 }), commands: first });
   }
 
-  /** Stops a node if it is running, and starts it with this version and program. */
+  /** Stops the node if it is running, then starts it with the given version and commands. */
   async deploy(id: string, version: number, commands: typeof first, upgradeAfterMs = 0): Promise<void> {
     await this.stop(id);
     const onStopped = (error: Error | null) => error !== null && this.stops.set(id, error.message);
@@ -64,7 +64,7 @@ Deno.test("upgrade: calls from before and after the upgrade survive, even with a
       await shops.server(id).call.sell(50);
     }
     assertEquals(await shops.stocks(), [600, 600, 600]);
-    // After the first entry with changes, each node takes a snapshot that covers the old entries.
+    // After the first entry that contains changes, each node takes a snapshot that covers the old entries.
     await simulation.sleep(1000);
     for (const id of ids) await shops.deploy(id, 4, edited);
     assertEquals(await shops.stocks(), [600, 600, 600]);

@@ -14,7 +14,7 @@ Deno.test("service: while leaders are killed, each command is executed once and 
       const callers = Array.from({ length: 4 }, async (_, caller) => {
         const client = cluster.client(`client${caller}`);
         for (let call = 0; simulation.nowMs < endMs; call++) {
-          // Calls in the same turn form one batch.
+          // Calls that are made in the same turn of the event loop form one batch.
           const words = [0, 1, 2].map((part) => `${caller}/${call}/${part}`);
           const results = await Promise.all(words.map((word) => client.execute(word, { timeoutMs: 60_000 })));
           for (const [at, word] of words.entries()) positions.set(word, Number(results[at]));

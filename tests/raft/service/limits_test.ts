@@ -9,7 +9,7 @@ Deno.test("service limits: the limits are consistent with each other", () => {
   const { callsPerBatch, bytesPerBatch, maxInFlightCalls, maxInFlightBytes } = clientLimits;
   assert(callsPerBatch <= maxBatch);
   const largestBatch = bytesPerBatch + maxCallBytes + 1024;
-  assert(largestBatch < wireLimits.maxClientFrameBytes, "the largest batch fits a client's frame, and the log");
+  assert(largestBatch < wireLimits.maxClientFrameBytes, "the largest batch fits in a client's frame and in the log");
   assert(maxOutstanding >= maxInFlightCalls + 2 * callsPerBatch, "the session limit does not throttle a client");
   assert(maxInFlightCalls <= wireLimits.maxInflightRequests, "a server does not stop reading from a client");
   assert(maxInFlightBytes + largestBatch < wireLimits.maxInflightBytes);

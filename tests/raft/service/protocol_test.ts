@@ -98,7 +98,7 @@ Deno.test("service protocol: requests are decoded as they were sent, and have th
   }
 });
 
-Deno.test("service protocol: the log gets a command's bytes unchanged, and does not share the frame's buffer", () => {
+Deno.test("service protocol: the log entry of a command is an exact copy of its bytes, not a view of the frame's buffer", () => {
   for (const [command, entry] of commands) {
     assertEquals(codec.encode(command).toHex(), encodeCbor(entry).toHex());
     assertEquals(codec.decode(encodeCbor(entry)), command);
@@ -251,7 +251,7 @@ Deno.test("service protocol: an item of an unexpected shape becomes an error, an
   assertThrows(() => readItems(damaged, 0, false), CborError);
 });
 
-Deno.test("service protocol: a reply is cut off at the size threshold, and has at least one item", () => {
+Deno.test("service protocol: a reply is cut off at the size threshold, but always contains at least one item", () => {
   const shape: Shape<string> = { ...protocol.result, bytesOf: (text) => text.length };
   const countOf = (items: (string | null)[], of = shape): number => {
     const reply = readItems(written(listReply(items, of)), 0, false).body as Extract<

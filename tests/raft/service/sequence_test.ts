@@ -11,7 +11,7 @@ Deno.test("sequence: the formulas give fixed values, because they affect the rep
   assertEquals(sequenceAfterLoss(7, nowMs - dayMs, nowMs), 115_120_742_400_000 + 2 ** 39);
 });
 
-Deno.test("sequence: a restore gets higher numbers than an earlier restore or new cluster, whichever backup it uses", () => {
+Deno.test("sequence: a restored cluster issues higher numbers than clusters that were created or restored earlier, whichever backup it uses", () => {
   const first = firstSequence(nowMs - 90 * dayMs);
   for (const sequence of [0, first, sequenceAfterLoss(first, nowMs - 9 * dayMs, nowMs - 8 * dayMs)]) {
     const yesterdays = sequenceAfterLoss(sequence + 100, nowMs - dayMs, nowMs);
@@ -21,7 +21,7 @@ Deno.test("sequence: a restore gets higher numbers than an earlier restore or ne
   }
 });
 
-Deno.test("sequence: lost numbers are skipped, and enough numbers remain, regardless of the clock", () => {
+Deno.test("sequence: whatever the clock shows, the numbers of lost commands are skipped and enough unused numbers remain", () => {
   const sequence = firstSequence(nowMs);
   for (const clockMs of [0, nowMs - 1, nowMs, Date.UTC(2100, 0), 8e15]) {
     const next = sequenceAfterLoss(sequence, nowMs, clockMs);

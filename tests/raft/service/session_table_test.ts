@@ -68,7 +68,7 @@ Deno.test("SessionTable: results below the lowest outstanding serial number are 
   assertEquals(execute(table, 1, 8, 7, "again"), "r8");
   assertEquals(rowsOf(table), [[1, 0, 7, { 7: "r7", 8: "r8", 9: "r9", 10: "r10" }]]);
   assertEquals(table.find(1, 1, 0)?.lowestSerial, 7, "a delayed command does not lower it");
-  // A large jump costs no more than the number of stored results.
+  // The cost of a large jump depends only on the number of stored results, not on the size of the jump.
   assertEquals(table.find(1, 2 ** 47, 0)?.lowestSerial, 2 ** 47);
   assertEquals(rowsOf(table), [[1, 0, 2 ** 47, {}]]);
 });
@@ -95,7 +95,7 @@ Deno.test("SessionTable: when the table is full, the least recently used session
   assertEquals(rowsOf(table).map(([id]) => id), [1, 3]);
 });
 
-Deno.test("SessionTable: above the byte limit, sessions expire in LRU order, but the newest session never does", () => {
+Deno.test("SessionTable: above the byte limit, sessions expire in LRU order, but the most recently used session never expires", () => {
   const options = { maxResultBytes: 100 };
   let table = newTable(options);
   for (const id of [1, 2, 3]) table.open(id, id);
@@ -113,7 +113,11 @@ Deno.test("SessionTable: above the byte limit, sessions expire in LRU order, but
   assertEquals(table.size, 2, "results that the client has received do not count");
   execute(table, 2, 3, 2, "x".repeat(500), 18);
   table.expire(19);
-  assertEquals(rowsOf(table).map(([id]) => id), [2], "the newest client may be about to request its results");
+  assertEquals(
+    rowsOf(table).map(([id]) => id),
+    [2],
+    "the most recently active client may be about to request its results",
+  );
   table.open(4, 20);
   table.expire(21);
   assertEquals(rowsOf(table), [[4, 20, 1, {}]]);
@@ -150,7 +154,7 @@ Deno.test("SessionTable: two tables stay equal under random commands, even if on
   }
 });
 
-Deno.test("SessionTable: a session's results equal those of a Map, however widely its serial numbers are spread", () => {
+Deno.test("SessionTable: a session stores the same results as a Map, however widely the serial numbers are spread", () => {
   const random = new SeededRandom(4);
   let table = tableWithSession();
   const kept = new Map<number, string>();

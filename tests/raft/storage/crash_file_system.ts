@@ -1,6 +1,6 @@
 /**
- * A directory on a simulated disk, without simulated time, for tests that open thousands of damaged or half-written
- * copies of a directory.
+ * A directory on a simulated disk that needs no simulated clock. It is meant for tests that open thousands of damaged
+ * or half-written copies of a directory.
  *
  * @module
  */
@@ -10,13 +10,13 @@ import { DiskDirectory, type DiskFile, type Survives } from "../../../raft/testi
 /** An operation that a test can observe or make fail. */
 export type FileOperation = "write" | "sync" | "syncDirectory" | "rename" | "remove" | "open" | "truncate";
 
-/** Called before each operation. Throwing makes it fail. */
+/** Called before each operation. If the observer throws, the operation fails. */
 type Observer = (operation: FileOperation, name: string) => void;
 
 /** The files of one directory, in memory. */
 export class CrashFileSystem implements FileSystem {
   readonly directory = "memory";
-  /** Called before each operation. Throwing makes it fail. */
+  /** Called before each operation. If the observer throws, the operation fails. */
   before: Observer = () => {};
   readonly #content = new DiskDirectory(0);
 

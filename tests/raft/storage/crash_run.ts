@@ -18,7 +18,7 @@ export interface CrashTally {
   readonly points: number;
   /** Number of crash states that were opened. */
   readonly states: number;
-  /** How many of those states result from a second power failure during recovery. */
+  /** Number of those crash states that result from a second power failure during recovery. */
   readonly again: number;
   /** The first few states that lost acknowledged data or failed to open. */
   readonly violations: readonly string[];
@@ -62,7 +62,7 @@ export function waysToLosePower(
 
 /**
  * Opens a subset of the crash states, namely those left by a crash before operation `index`, `index + count` and so on.
- * Each crash point is tried with four fixed and `2 * random` random kinds of power failure.
+ * Each crash point is tried with four fixed variants of a power failure, plus `2 * random` randomly generated variants.
  */
 export async function runCrashStates(
   share: { readonly index: number; readonly count: number },

@@ -41,7 +41,7 @@ if (import.meta.main) {
   ]);
   for (const violation of violations) console.log(`VIOLATION ${violation}`);
   console.log(
-    `${directory.states + crashes} crash states (${appends} appends acknowledged between those of all nodes) in ` +
+    `${directory.states + crashes} crash states (${appends} appends acknowledged between whole-cluster crashes) in ` +
       `${((performance.now() - started) / 1000).toFixed(1)} s`,
   );
   if (violations.length > 0) Deno.exit(1);

@@ -13,7 +13,7 @@ interface WorkerScope {
 
 async function crashAll(): Promise<ClusterCrashTally[]> {
   return [
-    // The three runs crash during startup and log recovery, while serving, and while taking snapshots.
+    // The first run crashes during startup and log recovery, the second while serving, and the third during snapshots.
     await runClusterCrashes(400, { seed: 1, from: 1, step: 1, period: 400 }),
     await runClusterCrashes(400, { seed: 2, from: 100, step: 7, period: 2_800 }),
     await runClusterCrashes(400, { seed: 3, from: 300, step: 11, period: 1_200 }),

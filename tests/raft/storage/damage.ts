@@ -130,7 +130,7 @@ export async function buildShape(size: ShapeSize): Promise<Shape> {
   return { files, allowed, walLimits };
 }
 
-/** Adds a batch that recovery may keep or drop, because the sync marker does not record it. */
+/** Adds a batch that the sync marker does not record, so recovery may either keep or drop the batch. */
 export async function withUnacknowledged(shape: Shape): Promise<TornShape> {
   const fileSystem = CrashFileSystem.of(shape.files);
   const last = 1_000_000;

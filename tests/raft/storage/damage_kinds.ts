@@ -34,7 +34,10 @@ function sectorsOf(files: Files): Sector[] {
   );
 }
 
-/** Yields the offsets worth testing. For an all-zero sector, only the first offset is yielded. */
+/**
+ * Yields the offsets that are worth testing: every offset, except that an all-zero sector contributes only its first
+ * offset.
+ */
 export function* offsets(bytes: Uint8Array): Generator<number> {
   for (let sector = 0; sector < bytes.length; sector += sectorBytes) {
     const end = Math.min(sector + sectorBytes, bytes.length);

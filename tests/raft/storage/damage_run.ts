@@ -84,7 +84,7 @@ export async function runDamage(size: ShapeSize, share: Share): Promise<DamageTa
   }
   const torn = await withUnacknowledged(shape);
   tallies.push(await run("unacknowledged tail torn or damaged", torn, tornTails(torn), share, ["refused"]));
-  const name = "every bit before such a tail";
+  const name = "every bit flipped before such a tail";
   tallies.push(await run(name, torn, flipsBeforeTail(torn), share, ["dropped"]));
   return tallies;
 }

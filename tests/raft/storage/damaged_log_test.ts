@@ -94,7 +94,7 @@ Deno.test("a torn last batch causes no missing entries, but makes the tail uncer
   let torn = 0;
   for (const { what, changed } of tornTails(shape)) {
     const log = changed.get(shape.log) ?? bytes;
-    // Skip the cases that have no torn batch, because the batch is intact or only filler follows the previous batch.
+    // Skip the cases that have no torn batch: either the batch is intact, or only filler follows the previous batch.
     const isUnchanged = log.length === bytes.length && log.every((byte, at) => byte === bytes[at]);
     if (isUnchanged || log.subarray(shape.start).every((byte) => byte === 0xfe)) continue;
     torn++;
@@ -171,7 +171,7 @@ Deno.test("a crash at any point while a log is being patched leaves either the d
   assert(outcomes.damaged > 6 && outcomes.patched > 6, JSON.stringify(outcomes));
 });
 
-Deno.test("two logs agree up to the last index that both have in a common term, and no further", () => {
+Deno.test("two logs agree up to the last index at which both have an entry of the same term, and no further", () => {
   const one = [{ term: 1, first: 1, last: 4 }, { term: 3, first: 5, last: 9 }];
   assertEquals(agreement(one, [{ term: 1, first: 1, last: 6 }]), 4);
   assertEquals(agreement(one, [{ term: 3, first: 7, last: 7 }]), 7);

@@ -85,7 +85,7 @@ Deno.test("a write that was interrupted by a crash is not reported as damage", a
   assertEquals([report.torn?.file, report.torn?.offset, report.isConfirmed], [log, bytes.length, true]);
 });
 
-Deno.test("a missing file, a truncated meta file and an empty directory each have a specific message", async () => {
+Deno.test("a missing file, a truncated meta file and an empty directory are each reported with a specific message", async () => {
   const files = await build();
   for (const gone of ["meta", "sync-marker"]) {
     const rest = new Map([...files].filter(([name]) => name !== gone));

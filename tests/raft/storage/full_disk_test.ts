@@ -66,7 +66,8 @@ Deno.test("a full disk is recognized in the error messages of Deno, Node and Bun
 });
 
 /**
- * Calls `run` with storage on a simulated disk, kills the process or cuts the power, and calls `check` after reopening.
+ * Calls `run` with a storage on a simulated disk. Then kills the process or cuts the power, reopens the storage, and
+ * calls `check`.
  */
 async function withStorage(
   kill: { kind: "process" } | { kind: "power"; disk: CrashPolicy },

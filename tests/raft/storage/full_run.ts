@@ -38,7 +38,10 @@ export function openTiny(fileSystem: CrashFileSystem, options: Partial<OpenOptio
   });
 }
 
-/** Appends entries of one term. A large `bytes` makes the batch span several sectors. */
+/**
+ * Returns a step that appends entries of one term. `bytes` is the size of each entry's data; a large value makes the
+ * batch span several sectors.
+ */
 function append(from: number, to: number, term: number, bytes = 20): Step {
   const entries = commands(from, to, term).map(({ index }) => command(index, term, pattern(bytes, index * term)));
   return {
@@ -57,7 +60,7 @@ function save(index: number, term: number): Step {
   };
 }
 
-/** Returns steps that receive a snapshot that is newer than the log, and then restart the log after that snapshot. */
+/** Returns steps that receive a snapshot and then restart the log after it. The snapshot must be newer than the log. */
 export function install(index: number, term: number): Step[] {
   const bytes = snapshotBytes(index);
   const snapshot = snapshotAt(index, term);
@@ -105,7 +108,7 @@ function expected({ term, entries, snapshot }: Model): string {
   return `term ${term}, snapshot ${snapshot}, ${entries.filter(({ index }) => index > snapshot).map(name).join(" ")}`;
 }
 
-/** Formats the state of freshly opened storage, after verifying its bytes. */
+/** Verifies the bytes of the snapshot and entries in a freshly opened storage, then formats its state. */
 export async function found(storage: FileStorage): Promise<string> {
   const { hardState, snapshot, entries } = storage.initial;
   const { index } = snapshot.last;
@@ -120,7 +123,7 @@ export async function found(storage: FileStorage): Promise<string> {
 /**
  * Runs the workload. Before each file operation, calls `before` with the states that are allowed after a crash at that
  * point. These states contain all acknowledged steps, with or without the step in progress. A step that fails on a full
- * disk is retried. Any other failure ends the run, after a check that the storage now rejects all calls.
+ * disk is retried. After any other failure, the run checks that the storage rejects all further calls, and ends.
  */
 export async function runWorkload(
   fileSystem: CrashFileSystem,

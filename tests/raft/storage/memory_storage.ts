@@ -1,5 +1,6 @@
 /**
- * Storage in memory. Nothing in it is durable, so a node must never use it with its old member id after a crash.
+ * An in-memory storage. It is not durable, so a node that uses it must never restart with its old member id after a
+ * crash.
  *
  * @module
  */
@@ -45,7 +46,7 @@ interface Receiving {
 
 const noLatency: LatencyFigures = { count: 0, p50Ms: 0, p99Ms: 0, maxMs: 0 };
 
-/** Storage in memory. It keeps the sizes of entries, and the newest two snapshots. */
+/** An in-memory storage. It keeps the two newest snapshots. For log entries, it keeps only their sizes. */
 export class MemoryStorage implements Storage {
   #initial: StoredState | null;
   #hardState: HardState = { currentTerm: 0, votedFor: null };
@@ -67,7 +68,10 @@ export class MemoryStorage implements Storage {
     return new MemoryStorage(options.initialConfiguration);
   }
 
-  /** The initial state of a new node. The first {@link write} releases it, as in every `Storage` implementation. */
+  /**
+   * The initial state of a new node. As in every `Storage` implementation, it is no longer available after the first
+   * {@link write}.
+   */
   get initial(): StoredState {
     invariant(this.#initial !== null, "Storage.initial must be read before the first write");
     return this.#initial;
@@ -99,7 +103,7 @@ export class MemoryStorage implements Storage {
     if (newest !== undefined && newest.bytes.length > 0) yield newest.bytes;
   }
 
-  /** Reads a chunk of a snapshot; null if the snapshot is no longer retained. */
+  /** Reads a chunk of a snapshot. Returns null if the snapshot is no longer retained. */
   readSnapshotChunk(snapshot: EntryId, offset: number, maxBytes: number): Promise<SnapshotChunk | null> {
     const kept = this.#kept.find((one) => isSameEntry(one.snapshot.last, snapshot));
     if (kept === undefined) return Promise.resolve(null);

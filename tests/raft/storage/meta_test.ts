@@ -20,7 +20,7 @@ import { configuration, owner } from "./samples.ts";
 const self = owner.newMemberId;
 
 /**
- * Returns the files of a cluster member's directory. `formerAddresses` is the number of former addresses in its
+ * Returns the files of a cluster member's directory. `formerAddresses` is the number of former addresses in the cluster
  * configuration.
  */
 async function directoryOf(formerAddresses: number): Promise<{ files: Map<string, Uint8Array>; meta: Meta }> {
@@ -44,8 +44,8 @@ function withMeta(files: ReadonlyMap<string, Uint8Array>, bytes: Uint8Array): Cr
 }
 
 /**
- * Yields damaged copies of `bytes`. Between `start` and `end`, it flips one bit in every `step`th byte, and then zeroes
- * each sector. Each copy has one such change.
+ * Yields damaged copies of `bytes`, each with a single change between `start` and `end`. The change is either a flipped
+ * bit (one copy for every `step`th byte) or a zeroed sector (one copy for every sector).
  */
 function* damagesOf(bytes: Uint8Array, start: number, end: number, step: number): Generator<Uint8Array> {
   for (let at = start; at < end; at += step) yield bytes.with(at, (bytes[at] ?? 0) ^ (1 << (at & 7)));
@@ -58,7 +58,7 @@ for (
     { halfBytes: 8192, formerAddresses: 200, step: 37 },
   ]
 ) {
-  Deno.test(`damage to one half of meta is harmless and is repaired on the next open: ${halfBytes} bytes`, async () => {
+  Deno.test(`damage to one half of meta is harmless and is repaired on the next open (halves of ${halfBytes} bytes)`, async () => {
     const { files, meta } = await directoryOf(formerAddresses);
     const bytes = files.get("meta") ?? new Uint8Array(0);
     const half = bytes.length / 2;

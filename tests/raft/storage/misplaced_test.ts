@@ -48,7 +48,7 @@ Deno.test("a segment from another history is refused, whichever sync marker is p
   }
 });
 
-Deno.test("the sync marker detects a log from another history, even if both have the same number of batches", async () => {
+Deno.test("the sync marker detects a log from another history, even if both histories have the same number of batches", async () => {
   const histories: Files[] = [];
   for (const what of ["one", "two"]) {
     const fileSystem = new CrashFileSystem();
@@ -73,7 +73,7 @@ Deno.test("a log from another directory is refused, even without a sync marker",
   assert((await refusal(files)).message.includes("written for another directory"));
 });
 
-Deno.test("a directory without meta is created again only if it was never used", async () => {
+Deno.test("a directory without a meta file is reinitialized only if it was never used", async () => {
   const fileSystem = new CrashFileSystem();
   await (await openTiny(fileSystem))[Symbol.asyncDispose]();
   await fileSystem.remove("meta");
@@ -100,7 +100,7 @@ Deno.test("a log that begins after all snapshots is refused", async () => {
   assert(/the log begins after entry \d+, and there is no snapshot/.test(error.message), error.message);
 });
 
-Deno.test("the loss of the newest segment is detected, even if power failed right after it was created", async () => {
+Deno.test("the loss of the newest segment is detected, even if power failed right after the segment was created", async () => {
   const fileSystem = new CrashFileSystem();
   await using storage = await openTiny(fileSystem);
   await storage.write(batch([command(1, 1, pattern(400))]));

@@ -26,7 +26,7 @@ function write(payloads: readonly Uint8Array[], position = 16, previous = 5): Ui
   return writer.view().slice();
 }
 
-Deno.test("records are read as they were written, one after another", () => {
+Deno.test("consecutive records are read back exactly as they were written", () => {
   const payloads = [0, 1, 7, 8, 9, 5_000].map((length) => pattern(length));
   const bytes = write(payloads);
   let offset = 0;

@@ -45,7 +45,7 @@ Deno.test("a torn tail is dropped and reported, and never reappears", async () =
   assertEquals(storage.initial.entries, [...commands(1, 2, 1), command(3, 2, "short")]);
 });
 
-Deno.test("a last batch that the sync marker does not confirm is rewritten before it is trusted", async () => {
+Deno.test("if the sync marker does not confirm the last batch, that batch is rewritten before it is trusted", async () => {
   const fileSystem = new CrashFileSystem();
   {
     await using storage = await openTiny(fileSystem);
@@ -218,7 +218,8 @@ Deno.test("a file copied from another directory with the same node name is refus
     const mixed = CrashFileSystem.of(new Map([...files, [file, bytes]]));
     try {
       const { initial, recovery } = await openTiny(mixed);
-      // Recovery can do without the sync marker and the only snapshot, because the log holds the same information.
+      // Recovery still succeeds if it loses the sync marker or the only snapshot, because the log holds the same
+      // information.
       assert(file === "sync-marker" || recovery.damagedSnapshots.includes(file), `${file} was accepted`);
       if (file === "sync-marker") assertEquals(describe(initial), expected);
       else assertEquals(initial.entries, commands(1, 10, 1));

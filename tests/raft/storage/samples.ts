@@ -1,5 +1,5 @@
 /**
- * Sample entries, snapshots and clocks of the storage tests.
+ * Sample entries, snapshots and clocks for the storage tests.
  *
  * @module
  */
@@ -53,7 +53,7 @@ export function pattern(length: number, seed = 1): Uint8Array {
   return bytes;
 }
 
-/** Yields the bytes in chunks of at most `size`. */
+/** Yields `bytes` in chunks of at most `size` bytes. */
 export async function* inChunks(bytes: Uint8Array, size: number): AsyncGenerator<Uint8Array> {
   for (let at = 0; at < bytes.length; at += size) {
     await Promise.resolve();

@@ -195,7 +195,7 @@ function savingTests(test: Register): void {
     assertEquals(await collect(storage.readSnapshot()), pattern(50, 5));
   });
 
-  test("a failing snapshot source leaves no snapshot, and the storage keeps working", async (fixture) => {
+  test("if the source of a snapshot's bytes throws, no snapshot is saved, and the storage keeps working", async (fixture) => {
     await using storage = await fixture.open();
     await storage.write(batch(commands(1, 9, 1)));
     async function* failing(): AsyncGenerator<Uint8Array> {
@@ -310,7 +310,7 @@ function installTests(test: Register): void {
     assertEquals(storage.initial.entries, commands(51, 53, 4));
   });
 
-  test("entries after a received snapshot are kept if the log has its last entry (paper, section 7)", async (fixture) => {
+  test("entries after a received snapshot are kept if the log contains the snapshot's last entry (paper, section 7)", async (fixture) => {
     {
       await using storage = await fixture.open();
       await storage.write(batch(commands(1, 60, 4)));
@@ -322,7 +322,7 @@ function installTests(test: Register): void {
     assertEquals(storage.initial.entries, commands(51, 60, 4));
   });
 
-  test("entries after a received snapshot are dropped if the log conflicts with its last entry", async (fixture) => {
+  test("entries after a received snapshot are dropped if the log conflicts with the snapshot's last entry", async (fixture) => {
     {
       await using storage = await fixture.open();
       await storage.write(batch(commands(1, 60, 3)));

@@ -2,7 +2,7 @@ import { assertEquals } from "@std/assert";
 import { Batch, Call } from "../../../../raft/service/client/calls.ts";
 import { ClientSession } from "../../../../raft/service/client/client_session.ts";
 
-/** Creates a batch of commands with these bytes. */
+/** Creates a batch with one command for each of the given bytes. */
 function batchOf(...bytes: number[]): Batch {
   const batch = new Batch("commands");
   for (const byte of bytes) {
@@ -15,7 +15,7 @@ function batchOf(...bytes: number[]): Batch {
   return batch;
 }
 
-Deno.test("ClientSession: results are kept from the first unfinished serial number on, even when a batch is split", () => {
+Deno.test("ClientSession: lowestSerial is the first unfinished serial number, even when a batch is split", () => {
   const session = new ClientSession(7);
   const [first, second, third] = [batchOf(1, 2, 3, 4), batchOf(5), batchOf(6, 7)];
   for (const batch of [first, second, third]) session.assignSerials(batch);
@@ -47,7 +47,7 @@ Deno.test("ClientSession: tracks the lowest serial number across many completed 
   assertEquals(session.lowestSerial, 1002);
 });
 
-Deno.test("Batch: an abandoned call becomes null, in each part of the batch", () => {
+Deno.test("Batch: an abandoned call is encoded as null, both in the whole batch and in its parts", () => {
   const batch = batchOf(1, 2, 3, 4);
   assertEquals(batch.items().toHex(), "01020304");
   const [, second, , last] = batch.calls;

@@ -67,7 +67,7 @@ Deno.test("service client: an invalid result fails the call", async () => {
   });
 });
 
-Deno.test("service client: results that are too large for one reply arrive in several replies, and each command runs once", async () => {
+Deno.test("service client: results that do not all fit in one reply arrive in several replies, and each command runs once", async () => {
   const line = new Line();
   const machine = Object.assign(line, {
     protocol: { ...protocol, result: { ...protocol.result, bytesOf: (text: string) => text.length } },
@@ -119,7 +119,7 @@ Deno.test("service client: an outdated member list from a replaced server does n
       assertEquals(await client.execute("more", { timeoutMs: 60_000 }), String(word));
     }
     await members.replace("n4");
-    // None of the servers that n1 knows is left.
+    // All the servers that n1 knows about have now been removed.
     for (let word = 5; word < 8; word++) {
       assertEquals(await client.execute("more", { timeoutMs: 60_000 }), String(word));
       await cluster.simulation.sleep(6_000);
@@ -128,7 +128,7 @@ Deno.test("service client: an outdated member list from a replaced server does n
   }, { timeoutMs: 600_000 });
 });
 
-Deno.test("service client: reports once a second why calls are waiting", async () => {
+Deno.test("service client: while calls are waiting, the reason is reported once a second", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
     const cluster = new LineCluster(simulation);

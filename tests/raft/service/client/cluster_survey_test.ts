@@ -1,4 +1,4 @@
-/** Which cluster a new client uses when its addresses lead to several. */
+/** Tests which cluster a new client uses when its addresses belong to different clusters. */
 import { assertEquals } from "@std/assert";
 import { findRival, type RivalCluster } from "../../../../raft/service/client/cluster_survey.ts";
 
@@ -13,7 +13,7 @@ function rivalAmong(...clusterIds: string[]): Promise<RivalCluster | null> {
   });
 }
 
-Deno.test("cluster survey: another cluster wins only if it answers at more addresses, so a tie does not block the client", async () => {
+Deno.test("cluster survey: another cluster wins only if it answers at more addresses than the cluster found first, so a tie does not block the client", async () => {
   assertEquals(await rivalAmong("a", "b"), null);
   assertEquals(await rivalAmong("", "silent"), null);
   assertEquals(await rivalAmong("b", "silent"), { clusterId: "b", addresses: ["0"], isLarger: false });

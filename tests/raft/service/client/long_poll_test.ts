@@ -43,7 +43,7 @@ class LongPollLine extends Line {
   }
 }
 
-/** Runs a test with three nodes and a client that connects to the first one. */
+/** Runs a test with three nodes and a client that connects to the first node. */
 async function withNodes(
   test: (client: LineClient, cluster: LineCluster<LongPollLine>) => Promise<void>,
 ): Promise<void> {
@@ -74,7 +74,7 @@ Deno.test("long poll: is answered once the answer is available, even if every no
   });
 });
 
-Deno.test("long poll: is retried on another node soon after a silent node's answer is overdue", async () => {
+Deno.test("long poll: if its node goes silent, it is retried on another node soon after the answer becomes overdue", async () => {
   await withNodes(async (client, { simulation, machines }) => {
     await client.execute("first");
     const wait = client.wait("a", { waitMs: 5_000 });

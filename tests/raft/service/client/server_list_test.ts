@@ -22,7 +22,7 @@ Deno.test("ServerList: tries the given servers in turn, and other members only i
   assertEquals(take(servers, 2), "a a");
 });
 
-Deno.test("ServerList: a server that refuses connections may be starting, and is tried in each round", () => {
+Deno.test("ServerList: a server that refuses connections is still tried in each round, because it may be starting", () => {
   const servers = new ServerList(["a", "b"], 0);
   servers.setMembers("id", ["a", "b", "c"]);
   servers.failed("b", 1);
@@ -47,7 +47,7 @@ Deno.test("ServerList: an outdated member list from a former member does not rep
   assertEquals(take(servers, 4), "c d b c");
 });
 
-Deno.test("ServerList: a client sticks to the cluster that has answered, and moves only to its successor", () => {
+Deno.test("ServerList: a client sticks to the cluster that has answered, and moves only to a successor of that cluster", () => {
   const servers = new ServerList(["a", "b", "c"], 0);
   const isUsed = (address: string, cluster: string, ...former: string[]) =>
     servers.isInCluster(address, cluster, former);
@@ -58,11 +58,11 @@ Deno.test("ServerList: a client sticks to the cluster that has answered, and mov
   assertEquals(
     [isUsed("a", "old"), isUsed("c", "new", "old"), isUsed("b", "old")],
     [false, true, false],
-    "never back to a predecessor",
+    "the client never moves back to a predecessor",
   );
 });
 
-Deno.test("ServerList: a client moves to an unrelated cluster only if all given servers are in it", () => {
+Deno.test("ServerList: a client moves to an unrelated cluster only if all given servers belong to that cluster", () => {
   const servers = new ServerList(["a", "b"], 0);
   servers.settle("one");
   assertEquals([servers.isInCluster("a", "two"), servers.isInCluster("a", "two")], [false, false]);

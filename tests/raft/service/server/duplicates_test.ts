@@ -33,7 +33,7 @@ function restored(slices: Iterable<Uint8Array>) {
   return found;
 }
 
-/** Applies an entry with these batches of session 1, after a round trip through its encoding. */
+/** Opens session 1, then encodes, decodes and applies an entry that contains the given batches. */
 function applied(rejectsDuplicates: boolean, ...batches: ExecutedBatch<string>[]) {
   const { sessions, events } = newSessions();
   const { commandCodec } = sessions;
@@ -70,7 +70,7 @@ Deno.test("duplicates: before version 7, an entry with a duplicate takes effect 
   }
 });
 
-/** Returns a snapshot with these frozen sessions, as release 13b5482 wrote it. */
+/** Returns a snapshot of the given frozen sessions, in the format that release 13b5482 wrote. */
 function snapshotOf(count: number, numbers: number[], results: string[], lastId = 7): Uint8Array[] {
   return [
     headFrame({ sequence: 1000, clusterTimeMs: nowMs, count, tokens: new TokenTable(), lastId }),
@@ -80,7 +80,7 @@ function snapshotOf(count: number, numbers: number[], results: string[], lastId 
   ];
 }
 
-Deno.test("duplicates: a snapshot that lists a serial number twice is repaired, but only if it follows a speculative entry", () => {
+Deno.test("duplicates: a snapshot that lists a serial number twice is repaired, but only if it was taken after a speculative entry", () => {
   const [numbers, results] = [[5, nowMs, 1, 3, 1, 1, 2], ["second", "first", "next"]];
   const { sessions, events } = restored(snapshotOf(1, numbers, results));
   assertEquals(sessions.known.peek(5)?.results(), [[1, "first"], [2, "next"]]);
@@ -89,7 +89,7 @@ Deno.test("duplicates: a snapshot that lists a serial number twice is repaired, 
   assertThrows(() => restored(snapshotOf(1, [5, nowMs, 1, 2, 2, 1], ["b", "a"])), ShapeError, "out of order");
 });
 
-Deno.test("duplicates: repairing a snapshot with misaligned fields keeps every executed command and no wrong result", () => {
+Deno.test("duplicates: repairing a snapshot with misaligned fields keeps the serial number of every executed command, and never keeps a wrong result", () => {
   let opened = 0;
   for (let seed = 1; seed <= 300; seed++) {
     const random = new SeededRandom(seed);
@@ -102,7 +102,7 @@ Deno.test("duplicates: repairing a snapshot with misaligned fields keeps every e
       { id, lowest, serials },
     ) => [id, nowMs - 100 + id, lowest, serials.length + Number(id === damaged), ...serials]);
     numbers.push(0);
-    // The writer never finishes if it misreads a time as a count, so no such snapshot exists.
+    // If the snapshot writer misreads a timestamp as a count, it never finishes, so such a snapshot cannot exist.
     let at = 0;
     while (at < numbers.length) at += 4 + (numbers[at + 3] ?? 0);
     if (at > 1000) continue;

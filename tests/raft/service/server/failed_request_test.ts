@@ -98,7 +98,7 @@ Deno.test("a failed request: a command whose result cannot be encoded has an unk
     assertEquals(failures.size, 1);
   }));
 
-Deno.test("a failed request: without a session, its commands are not retried", () =>
+Deno.test("a failed request: commands that were sent without a session are not retried", () =>
   inCluster(async ({ cluster, client }) => {
     const plain = cluster.client("client", { sessions: false });
     const outcomes = ["b", "surrogate"].map((word) => plain.execute(word).catch((error) => error.outcome));
@@ -115,7 +115,7 @@ Deno.test("a failed request: a stored result that cannot be encoded does not sto
     assertEquals(node.status().snapshotIndex > 5, true);
   }));
 
-Deno.test("a failed request: clients of earlier releases get replies that they understand and do not retry", () => {
+Deno.test("a failed request: clients of earlier releases get a reply that they understand and that does not cause a retry", () => {
   const replyTo = (clientVersion: number, isCommand: boolean): CborValue =>
     failureReply({ request: null, message: "why", clientVersion }, isCommand);
   assertEquals([replyTo(6, true), replyTo(6, false)], [[0, [null]], [4, "why"]]);

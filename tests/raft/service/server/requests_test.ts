@@ -1,4 +1,4 @@
-/** A node's reply to each kind of request and outcome. */
+/** Tests how a node replies to each kind of request, for each outcome. */
 import { assertEquals, assertThrows } from "@std/assert";
 import { type CborValue, decodeCbor } from "../../../../raft/encoding/cbor.ts";
 import { CborWriter } from "../../../../raft/encoding/cbor_writer.ts";
@@ -72,7 +72,7 @@ Deno.test("requests: the reply reports a read's outcome", () => {
   const replyTo = (read: ReadOutcome<readonly string[] | Refusal>): CborValue => replyOf(request, { read });
   assertEquals(replyTo({ kind: "done", answer: ["a"] }), [0, ["a"]]);
   assertEquals(replyTo({ kind: "done", answer: { kind: "elsewhere", number: 3 } }), [9, 3]);
-  // The RPC layer turns this into a reply; see failed_request_test.ts.
+  // The RPC layer turns this exception into a reply; see failed_request_test.ts.
   assertThrows(() => replyTo({ kind: "failed", error: new Error("no such word") }), Error, "no such word");
   assertEquals(replyTo({ ...notDone, reason: "notCaughtUp" }), [3, "notCaughtUp n2"]);
 });

@@ -79,7 +79,7 @@ Deno.test("Sessions: after a recovery, sequence numbers that lost commands may h
   for (const machine of [original, survivor]) machine.apply(open, at(0));
   assertEquals(original.apply(open, at(0)), { kind: "opened", session: 2 });
   survivor.recovered();
-  assertEquals(survivor.apply(batch(2, 1, 1, "x"), at(0)), expired, "the session of a lost command");
+  assertEquals(survivor.apply(batch(2, 1, 1, "x"), at(0)), expired, "this session was opened by a lost command");
   assertEquals(survivor.apply(open, at(0)), { kind: "opened", session: 1 + skippedNumbers + 1 });
   assertEquals(survivor.apply(batch(1, 1, 1, "a"), at(0)), results("1"), "an earlier session still works");
 });
@@ -128,7 +128,7 @@ Deno.test("Sessions: idle sessions expire according to cluster time, and cluster
   assertEquals([times, machine.size], [[6000, 6000], 0]);
 });
 
-Deno.test("Sessions: large answers cut the reply short, and further queries are not executed", () => {
+Deno.test("Sessions: once large answers have filled the reply, the remaining queries are not executed", () => {
   const asked: string[] = [];
   const answer: Shape<string> = { ...protocol.answer, bytesOf: (text) => text.length };
   const inner = Object.assign(new Line(), {
@@ -152,7 +152,7 @@ Deno.test("Sessions: the digest is that of the inner machine, if the inner machi
   assertEquals(new Set(digests).size, digests.length);
 });
 
-/** A random command from one of a few clients; some are retries. */
+/** Returns a random command from one of a few clients. Some of the commands are retries. */
 function randomCommand(random: SeededRandom, index: number): Command {
   if (index <= 3 || random.chance(0.02)) return open;
   if (random.chance(0.05)) return { kind: "plain", commands: [`p${index}`] };
@@ -161,7 +161,7 @@ function randomCommand(random: SeededRandom, index: number): Command {
   return batch(1 + random.integer(3), lowest + random.integer(40), lowest, ...commands);
 }
 
-Deno.test("Sessions: a restored machine has the same bytes and behaves the same, however the bytes were split", () => {
+Deno.test("Sessions: a restored machine has the same snapshot and behaviour as the original, however the snapshot was split into chunks", () => {
   for (let seed = 1; seed <= 12; seed++) {
     const random = new SeededRandom(seed);
     const original = newMachine();
@@ -206,7 +206,7 @@ function largeMachine(length: number): Machine {
   return new Sessions(Object.assign(new Line(), { protocol: large, apply: () => "x".repeat(length) }));
 }
 
-Deno.test("Sessions: a snapshot can have large results, in slices of bounded size", () => {
+Deno.test("Sessions: a snapshot with large results is written in slices of bounded size", () => {
   for (const [sessions, each] of [[30, 1], [2, 40]] as const) {
     const machine = largeMachine(1024 * 1024);
     for (let id = 1; id <= sessions; id++) machine.apply(open, at(0));

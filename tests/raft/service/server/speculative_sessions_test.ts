@@ -1,4 +1,7 @@
-/** Tests how a replica moves between commands that run on every replica and the leader's speculative entries. */
+/**
+ * Tests how a replica switches between two kinds of log entry: commands that every replica executes, and the leader's
+ * speculative entries.
+ */
 import { assertEquals } from "@std/assert";
 import { SpeculativeSessions } from "../../../../raft/service/server/speculative_sessions.ts";
 import { Line } from "../line_cluster.ts";
@@ -34,7 +37,7 @@ Deno.test("speculative sessions: an executed command voids the leader's next ent
   assertEquals(applyChanges(9, 8), false);
 });
 
-Deno.test("speculative sessions: after a restore, the commands that the replica executed no longer call for a snapshot", () => {
+Deno.test("speculative sessions: after a restore, no snapshot is due for commands that the replica executed before the restore", () => {
   const { sessions, execute, begin, applyChanges } = newReplica();
   execute(1);
   begin(7);

@@ -89,7 +89,7 @@ Deno.test("versions: a member that is down blocks the upgrade, but members are n
   });
 });
 
-Deno.test("versions: a node downgraded below the cluster version stores entries and votes, but serves nothing and says why", async () => {
+Deno.test("versions: a node downgraded below the cluster version still votes and stores entries, but serves nothing and reports the reason", async () => {
   for (const seed of [3, 4, 5]) {
     await upgrade(seed, async (world) => {
       await world.start(4, ...names);
