@@ -1,6 +1,6 @@
 /**
  * A fake cluster whose servers share one key/value state machine and respond according to a script. The protocol and
- * the state machine are real, so a Clerk cannot tell it from a real cluster.
+ * the state machine are real, so a Clerk cannot distinguish this cluster from a real one.
  *
  * @module
  */
@@ -58,7 +58,7 @@ export interface Seen {
   readonly request: Request;
 }
 
-/** Returns the operations in a request; empty for other kinds of request. */
+/** Returns the operations in an `execute` request, or an empty array for other kinds of request. */
 export function operationsIn({ request }: Seen): readonly Operation[] {
   if (request.kind !== "execute") return [];
   const { command } = request;
@@ -81,7 +81,7 @@ export class FakeCluster implements AsyncDisposable {
   readonly seen: Seen[] = [];
   /** The state machine that all servers share. Tests replace it to make the cluster forget its sessions. */
   machine: Machine = this.newMachine();
-  /** Decides the reaction to each request; by default every server executes it. */
+  /** Decides how a server reacts to each request. By default, every request is executed. */
   script: (seen: Seen) => Action = () => ({ kind: "serve" });
   /** The addresses that each server advertises to new connections. */
   named: readonly string[] = [];

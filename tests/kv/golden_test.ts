@@ -21,8 +21,8 @@ async function copyOf(name: string): Promise<string> {
 }
 
 /**
- * A platform whose wall clock is far in the past. Cluster time never goes backwards, so it stays constant and sessions
- * do not expire.
+ * A platform whose wall clock is far in the past. Cluster time never goes backwards, so with this clock cluster time
+ * stays constant and sessions do not expire.
  */
 const platform = { ...realPlatform, clock: { ...realClock, wallMs: () => 0 } };
 
@@ -30,7 +30,7 @@ function start(dataDir: string): Promise<KvServer> {
   return KvServer.start({ id: "n1", listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" }, dataDir, platform });
 }
 
-Deno.test("golden: a data directory with log and snapshot of format 3 opens", async () => {
+Deno.test("golden: a data directory of format 3 opens with its log and its snapshot", async () => {
   const dataDir = await copyOf("data_3");
   try {
     // The directory is a copy, so an operator must adopt it before a node may use it.
@@ -61,7 +61,7 @@ Deno.test("golden: a data directory with log and snapshot of format 3 opens", as
   }
 });
 
-Deno.test("golden: a data directory of format 2 is refused, and the message names export and import", async () => {
+Deno.test("golden: a data directory of format 2 is refused, and the message recommends balsa export and balsa import", async () => {
   const dataDir = await copyOf("data_2");
   try {
     const meta = await Deno.readFile(`${dataDir}/meta`);

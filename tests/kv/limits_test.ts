@@ -9,12 +9,12 @@ import { wireLimits } from "../../raft/wire/limits.ts";
 Deno.test("limits: the limits are consistent with each other", () => {
   const largestWrite = limits.maxKeyBytes + limits.maxValueBytes + 1024;
   assert(largestWrite < maxCallBytes, "the largest write can be sent");
-  assert(limits.maxPageBytes > 2 * largestWrite, "an entry fits a page");
+  assert(limits.maxPageBytes > 2 * largestWrite, "the largest entry fits in a page");
   const largestPage = limits.maxPageBytes + 32 * limits.maxPageKeys;
   // A character may take three bytes, but the size estimate of a reply counts it as one byte.
   assert(
     3 * replyThresholds.bytes + largestPage < wireLimits.maxReplyFrameBytes,
-    "a page fits a reply, even after the largest answers",
+    "a page fits in a reply, even if the reply already holds the largest possible answers",
   );
   const items = [4 * limits.maxPageKeys, 4 * limits.maxSizedKeys, 5 * limits.maxAnswerChanges];
   assert(Math.max(...items) < maxItems, "an answer stays below the CBOR item limit");

@@ -407,17 +407,17 @@ Deno.test("protocol: answers estimate their size, so that a reply with many of t
   ];
   for (const answer of large) {
     const encoded = bytesOf(kvProtocol.answer, answer);
-    // A CBOR item counts as 64 bytes, so that the size of a reply also bounds its items.
+    // Each CBOR item counts as 64 bytes, so that the size limit of a reply also limits the number of items in it.
     const length = Math.max(encoded.length, 64 * itemsOf(decodeCbor(encoded)));
     const estimate = kvProtocol.answer.bytesOf?.(answer) ?? 0;
     assert(
       estimate > 0.9 * length && estimate < 10 * length,
-      `${"kind" in answer ? answer.kind : "get"}: ${estimate} for ${length}`,
+      `${"kind" in answer ? answer.kind : "get"}: estimated ${estimate} bytes, actual ${length}`,
     );
   }
 });
 
-Deno.test("protocol: the keys of an operation select its shard; a transaction has several", () => {
+Deno.test("protocol: the keys of an operation select its shard; a transaction has several keys", () => {
   const keysOf = (kind: Operation["kind"]): string[] =>
     operationTable.filter(([operation]) => operation.kind === kind).map(([one]) => operations.keysOf(one).join(" "));
   assertEquals(keysOf("put"), ["color"]);

@@ -10,7 +10,7 @@ async function withClerk(body: (cluster: FakeCluster, clerk: Clerk) => Promise<v
   await body(cluster, clerk);
 }
 
-/** Makes a call, drops its first replies, and returns its result. */
+/** Makes a call whose first three attempts are executed but do not return a result. Returns the call's final result. */
 async function withLostReplies<T>(cluster: FakeCluster, call: () => Promise<T>): Promise<T> {
   const actions: Action[] = [
     { kind: "serveAndHangUp" },

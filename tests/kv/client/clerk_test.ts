@@ -16,7 +16,8 @@ const notLeader = (address: string | null): Action => ({
 /** Runs a test with a cluster of `count` servers and a Clerk. */
 async function withClerk(count: number, body: (cluster: FakeCluster, clerk: Clerk) => Promise<void>): Promise<void> {
   await using cluster = await FakeCluster.start(count);
-  // Real servers advertise the members. Otherwise a new Clerk would first compare the clusters at its addresses.
+  // Real servers advertise the members. Without that list, a new Clerk would first check whether its addresses all
+  // belong to the same cluster.
   cluster.named = cluster.addresses;
   await using clerk = cluster.clerk();
   await body(cluster, clerk);
@@ -64,7 +65,7 @@ Deno.test("Clerk: follows a server's hint to the leader, and sends later calls s
   });
 });
 
-Deno.test("Clerk: without a leader hint, it tries the servers in turn, then backs off, until there is a leader", async () => {
+Deno.test("Clerk: without a leader hint, it tries the servers in turn and backs off after each round, until there is a leader", async () => {
   await withClerk(3, async (cluster, clerk) => {
     cluster.script = () => notLeader(null);
     const put = clerk.put("k", "v");
@@ -106,7 +107,7 @@ Deno.test("Clerk: a write whose reply was lost is sent again with the same seria
   });
 });
 
-Deno.test("Clerk: calls share one connection, and the lowest outstanding serial number waits for the slowest call", async () => {
+Deno.test("Clerk: calls share one connection, and the lowest outstanding serial number does not advance until the slowest call completes", async () => {
   await withClerk(1, async (cluster, clerk) => {
     await clerk.put("first", "");
     cluster.script = (seen) => serialIn(seen) === 2 ? { kind: "serveSilently" } : { kind: "serve" };
@@ -143,7 +144,7 @@ Deno.test("Clerk: sends only one call to a server until that server has answered
   });
 });
 
-Deno.test("Clerk: a deposed leader's connection is closed after its calls have completed", async () => {
+Deno.test("Clerk: the connection to a deposed leader is closed after the calls on that connection have completed", async () => {
   await withClerk(2, async (cluster, clerk) => {
     const [first, second] = cluster.addresses;
     await clerk.put("k", "");
@@ -257,7 +258,7 @@ Deno.test("Clerk: timeouts distinguish a write that was never sent from one that
   });
 });
 
-Deno.test("Clerk: once a shared deadline has passed, no request is sent, and the error reports the whole timeout", async () => {
+Deno.test("Clerk: once a shared deadline has passed, no request is sent, and the error reports the original timeout", async () => {
   await withClerk(1, async (cluster, clerk) => {
     const sinceMs = cluster.clock.monotonicMs();
     await cluster.clock.advance(300);
@@ -268,7 +269,7 @@ Deno.test("Clerk: once a shared deadline has passed, no request is sent, and the
   });
 });
 
-Deno.test("Clerk: a write that may have been executed fails as unknown, even if later attempts were refused", async () => {
+Deno.test("Clerk: a write that may have been executed fails with an unknown outcome, even if later attempts were refused", async () => {
   await withClerk(1, async (cluster, clerk) => {
     await clerk.put("k", "v");
     let isFirst = true;
@@ -326,7 +327,7 @@ Deno.test("Clerk: after an unknown outcome it retries with the same serial numbe
   });
 });
 
-Deno.test("Clerk: aborting and closing cancel calls immediately", async () => {
+Deno.test("Clerk: a call is cancelled immediately when its signal is aborted or the Clerk is closed", async () => {
   await withClerk(1, async (cluster, clerk) => {
     await clerk.put("k", "v");
     cluster.script = () => ({ kind: "ignore" });
@@ -425,7 +426,7 @@ Deno.test("Clerk: onWaiting reports why calls are waiting", async () => {
   const noLeader = await lastOf(clerk.get("k", { timeoutMs: 2500 }));
   assertEquals(noLeader?.reason, "noLeader");
   assert((noLeader?.sinceMs ?? 0) >= 2000 && (noLeader?.attempts ?? 0) >= 4);
-  assert(states.length <= 3, "about once a second");
+  assert(states.length <= 3, "onWaiting is called about once a second");
 
   cluster.script = () => ({ kind: "ignore" });
   assertEquals((await lastOf(clerk.get("k", { timeoutMs: 1900 })))?.reason, "noReply");

@@ -13,7 +13,7 @@ function observed(election: Election, signal: AbortSignal): { values: (string | 
   return { values, finished };
 }
 
-Deno.test("Election: one client leads, others see its value, and the next one leads after it resigns", async () => {
+Deno.test("Election: one client leads, the others see its value, and the next candidate takes over when the leader resigns", async () => {
   await withClerks(async (cluster, first, second) => {
     const [mine, theirs] = [new Election(first, "e"), new Election(second, "e")];
     assertEquals(await theirs.leader(), null);
@@ -65,7 +65,7 @@ Deno.test("Election: a delayed value from a former leader is not mistaken for th
   });
 });
 
-Deno.test("Election: observers see each leader, and null when a leader dies without a successor", async () => {
+Deno.test("Election: observers see each leader, and see null when a leader dies without a successor", async () => {
   await withClerks(async (cluster, first, second) => {
     const abort = new AbortController();
     const { values, finished } = observed(new Election(second, "e"), abort.signal);

@@ -61,7 +61,7 @@ Deno.test("Clerk: follow yields every change exactly once, even when replies are
   })();
   let isFinished = false;
   const all = writing.then(() => Promise.all(followers)).finally(() => isFinished = true);
-  await cluster.clock.until("all have seen the last value", () => isFinished, 60_000);
+  await cluster.clock.until("all followers have seen the last value", () => isFinished, 60_000);
   for (const versions of await all) {
     const [first = 0] = versions;
     assertEquals(versions, Array.from({ length: last - first + 1 }, (_, at) => first + at));

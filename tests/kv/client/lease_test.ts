@@ -124,7 +124,7 @@ Deno.test("LeaseExpirer: the leader proposes expireLeases when a lease expires, 
   assertEquals([clock.pendingTimers, machine.onLeases], [0, null]);
 });
 
-Deno.test("leases: keys of a dead holder are deleted in time, across new leaders, restarts and snapshots", async () => {
+Deno.test("leases: the keys of a dead holder are deleted on time, despite leader changes, restarts and snapshots", async () => {
   for (let seed = 1; seed <= 4; seed++) {
     const simulation = new Simulation({ seed });
     const cluster = new KvCluster(simulation, { maxRaftState: 2_000 });

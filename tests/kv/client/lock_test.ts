@@ -29,7 +29,7 @@ Deno.test("Lock: there is one holder at a time, `await using` releases the lock,
   });
 });
 
-Deno.test("Lock: a waiting client gets the lock soon after its release", async () => {
+Deno.test("Lock: a waiting client gets the lock soon after the holder releases it", async () => {
   await withClerks(async (cluster, first, second) => {
     const held = await new Lock(first, "l").acquire();
     const waiting = new Lock(second, "l").acquire();
@@ -47,7 +47,7 @@ Deno.test("Lock: a partitioned holder notices the loss before another client get
     const held = await new Lock(first, "l", { leaseMs: 3000 }).acquire();
     const lostAtMs: number[] = [];
     held.signal.addEventListener("abort", () => lostAtMs.push(cluster.clock.monotonicMs()));
-    // From now on only the second Clerk's requests are answered.
+    // From now on, renewals are not answered, as if the holder were partitioned from the cluster.
     cluster.script = (seen) => contains("renewLock", seen) ? { kind: "ignore" } : { kind: "serve" };
     const waiting = new Lock(second, "l", { leaseMs: 3000 }).acquire();
     waiting.then(() => lostAtMs.push(cluster.clock.monotonicMs())).catch(() => {});
@@ -173,7 +173,9 @@ function contains(kind: Operation["kind"], seen: Seen): boolean {
   return operationsIn(seen).some((operation) => operation.kind === kind);
 }
 
-/** Runs clients that contend for a lock and hold it for longer or shorter than the lease, while connections fail. */
+/**
+ * Runs clients that contend for a lock while connections fail. Some clients hold the lock longer than one lease period.
+ */
 async function contend(seed: number): Promise<{ verdict: string; acquired: number; lost: number }> {
   const random = seededRandom(seed);
   await using cluster = await FakeCluster.start(2);

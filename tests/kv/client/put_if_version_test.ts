@@ -80,7 +80,7 @@ Deno.test('putIfVersion: without sessions the result after a lost reply is "mayb
   });
 });
 
-Deno.test('putIfVersion: returns "maybe" if it is cancelled after sending, and rejects if it is cancelled before', async () => {
+Deno.test('putIfVersion: a cancelled call returns "maybe" if it may have been executed, and rejects otherwise', async () => {
   for (const sessions of [true, false]) {
     await withClerk({ sessions }, async (cluster, clerk) => {
       await clerk.putIfVersion("k", "a", 0);

@@ -36,7 +36,7 @@ test("a lock that is in the restored backup stays held", async (simulation, mach
   assertEquals(await held.release(), true);
 });
 
-test("a release does not free another client's lock with the same fencing token", async (_, machines, lockOf) => {
+test("release() does not free another client's lock that has the same token", async (_, machines, lockOf) => {
   // Nodes of this version count their ids from 1, so both clusters issue the same token.
   machines.version = scopedIdsVersion - 1;
   machines.start("n1");

@@ -3,7 +3,7 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { Clerk, ClerkError, Lock, ShardClerk } from "../../../kv/mod.ts";
 import { FakeCluster } from "../fake_cluster.ts";
 
-/** Returns a call's outcome and its duration in milliseconds; null if it does not settle within a minute. */
+/** Returns a call's outcome and its duration in milliseconds, or null if the call does not settle within a minute. */
 async function outcomeOf(
   cluster: FakeCluster,
   call: Promise<unknown>,
@@ -56,7 +56,7 @@ Deno.test("Clerk: calls that wait for other clients have no timeout", async () =
   await lock.release();
 });
 
-Deno.test("ShardClerk: also times out after ten seconds, even while it does not know the groups", async () => {
+Deno.test("ShardClerk: a call times out after ten seconds, even while the groups are still unknown", async () => {
   await using cluster = await FakeCluster.start(1);
   const { addresses, network, clock } = cluster;
   await using clerk = new ShardClerk(addresses, { network, clock });

@@ -33,7 +33,7 @@ class Follower {
     this.#isEntryOpen = !event.isLast;
     const before = this.keys.get(event.key)?.version;
     if (event.kind === "delete") {
-      assert(this.keys.delete(event.key), "a deleted key existed");
+      assert(this.keys.delete(event.key), "a deleted key must have existed before");
       this.#deletedVersion = Math.max(this.#deletedVersion, before ?? 0);
     } else {
       const { key, value, version } = event;
@@ -131,7 +131,7 @@ Deno.test("watches: every change arrives once, in order and atomically, while se
   assert(snapshots > 0, "no watch ever fell behind the history");
 });
 
-/** Returns the real clock, and tracks its pending timers in `timers`. */
+/** Returns a wrapper around the real clock that tracks its pending timers in `timers`. */
 function countingClock(timers: Set<Timer>): Clock {
   return {
     ...realClock,

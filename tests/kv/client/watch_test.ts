@@ -152,7 +152,7 @@ Deno.test('Clerk: a watch fails with "compacted" or "tooManyWatches" only after 
   const withServerDown = clerk.watch({ key: "k" }, { fromIndex: 1 }).next();
   withServerDown.catch(() => {});
   await cluster.clock.advance(5000);
-  assertEquals(await codeOf(withServerDown), "compacted", "although one server cannot be reached");
+  assertEquals(await codeOf(withServerDown), "compacted", "the watch fails although one server cannot be reached");
 });
 
 Deno.test("Clerk: a snapshot of many pages is consistent despite concurrent writes", async () => {

@@ -1,6 +1,6 @@
 /**
- * Compares the throughput of `Deno.openKv` on three nodes and on a local file. Unlike production nodes, the three nodes
- * share one machine and its disk.
+ * Compares the throughput of `Deno.openKv` on three nodes with its throughput on a local file. Unlike production nodes,
+ * the three nodes share one machine and its disk.
  *
  * Usage: `deno run -A tests/kv/connect/bench.ts`
  *

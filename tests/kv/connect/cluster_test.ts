@@ -20,7 +20,7 @@ async function read(client: ConnectClient, key: string): Promise<number> {
   return value === undefined ? -1 : Number(new DataView(value.slice().buffer).getBigUint64(0, true));
 }
 
-Deno.test("KV Connect on three nodes: while leaders lose power, each sum is added once, and no check fails because of a retried write", async () => {
+Deno.test("KV Connect on three nodes: while leaders lose power, each sum mutation is applied once, and no check fails because of a retried write", async () => {
   using simulation = new Simulation({ seed: 5 });
   await simulation.run(async () => {
     const cluster = new KvCluster(simulation, { maxRaftState: 20_000 });
@@ -34,7 +34,7 @@ Deno.test("KV Connect on three nodes: while leaders lose power, each sum is adde
         assert(status === 200 && typeof body !== "string", `${status} ${body}`);
         return atomicWriteOutput.decode(body).version;
       };
-      // No other program writes to this key, so every check must hold.
+      // No other program writes to this key, so every version check must succeed.
       for (let version = 0; simulation.nowMs < endMs; counts.steps++) {
         version = await commit([mutation("set", `own ${program}`, bytesOf("x"))], [{ key: `own ${program}`, version }]);
         assert(version > 0, "a check failed for a write that was applied");
@@ -59,7 +59,7 @@ Deno.test("KV Connect on three nodes: while leaders lose power, each sum is adde
   });
 });
 
-Deno.test("KV Connect on three nodes: a key expires in time although there are no other writes", async () => {
+Deno.test("KV Connect on three nodes: a key expires on time although there are no other writes", async () => {
   using simulation = new Simulation({ seed: 6 });
   await simulation.run(async () => {
     const cluster = new KvCluster(simulation, { maxRaftState: 20_000 });

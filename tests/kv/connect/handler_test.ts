@@ -40,7 +40,7 @@ Deno.test("KV Connect: a write returns its version, 0 if a check fails, or denok
   assertEquals(await answer(table, "delete_all", new Uint8Array(0)), { status: 404, body: "Resource not found." });
 });
 
-Deno.test("KV Connect: only writes that were definitely not executed return 5xx, since Deno retries after a 5xx", async () => {
+Deno.test("KV Connect: a write returns 5xx only if it was definitely not executed, since Deno retries after a 5xx", async () => {
   const failing = (outcome: "notDone" | "unknown", reason: CallErrorReason): ConnectStore => ({
     write: () => Promise.reject(new CallError(outcome, reason, reason)),
     read: () => Promise.reject(new CallError(outcome, reason, reason)),

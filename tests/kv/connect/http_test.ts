@@ -18,7 +18,7 @@ Deno.test("KV Connect over HTTP: the metadata names the endpoint, and stays vali
   const { expiresAt, databaseId, ...rest } = await response.json();
   assertEquals(rest, { version: 3, endpoints: [{ url: "/v3", consistency: "strong" }], token: "abc" });
   assert(/^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/.test(databaseId));
-  // If the metadata is valid for less than five minutes, Node's client requests it before each call.
+  // If the metadata is valid for less than five minutes, the Node.js client fetches it again before each call.
   assert(Date.parse(expiresAt) - Date.now() > 30 * 60_000);
   for (const body of [{ supportedVersions: [1, 2] }, {}, null, "text"]) {
     assertEquals((await handle(post("/", body))).status, 400);
@@ -66,7 +66,7 @@ Deno.test("KV Connect over HTTP: writes are answered, and watches last until the
   await reader.cancel();
 });
 
-Deno.test("KV Connect over HTTP: a watch above the per-connection limit is refused until another one is closed", async () => {
+Deno.test("KV Connect over HTTP: a connection that has reached its watch limit cannot open a new watch until it closes one", async () => {
   const handle = connectHandler(new LocalTable());
   const open = (port: number) =>
     handle(post("/v3/watch", watch.encode({ keys: [{ key: "a" }] })), { remoteAddr: { hostname: "127.0.0.1", port } });

@@ -22,7 +22,7 @@ const numbers = [
 ];
 const bigints = [0n, 1n, -1n, 2n ** 63n, 2n ** 64n, -(2n ** 64n), 12_345_678_901_234_567_890n, 2n ** 8000n + 7n];
 
-Deno.test("Deno KV's sums: numbers are decoded and encoded as V8 does", () => {
+Deno.test("Deno KV's sums: numbers are decoded and encoded in the same way as in V8", () => {
   for (const value of [...numbers, ...bigints]) {
     assertEquals(decodeV8Number(new Uint8Array(serialize(value))), value);
     assertEquals(deserialize(encodeV8Number(value)), value);

@@ -30,7 +30,7 @@ for (let round = 0; !isStopping; round++) {
     if (set.ok) counts.sets++;
     else {
       counts.conflicts++;
-      // Finding its own value here means that the write was applied but reported as failed.
+      // If this program finds its own value here, the write was applied but reported as failed.
       if ((await kv.get(["sets"])).value.by === next.by) counts.denied++;
     }
   } catch (error) {

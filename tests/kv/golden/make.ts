@@ -1,6 +1,6 @@
 /**
- * Creates a golden data directory in the current format: `deno run -A tests/kv/golden/make.ts DIR`. Run it once for
- * each new format, and describe the contents in `tests/kv/golden_test.ts`.
+ * Creates a golden data directory in the current format: `deno run -A tests/kv/golden/make.ts DIR`. Run this script
+ * once for each new format, and describe the directory's contents in `tests/kv/golden_test.ts`.
  *
  * @module
  */

@@ -1,4 +1,4 @@
-/** Tests reading the keys of a snapshot without building a store, and the validation of a backup schedule. */
+/** Tests two things: reading the keys of a snapshot without building a store, and validating a backup schedule. */
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { KvMachine } from "../../../kv/machine/machine.ts";
 import { validateSchedule } from "../../../kv/server/scheduled_backups.ts";
@@ -25,7 +25,7 @@ Deno.test("entriesIn: an incomplete snapshot, or a snapshot of another state mac
   }
 });
 
-Deno.test("scheduled backups: an invalid schedule is rejected with the option's name", () => {
+Deno.test("scheduled backups: an invalid schedule is rejected with an error that names the option", () => {
   validateSchedule({ directory: "backups" });
   const invalid = [{ directory: "" }, { everyMs: 999 }, { everyMs: Infinity }, { keep: 0 }, { keep: 1.5 }];
   for (const options of invalid) {

@@ -94,7 +94,7 @@ Deno.test("KvMachine: all its outcomes and answers can be encoded", () => {
   assertEquals(kinds.size, 7, "every kind of result occurred");
 });
 
-Deno.test("KvMachine: rename moves a value with its lease to another key", () => {
+Deno.test("KvMachine: rename moves a value and its lease to another key", () => {
   const machine = new KvMachine();
   let sequence = 0;
   const run = (operation: Operation): Outcome => apply(machine, ++sequence, operation);
@@ -190,7 +190,7 @@ Deno.test("KvMachine: a snapshot preserves the sequence number and cluster time 
   assertEquals(copy.query({ kind: "lock", name: "l" }), { kind: "lock", token: 21, remainingMs: 3000 });
 });
 
-Deno.test("KvMachine: a snapshot preserves the highest deleted version, but only once monotonic key versions are enabled", () => {
+Deno.test("KvMachine: a snapshot preserves the highest version of any deleted key, but only once monotonic key versions are enabled", () => {
   const [old, machine] = [new KvMachine(), new KvMachine()];
   for (const one of [old, machine]) {
     apply(one, 1, { kind: "put", key: "a", value: "1" });
@@ -223,7 +223,7 @@ Deno.test("KvMachine: a restored machine produces the same snapshot and the same
   }
 });
 
-Deno.test("KvMachine: writes during a snapshot do not affect it", () => {
+Deno.test("KvMachine: writes made while a snapshot is being taken do not affect the snapshot", () => {
   const random = seededRandom(5);
   const machine = machineAfter(3000, 4);
   const expected = snapshotOf(machine);
@@ -347,5 +347,5 @@ Deno.test("KvMachine: a corrupt snapshot is either rejected without changing the
     assertEquals(target.figures(), original.figures(), `bit flipped in byte ${at}`);
     accepted++;
   }
-  assert(accepted < snapshot.length / 4, `${accepted} of ${snapshot.length} flips passed`);
+  assert(accepted < snapshot.length / 4, `${accepted} of ${snapshot.length} bit flips were not detected`);
 });

@@ -21,7 +21,7 @@ import { releases } from "../../releases/releases.ts";
 
 type Definition = typeof operationDefinitions[number];
 
-/** The highest operation code that a release has. Update it, and the expected `since` below, with each release. */
+/** The highest operation code in any release. With each release, update this number and the expected `since` below. */
 const lastReleasedCode = 20;
 
 const releasedVersion = Math.max(...releases.map(({ clusterVersion }) => clusterVersion));
@@ -52,7 +52,7 @@ Deno.test("operations: a new operation has a new code and an unreleased, documen
       `set the \`since\` of ${kind} to currentVersion (raft/core/version.ts), which must be above ${releasedVersion}`,
     );
     const row = page.split("\n").find((line) => line.startsWith(`| ${since} `));
-    assert(row?.includes(kind), `name ${kind} in a row for version ${since} of the table in docs/upgrades.md`);
+    assert(row?.includes(kind), `mention ${kind} in the table row for version ${since} in docs/upgrades.md`);
   }
 });
 
@@ -85,7 +85,9 @@ Deno.test("operations: the ShardClerk can route every operation that it offers",
   }
 });
 
-/** Executes a random operation. Beforehand, creates the operation's keys with `value` and attaches them to a lease. */
+/**
+ * Executes a random operation. First it sets each of the operation's keys to `value` and attaches the key to a lease.
+ */
 function executeRandom(
   definition: Definition,
   random: SeededRandom,

@@ -62,15 +62,15 @@ async function checkShards(release: NextRelease): Promise<void> {
   await controller.join({ 1: [one.address] });
   await using clerk = new ShardClerk(controllers);
   await assertReturnsLargeValues(clerk);
-  // The shards move together with their sessions, which still hold the last values.
+  // The shards move together with their sessions, which still hold the large values as their latest results.
   await controller.join({ 2: [two.address] });
   await controller.leave([1]);
   for (const key of keys) assertEquals((await greet(clerk, key)).value, "hello");
 }
 
 /**
- * Checks a batch of all calls that is retried on a replica restored from a snapshot. A Clerk never sends such a batch,
- * but another client may.
+ * Checks a batch that contains the calls for all keys and is retried on a replica restored from a snapshot. A Clerk
+ * never sends such a batch, but another client may.
  */
 async function checkRetriedBatch(release: NextRelease): Promise<void> {
   const { KvMachine } = await load<typeof Machine>(release, "kv/machine/machine.ts");

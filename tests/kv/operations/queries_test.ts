@@ -74,7 +74,7 @@ Deno.test("range: entries have a value and a version, but the value is empty if 
   assertEquals(entries, [{ key: "a", version: 2, value: "" }, { key: "b", version: 1, value: "" }]);
 });
 
-Deno.test("range: pages follow each other without gap or overlap, for any size and direction", () => {
+Deno.test("range: pages follow each other without gap or overlap, for any page size and direction", () => {
   const random = seededRandom(9);
   const keys = Array.from({ length: 500 }, () => Math.floor(random() * 1e6).toString(36));
   const machine = machineWith(...keys);
@@ -135,7 +135,7 @@ Deno.test("count: equals the number of keys in the range", () => {
   }
 });
 
-Deno.test("sizes: groups keys and bytes by the segment after the prefix, over several pages if needed", () => {
+Deno.test("sizes: counts keys and bytes, grouped by the key segment after the prefix, over several pages if needed", () => {
   const machine = machineWith("a", "photos/1", "photos/2/x", "photos:1", "users/1", "users/2", "z");
   const ask = (prefix: string, separators = "/:", cursor: string | null = null): Readonly<Record<string, number>> => {
     const answer = machine.query({ kind: "sizes", prefix, separators, cursor });

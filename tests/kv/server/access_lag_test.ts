@@ -50,7 +50,7 @@ Deno.test("access: a partitioned node still accepts a removed token, but serves 
     assertEquals(
       await codeOf(visitor.get("color")),
       "forbidden",
-      "a linearizable read goes to the nodes that know of the removal",
+      "a linearizable read goes to the nodes that have applied the removal",
     );
     simulation.network.heal();
     await simulation.sleep(3_000);

@@ -54,7 +54,7 @@ async function refusal(call: () => Promise<unknown>): Promise<string> {
   return error.message;
 }
 
-Deno.test("access: each right allows its own calls, and refused calls change nothing", async () => {
+Deno.test("access: each right allows only the calls that it covers, and refused calls change nothing", async () => {
   await using secured = await SecuredCluster.start();
   await using both = await secured.clerk({ name: "both", read: true, write: true });
   await using reader = await secured.clerk({ name: "reader", read: true });
@@ -150,7 +150,7 @@ Deno.test("access: a removed token is refused immediately, even on existing conn
   await refusal(() => events.next());
 });
 
-Deno.test("access: replicated objects check tokens too; a node's own calls use its own token", async () => {
+Deno.test("access: replicated objects check tokens too; a node's own calls use the token in the node's options", async () => {
   const start = (token?: string) =>
     replicate({
       id: "c1",

@@ -34,7 +34,7 @@ Deno.test("an in-memory server loses its data when it is disposed", async () => 
   assertEquals(error.code, "timeout");
 });
 
-Deno.test("snapshots compact an in-memory log, and a server restarted on the same platform recovers it", async () => {
+Deno.test("snapshots compact an in-memory log, and a server restarted on the same platform recovers its data", async () => {
   const platform = new MemoryPlatform();
   const options = { id: "n1", listen: "127.0.0.1:1", peers: { n1: "127.0.0.1:1" }, dataDir: "n1", platform };
   const start = (): Promise<KvServer> => KvServer.start({ ...options, maxRaftState: 2_000 });
@@ -67,7 +67,7 @@ Deno.test("a Clerk from server.clerk() uses the port that the system assigned", 
   }
 });
 
-Deno.test("a key version is never reused, however the key is deleted; versions start at 1 until a key is deleted", async () => {
+Deno.test("a key version is never reused, no matter how the key is deleted; versions start at 1 until a key is deleted", async () => {
   await using server = await KvServer.inMemory();
   await using clerk = server.clerk();
   await clerk.put("first", "");

@@ -1,6 +1,6 @@
 /**
  * Checks that the largest replies of the store fit into a frame, and stay below the CBOR item limit so that a client
- * can skip them.
+ * can skip any answer that it cannot decode.
  */
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { mutationTypes } from "../../../kv/state/open_kv/messages.ts";
@@ -27,7 +27,7 @@ const table = (limit: number): KvQuery => ({
   unless: [],
 });
 
-/** Returns a machine with a full-size watch history that has executed `count` operations. */
+/** Returns a machine that has executed `count` operations and keeps a full-size watch history. */
 function machineWith(count: number, operationOf: (at: number) => Operation): KvMachine {
   const clock = new ManualClock();
   const machine = new KvMachine({ clock });
@@ -48,7 +48,7 @@ function assertRepliesFit(machine: KvMachine, earlier: KvQuery, last: KvQuery): 
   answered(answered(1023) - 1);
 }
 
-Deno.test("replies: many small entries, changes and sizes stay below the limit of CBOR items", () => {
+Deno.test("replies: a reply with many small entries, changes or sizes stays below the CBOR item limit", () => {
   const machine = machineWith(20_000, (at) => ({ kind: "put", key: `${at.toString(36)}/`, value: "" }));
   for (const last of [{ ...range, limit: maxPageKeys }, watch, sizes]) {
     assertRepliesFit(machine, { ...range, limit: 100 }, last);
@@ -56,7 +56,7 @@ Deno.test("replies: many small entries, changes and sizes stay below the limit o
   }
 });
 
-Deno.test("replies: long keys with three bytes per character stay below the frame limit", () => {
+Deno.test("replies: a reply with long keys of three-byte characters stays below the frame limit", () => {
   const padding = "€".repeat(Math.floor(maxKeyBytes / 3) - 2);
   const machine = machineWith(3_000, (at) => ({ kind: "put", key: `${at}${padding}/`, value: "" }));
   for (const last of [{ ...range, limit: maxPageKeys }, watch, sizes]) {
@@ -64,7 +64,7 @@ Deno.test("replies: long keys with three bytes per character stay below the fram
   }
 });
 
-Deno.test("replies and snapshots: many leases, locks and attached keys stay below the limit of CBOR items", () => {
+Deno.test("replies and snapshots: both stay below the CBOR item limit with many leases, locks and attached keys", () => {
   const count = 25_000;
   const machine = machineWith(4 * count, (at): Operation => {
     const name = String.fromCharCode(at % count);
@@ -81,7 +81,7 @@ Deno.test("replies and snapshots: many leases, locks and attached keys stay belo
   assertEquals([store.size, locks.size, leases.size, openKv.size], [count, count, count, count]);
 });
 
-Deno.test("replies: a query of the Deno.openKv table requests at most 1,000 entries, whose keys can all be encoded", () => {
+Deno.test("replies: a query of the Deno.openKv table may request at most 1,000 entries, and a reply with that many long keys can be encoded", () => {
   const ranges = [600, 401].map((limit) => ({ start: "", end: "\xff", limit, reverse: false }));
   const write = (): void => queries.write(new CborWriter(), { kind: "connect", ranges, unless: [] });
   assertThrows(write, ShapeError, "add up to 1001; use at most 1000");

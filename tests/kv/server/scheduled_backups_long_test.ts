@@ -9,7 +9,7 @@ import { freePorts } from "../../support/free_ports.ts";
 import { Machines } from "../../support/machines.ts";
 import { until } from "../../support/until.ts";
 
-/** A server that saves a backup every second by default, and the messages of its events. */
+/** A server together with the messages of its events. By default, the server saves a backup every second. */
 interface BackupServer extends AsyncDisposable {
   readonly server: KvServer;
   readonly messagesOf: (event: string) => string[];
@@ -79,7 +79,7 @@ Deno.test("scheduled backups: a restarted server finds the newest backup, and do
   assertEquals([again.messagesOf("backupSaved"), fixture.backups()], [[], before]);
 });
 
-Deno.test("scheduled backups: a failure is reported and retried, and neither stops the server nor deletes a backup", async () => {
+Deno.test("scheduled backups: a failed backup is reported and retried, and the failure neither stops the server nor deletes a backup", async () => {
   await using fixture = await createFixture();
   await using saving = await fixture.start({ keep: 1 });
   await until("a backup", () => saving.messagesOf("backupSaved").length > 0);
@@ -129,7 +129,7 @@ Deno.test("scheduled backups: three nodes that share a directory save one series
   await until("three backups", () => new Set(saved()).size >= 3, { timeoutMs: 90_000 });
   const kept = (): string[] =>
     [...Deno.readDirSync(directory)].map(({ name }) => name).filter((name) => name.startsWith("balsa-")).sort();
-  await until("all but two to be deleted", () => kept().length === 2);
+  await until("all but two backups to be deleted", () => kept().length === 2);
   const [, newest = ""] = kept();
   await machines.lose(...names);
   const restore = ["snapshot", "restore", `${directory}/${newest}`, ...machines.peersFlag(names)];

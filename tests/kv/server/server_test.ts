@@ -55,7 +55,7 @@ Deno.test("KvServer: three servers survive the loss of their leader under load, 
   await assertReplicasEqual(cluster);
 });
 
-Deno.test("KvServer: a server that missed writes that were compacted into a snapshot catches up", async () => {
+Deno.test("KvServer: a server catches up even if the writes that it missed have been compacted into a snapshot", async () => {
   const options = { maxRaftState: 20_000 };
   await using cluster = await InProcessCluster.start(3, options);
   await using clerk = cluster.client();
@@ -65,7 +65,7 @@ Deno.test("KvServer: a server that missed writes that were compacted into a snap
   for (let round = 0; round < 4; round++) {
     await Promise.all(Array.from({ length: 250 }, (_, n) => clerk.put(`key ${n}`, `value ${round} ${"x".repeat(50)}`)));
   }
-  await until("the leader has a snapshot", () => (cluster.leader()?.status().snapshotIndex ?? 0) > 0, {
+  await until("the leader to take a snapshot", () => (cluster.leader()?.status().snapshotIndex ?? 0) > 0, {
     timeoutMs: 20_000,
   });
   await cluster.start(behind);
@@ -73,7 +73,7 @@ Deno.test("KvServer: a server that missed writes that were compacted into a snap
   assertEquals(cluster.servers.get(behind)?.status().keys, 251);
 });
 
-Deno.test("KvServer: after concurrent putIfVersion calls, with and without sessions, the version counts the successes", async () => {
+Deno.test("KvServer: after concurrent putIfVersion calls, with and without sessions, the key's version equals the number of writes that took effect", async () => {
   await using cluster = await InProcessCluster.start(3);
   await using withSession = cluster.client();
   await using without = cluster.client({ sessions: false });
@@ -115,7 +115,7 @@ Deno.test("KvServer: ranges, deletes and transactions work on three servers, and
   assertEquals(await clerk.deletePrefix("key 1"), 111);
   const { entries, index } = await clerk.range({ prefix: "key", limit: 1000, consistency: "stale" });
   assert(entries.length >= 389 && index > 40);
-  await until("the leader has a snapshot", () => (cluster.leader()?.status().snapshotIndex ?? 0) > 0, {
+  await until("the leader to take a snapshot", () => (cluster.leader()?.status().snapshotIndex ?? 0) > 0, {
     timeoutMs: 20_000,
   });
   await assertReplicasEqual(cluster);
@@ -138,7 +138,7 @@ Deno.test("KvServer: a lock survives the loss of the leader, and expires when it
   assert(next.token > lost.token && lost.token > held.token);
   assertEquals((await clerk.lockState("kept")).token, held.token);
   assertEquals([held.isHeld, await held.release(), await next.release()], [true, true, true]);
-  await until("its holder knows that it is lost", () => lost.signal.aborted, { timeoutMs: 20_000 });
+  await until("the former holder to notice that the lock is lost", () => lost.signal.aborted, { timeoutMs: 20_000 });
 });
 
 Deno.test("KvServer: without a majority, linearizable calls wait, and stale reads are answered", async () => {
@@ -146,7 +146,7 @@ Deno.test("KvServer: without a majority, linearizable calls wait, and stale read
   await using clerk = cluster.client();
   await clerk.put("k", "v");
   const [survivor = "", ...others] = [...cluster.servers.keys()];
-  await until("the survivor has applied", () => cluster.servers.get(survivor)?.status().keys === 1, {
+  await until("the survivor to apply the put", () => cluster.servers.get(survivor)?.status().keys === 1, {
     timeoutMs: 20_000,
   });
   for (const id of others) await cluster.stop(id);
@@ -198,7 +198,9 @@ Deno.test("KvServer: the leader rejects malformed requests, and a follower redir
   const leader = cluster.leader();
   const follower = [...cluster.servers.values()].find((server) => server.status().role === "follower");
   assert(leader !== undefined && follower !== undefined);
-  await until("the follower knows the leader", () => follower.status().leader === leader.id, { timeoutMs: 20_000 });
+  await until("the follower to learn who the leader is", () => follower.status().leader === leader.id, {
+    timeoutMs: 20_000,
+  });
   const connect = (address: string): Promise<RpcClient> =>
     RpcClient.connect(realPlatform.network, address, { clock: realClock, timeoutMs: 5000 });
   const [toLeader, toFollower] = [await connect(leader.address), await connect(follower.address)];
@@ -230,5 +232,5 @@ Deno.test("KvServer: a Clerk with a different cluster name is refused", async ()
   assertEquals(error.code, "timeout");
   await using matching = cluster.client();
   assertEquals(await matching.getValue("k"), { value: "", version: 0 });
-  assertStringIncludes(error.message, "another", "the cluster name is the reason, not a slow server");
+  assertStringIncludes(error.message, "another", "the error must blame the cluster name, not a slow server");
 });

@@ -17,7 +17,7 @@ interface TwoClusters extends AsyncDisposable {
   readonly directory: string;
   readonly a: Cluster;
   readonly b: Cluster;
-  /** Returns the cluster id inside each file of the directory, by file name. */
+  /** Returns a map from the name of each file in the directory to the cluster id stored in that file. */
   contents(): Promise<Record<string, string>>;
   /** Runs one check of a scheduler that is configured to keep one backup, and returns the scheduler's events. */
   schedule(cluster: Cluster, address?: string): Promise<string[]>;
@@ -84,7 +84,7 @@ Deno.test("shared backups: two clusters that save at the same time each save the
   assertEquals(await clusters.contents(), { [`balsa-${a.id}-${due}`]: a.id, [`balsa-${b.id}-${due}`]: b.id });
 });
 
-Deno.test("shared backups: if another cluster answers at a member's address, its backup is discarded", async () => {
+Deno.test("shared backups: if another cluster answers at a member's address, the backup from that cluster is discarded", async () => {
   await using clusters = await twoClusters();
   const { a, b } = clusters;
   const events = await clusters.schedule(a, b.server.address);
@@ -95,7 +95,7 @@ Deno.test("shared backups: if another cluster answers at a member's address, its
   assertEquals(await clusters.contents(), {});
 });
 
-Deno.test("shared backups: another cluster's backup under this cluster's name is renamed, and is never pruned", async () => {
+Deno.test("shared backups: a file that is named after this cluster but holds another cluster's backup is renamed, and is never pruned", async () => {
   await using clusters = await twoClusters();
   const { a, b, directory } = clusters;
   const [misnamed, misnamedOld] = [`balsa-${a.id}-${due}`, `balsa-${a.id}-2029-01-01T00-00-00Z`];

@@ -1,5 +1,5 @@
 /**
- * Tests stale reads from servers that cannot answer them, because they are not members or have not heard from a leader
+ * Tests stale reads from servers that cannot answer them. Such a server is not a member, or has not heard from a leader
  * yet.
  */
 import { assertEquals, assertMatch, assertRejects } from "@std/assert";
