@@ -80,7 +80,7 @@ Deno.test("OrderedMap: keys are ordered by UTF-16 code units", () => {
   assertEquals([...map.range()].map(([key]) => key), ["", "Z", "a", "\u{1f600}", "\uff61"]);
 });
 
-Deno.test("OrderedMap: setting a key right after reading it is correct, and does not affect views", () => {
+Deno.test("OrderedMap: set() works correctly right after a get() of the same key, and does not affect views", () => {
   const random = seededRandom(21);
   const map = new OrderedMap<number>();
   const model = new Map<string, number>();

@@ -29,7 +29,7 @@ function acknowledgedIndexes(messages: readonly Message[]): LogIndex[] {
   return messages.flatMap((message) => message.type === "AcknowledgedIndex" ? [message.matchIndex] : []);
 }
 
-Deno.test("a leader sends AcknowledgedIndex to a follower that rejects acknowledged entries", () => {
+Deno.test("a leader sends AcknowledgedIndex to a follower whose rejection falls within the entries that it has acknowledged", () => {
   const node = startNode({ currentTerm: 1, log: [1, 1, 1] });
   makeLeader(node);
   acknowledge(node, "b", 4);
@@ -37,7 +37,7 @@ Deno.test("a leader sends AcknowledgedIndex to a follower that rejects acknowled
   assertEquals(acknowledgedIndexes(answer(node, rejection(2, 3, 2))), [4]);
 });
 
-Deno.test("a rejected probe beyond the acknowledged entries is answered with another probe", () => {
+Deno.test("if a follower rejects a probe beyond its acknowledged entries, the leader sends another probe", () => {
   const node = startNode({ currentTerm: 1, log: [1, 1, 1] });
   makeLeader(node);
   assertEquals(answer(node, rejection(2, 3, 2)).map((message) => message.type), ["AppendEntries"]);
@@ -65,13 +65,13 @@ Deno.test("a follower that still has all acknowledged entries reports no loss: i
   }
 });
 
-Deno.test("an AcknowledgedIndex of an earlier term is ignored: those entries may have been replaced since", () => {
+Deno.test("an AcknowledgedIndex of an earlier term is ignored: the acknowledged entries may have been replaced since", () => {
   const node = startNode({ currentTerm: 3, log: [1, 1, 2] });
   node.step({ type: "message", message: acknowledgedIndex(2, 4) });
   assertEquals(node.raft.hasReady(), false);
 });
 
-Deno.test("entries that are not durable yet were never acknowledged, and are not lost", () => {
+Deno.test("entries that are not durable yet were never acknowledged, so they are not reported as lost", () => {
   const node = startNode({ currentTerm: 2, log: [1, 1, 2] });
   const entries = [entryOf(4, 2)];
   const append = { prevLog: { index: 3, term: 2 }, entries, leaderCommit: 3, readRound: 1, usesLease: false } as const;

@@ -40,7 +40,7 @@ Deno.test("the first entry of a cluster is appended only once, and the entry and
   }
 });
 
-Deno.test("a log with entries ignores the first entry of the cluster", () => {
+Deno.test("a node whose log already has entries does not append the cluster's first entry again", () => {
   const node = newNode("a", [first, entryOf(2, 4)]);
   node.step({ type: "begin", entry: first });
   assertEquals(node.raft.hasReady(), false);
@@ -60,7 +60,7 @@ Deno.test("a node recovered into a single-node cluster continues its old log and
   assertEquals([role, currentTerm, commitIndex], ["leader", 9, 5]);
 });
 
-Deno.test("members that bootstrap with the same entry need not send it, and the first leader's term is 2", () => {
+Deno.test("members that bootstrap with the same entry need not send it to each other, and the first leader's term is 2", () => {
   const cluster = new TestCluster(["a", "b", "c"]);
   for (const [position, id] of ["a", "b", "c"].entries()) {
     const node = newNode(id, [], { random: () => position / 10 });
@@ -77,7 +77,7 @@ Deno.test("members that bootstrap with the same entry need not send it, and the 
   assertEquals(sent.filter(({ index }) => index === 1), []);
 });
 
-Deno.test("a node without a configuration never campaigns or initiates a message", () => {
+Deno.test("a node without a configuration never campaigns, and sends no messages of its own accord", () => {
   const node = newNode();
   for (let tick = 0; tick < 100; tick++) node.step({ type: "tick", nowMs: 0 });
   assertEquals(collect(node), []);

@@ -57,12 +57,12 @@ export class TestNode {
     this.raft = this.#start(initial);
   }
 
-  /** Steps an event and checks all invariants. */
+  /** Passes an event to the core and checks all invariants. */
   step(event: RaftEvent): void {
     this.#checked(() => this.raft.step(event));
   }
 
-  /** Proposes commands, and checks all invariants after each. */
+  /** Proposes commands, and checks all invariants after each command. */
   propose(commands: readonly Uint8Array[], clusterTimeMs = 0): void {
     for (const command of commands) this.#checked(() => this.raft.propose(command, clusterTimeMs));
   }
@@ -232,7 +232,7 @@ export class TestCluster {
     }
   }
 
-  /** Ticks every node `count` times, and delivers all messages after each tick. */
+  /** Ticks the nodes in `ids` (by default, all nodes) `count` times, and delivers all messages after each tick. */
   tick(count = 1, ids: readonly NodeId[] = [...this.nodes.keys()]): void {
     for (let tick = 0; tick < count; tick++) {
       for (const id of ids) this.step(id, { type: "tick", nowMs: 0 });

@@ -31,7 +31,7 @@ function preCandidate(): TestNode {
   return node;
 }
 
-/** Returns whether the node grants a PreVote for the next term, and its role afterwards. */
+/** Requests a PreVote for the next term. Returns whether the node grants it, and the node's role afterwards. */
 function requestPreVote(node: TestNode, from: NodeId, lastLog: EntryId): [boolean, string] {
   const [reply] = answer(node, { type: "PreVote", from, to: "a", term: node.raft.currentTerm + 1, lastLog });
   return [reply?.type === "PreVoteReply" && reply.voteGranted, node.raft.role];
@@ -54,7 +54,7 @@ Deno.test("of two pre-candidates with different logs, the one with the older log
   assertEquals(requestPreVote(preCandidate(), earlier, { index: 1, term: 1 }), [false, "preCandidate"]);
 });
 
-Deno.test("a pre-candidate yields once per term, so a rival without a quorum does not block it", () => {
+Deno.test("a pre-candidate yields only once per term, so it is not blocked by a rival that cannot reach a quorum", () => {
   const node = preCandidate();
   assertEquals(requestPreVote(node, earlier, ownLast), [true, "follower"]);
   timeOut(node);
@@ -62,12 +62,12 @@ Deno.test("a pre-candidate yields once per term, so a rival without a quorum doe
   grantPreVote(node, "b");
   assertEquals([node.raft.role, node.raft.currentTerm], ["candidate", 2]);
   timeOut(node);
-  assertEquals(requestPreVote(node, earlier, ownLast), [true, "follower"], "the next term");
+  assertEquals(requestPreVote(node, earlier, ownLast), [true, "follower"], "the node yields again in the next term");
 });
 
 for (const { near, far } of [{ near: [], far: "c" }, { near: ["b"], far: "e" }]) {
   const others = near.length === 0 ? ["b", "c"] : ["b", "c", "d", "e"];
-  Deno.test(`a former leader among ${others.length + 1} voters waits longer for a distant vote after one election has timed out`, () => {
+  Deno.test(`with ${others.length + 1} voters, a former leader waits longer for a distant node's vote in its second election than in its first`, () => {
     const node = startNode({ others, config: { random: () => 0 } });
     const { electionTimeoutTicks } = node.config;
     makeLeader(node);

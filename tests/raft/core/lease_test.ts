@@ -51,23 +51,27 @@ function changeVoters(node: TestNode, voters: readonly NodeId[]): void {
   node.changeConfiguration(simpleConfiguration(voters));
 }
 
-Deno.test("thesis 6.4.1: a lease counts from when a round was sent, regardless of when a quorum replies", () => {
+Deno.test("thesis 6.4.1: a lease starts when a heartbeat round is sent, regardless of when a quorum replies", () => {
   const node = leader();
   assertEquals(node.raft.leaseIndex(0), null, "no follower has answered a round yet");
   const round = beat(node, 1000);
   assertEquals(node.raft.leaseIndex(1000), null);
   for (let tick = 1; tick <= 3; tick++) node.step({ type: "tick", nowMs: 1000 + 10 * tick });
   reply(node, "b", round);
-  assertEquals(node.raft.leaseIndex(1030), 1, "up to commitIndex");
+  assertEquals(node.raft.leaseIndex(1030), 1, "the lease allows reads up to commitIndex");
   assertEquals(node.raft.leaseIndex(1000 + leaseMs - 0.001), 1);
-  assertEquals(node.raft.leaseIndex(1000 + leaseMs), null, "the lease counts from the round, not from the reply");
+  assertEquals(
+    node.raft.leaseIndex(1000 + leaseMs),
+    null,
+    "the lease starts when the round is sent, not when the reply arrives",
+  );
   reply(node, "c", round);
   assertEquals(node.raft.leaseIndex(1000 + leaseMs), null, "a second reply to the same round extends nothing");
   reply(node, "c", beat(node, 1040));
   assertEquals(node.raft.leaseIndex(1040 + leaseMs - 0.001), 1);
 });
 
-Deno.test("thesis 6.4.1: only rounds that started after the first lease read count, because only they set usesLease", () => {
+Deno.test("thesis 6.4.1: only rounds that start after the first lease read can establish a lease, because only they set usesLease", () => {
   const node = startNode();
   makeLeader(node);
   acknowledge(node, "b", 1);
@@ -84,7 +88,7 @@ Deno.test("thesis 6.4.1: only rounds that started after the first lease read cou
   assertEquals(usesLeaseFlags(), [true, true]);
   reply(node, "b", lastRound());
   assertEquals(node.raft.leaseIndex(100), 1);
-  // After 10 s without a lease read the leader stops renewing, because a lease delays failover.
+  // After 10 s without a lease read the leader stops renewing its lease, because a lease delays failover.
   for (let tick = 0; tick < 1_000; tick++) {
     node.step({ type: "tick", nowMs: 100 });
     reply(node, "b", lastRound());
@@ -110,7 +114,7 @@ Deno.test("thesis 6.4.1: a reply that rejects entries also extends the lease; a 
   assertEquals(node.raft.leaseIndex(120 + leaseMs), null);
 });
 
-Deno.test("thesis 6.4.1: a read round that starts between two ticks counts from the earlier tick", () => {
+Deno.test("thesis 6.4.1: if a read round starts between two ticks, its lease starts at the earlier tick", () => {
   const node = leader();
   beat(node, 100);
   node.step({ type: "readIndex", context: 1 });
@@ -119,12 +123,12 @@ Deno.test("thesis 6.4.1: a read round that starts between two ticks counts from 
   assertEquals([node.raft.leaseIndex(100 + leaseMs - 1), node.raft.leaseIndex(100 + leaseMs)], [1, null]);
 });
 
-Deno.test("thesis 6.4.1: a suspended leader has no lease afterwards, because it checks its clock, not its ticks", () => {
+Deno.test("thesis 6.4.1: a leader that resumes after a long pause has no lease, because it checks its clock instead of counting ticks", () => {
   const node = leader();
   reply(node, "b", beat(node, 100));
   assertEquals(node.raft.leaseIndex(101), 1);
-  // SIGSTOP for a minute: no tick has passed, and the replies queued in the sockets belong to the round before the
-  // pause.
+  // The process is stopped (SIGSTOP) for a minute. No tick has passed, and the replies queued in the sockets belong to
+  // the round before the pause.
   reply(node, "c", node.raft.state.leadership?.reads.lastRound ?? 0);
   assertEquals(node.raft.leaseIndex(60_101), null);
 });
@@ -156,17 +160,21 @@ Deno.test("thesis 6.4.1: a lease needs replies from a majority, and in a joint c
   assertEquals(
     node.raft.leaseIndex(101),
     null,
-    "the new voters have not heard from the leader, and may elect another one soon",
+    "the new voters have not heard from the leader, and may soon elect another leader",
   );
   const joint = beat(node, 110);
   reply(node, "d", joint);
   assertEquals(node.raft.leaseIndex(111), 1, "b completes the old majority, and d completes the new majority");
-  assertEquals(node.raft.leaseIndex(100 + leaseMs), null, "the lease ends with the earlier of the two majorities");
+  assertEquals(
+    node.raft.leaseIndex(100 + leaseMs),
+    null,
+    "the lease ends as soon as the promise of either majority expires",
+  );
   reply(node, "c", joint);
   assertEquals(node.raft.leaseIndex(100 + leaseMs), 1);
 });
 
-Deno.test("thesis 6.4.1 and 4.2.2: a leader outside the configuration has no lease, even if its only voter has just replied", () => {
+Deno.test("thesis 6.4.1 and 4.2.2: a leader outside the configuration has no lease, even if the only voter has just replied", () => {
   const node = leader({ others: ["b"] });
   changeVoters(node, ["b"]);
   collect(node);
@@ -184,7 +192,7 @@ Deno.test("thesis 6.4.1: the only voter of a cluster always has a lease; a follo
   assertEquals(follower.raft.leaseIndex(0), null);
 });
 
-Deno.test("thesis 6.4.1 and 3.10: TimeoutNow revokes the lease for the rest of the term, because it may arrive late", () => {
+Deno.test("thesis 6.4.1 and 3.10: TimeoutNow revokes the lease for the rest of the term, because the message may arrive late", () => {
   const node = leader();
   reply(node, "b", beat(node, 100));
   node.step({ type: "transferLeader", to: "c" });
@@ -217,7 +225,7 @@ function askForVotes(node: TestNode, term: number, changes: Partial<RequestVote>
   return [isGranted(answer(node, preVote)), isGranted(answer(node, requestVote))];
 }
 
-Deno.test("thesis 6.4.1 and 4.2.3: within an election timeout of hearing from a leader a node does not vote, in any term", () => {
+Deno.test("thesis 6.4.1 and 4.2.3: within an election timeout of hearing from a leader, a node does not vote in any term", () => {
   const node = startNode({ currentTerm: 1 });
   answer(node, appendFrom(1));
   assertEquals(askForVotes(node, 2), [false, false]);
@@ -225,9 +233,9 @@ Deno.test("thesis 6.4.1 and 4.2.3: within an election timeout of hearing from a 
   // promise.
   answer(node, { type: "AppendEntriesReply", from: "c", to: "a", term: 5, ...refusal });
   assertEquals(node.raft.status().currentTerm, 5);
-  assertEquals(askForVotes(node, 5), [false, false], "a request of the current term");
+  assertEquals(askForVotes(node, 5), [false, false], "a request for the current term");
   for (let tick = 1; tick < 10; tick++) node.step({ type: "tick", nowMs: 0 });
-  assertEquals(askForVotes(node, 6), [false, false], "a request of a later term");
+  assertEquals(askForVotes(node, 6), [false, false], "a request for a later term");
   node.step({ type: "tick", nowMs: 0 });
   assertEquals(askForVotes(node, 7), [true, true]);
 });

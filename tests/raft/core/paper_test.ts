@@ -1,6 +1,6 @@
 /**
- * A test for each sentence of the paper that prescribes a server's behaviour ("In Search of an Understandable Consensus
- * Algorithm", extended version). Each test names the section and the sentence that it checks.
+ * A test for each sentence that prescribes a server's behaviour in the Raft paper ("In Search of an Understandable
+ * Consensus Algorithm", extended version). Each test names the section and the sentence that it checks.
  *
  * @module
  */
@@ -37,7 +37,7 @@ Deno.test("5.1: if a server's current term is smaller than the other's, it updat
     assertEquals(
       node.raft.status().role,
       "follower",
-      "if a candidate or leader discovers that its term is out of date",
+      "a candidate or leader that discovers that its term is out of date reverts to follower state",
     );
     assertEquals(node.hardState, { currentTerm: 7, votedFor: null }, "the term is durable");
   }
@@ -82,7 +82,7 @@ Deno.test("5.2: after an election timeout a follower campaigns; thesis 9.6: it s
   assertEquals(node.hardState, { currentTerm: 1, votedFor: null });
 });
 
-Deno.test("5.2: to begin an election, a follower increments its current term, votes for itself and asks all others", () => {
+Deno.test("5.2: to begin an election, a follower increments its current term, votes for itself and requests votes from all other servers", () => {
   const node = startNode({ currentTerm: 1, log: [1, 1] });
   const asked = makeCandidate(node);
   assertEquals(
@@ -186,7 +186,7 @@ Deno.test("5.3: the leader appends the command to its log, then issues AppendEnt
   assertEquals(
     ready.messages.map((message) => message.to),
     ["b", "c"],
-    "sent before the leader's own write is durable",
+    "the messages are sent before the leader's own write is durable",
   );
   assertEquals(only(ready.messages, "AppendEntries")[0]?.prevLog, { index: 1, term: 1 });
   assertEquals(ready.persist?.entries.map((entry) => entry.index), [2]);
@@ -266,7 +266,7 @@ Deno.test("5.3: conflicting entries in follower logs will be overwritten with en
   }
 });
 
-Deno.test("5.3: a delayed AppendEntries does not delete entries that a later one appended (akka 151)", () => {
+Deno.test("5.3: a delayed AppendEntries does not delete entries that a later AppendEntries has appended (akka 151)", () => {
   const node = startNode({ currentTerm: 1 });
   answer(node, appendFrom(1, { entries: logOf(1, 1, 1) }));
   answer(node, appendFrom(1, { entries: logOf(1) }));
@@ -316,10 +316,10 @@ Deno.test("5.4.2, Figure 8: only entries from the leader's current term are comm
   for (const from of ["b", "c"]) acknowledge(node, from, 2);
   assertEquals(node.raft.status().commitIndex, 0, "index 2 of term 2 is on a majority, and still not committed");
   for (const from of ["b", "c"]) acknowledge(node, from, 3);
-  assertEquals(node.raft.status().commitIndex, 3, "the entry of term 4 commits it indirectly");
+  assertEquals(node.raft.status().commitIndex, 3, "the entry of term 4 commits index 2 indirectly");
 });
 
-Deno.test("5.5: a server that receives an AppendEntries again ignores the entries it has; RPCs are idempotent", () => {
+Deno.test("5.5: a server that receives an AppendEntries again ignores the entries that it already has; RPCs are idempotent", () => {
   const node = startNode({ currentTerm: 1 });
   const request = appendFrom(1, { entries: logOf(1, 1), leaderCommit: 1 });
   const replies = [...answer(node, request), ...answer(node, request)];
@@ -383,7 +383,7 @@ Deno.test("7: an unreachable follower that has not stored any chunk is sent the 
   assertEquals(cluster.node("c").raft.status().snapshot.last, { index: 4, term: 1 });
 });
 
-Deno.test("7: a responsive follower is resent the same snapshot, so that the first chunk can complete on a slow link", () => {
+Deno.test("7: the leader resends the same snapshot to a responsive follower, so that the first chunk has time to arrive over a slow link", () => {
   const cluster = clusterWithLateFollower();
   cluster.setConnected("c", true);
   for (let tick = 0; tick < 60; tick++) {
@@ -395,7 +395,7 @@ Deno.test("7: a responsive follower is resent the same snapshot, so that the fir
   assert(snapshotsSent(cluster).length > 3);
 });
 
-Deno.test("7: a snapshot that describes only a prefix of the log leaves the entries that follow it", () => {
+Deno.test("7: if a received snapshot describes only a prefix of the log, the entries after that prefix are retained", () => {
   const node = startNode({ currentTerm: 1, log: [1, 1, 1] });
   const snapshot = { last: { index: 2, term: 1 }, configuration: node.raft.status().configuration };
   answer(node, appendFrom(1));
@@ -423,7 +423,7 @@ Deno.test("8: a leader commits a blank no-op entry at the start of its term, and
     hint: { index: 0, term: 0 },
   } as const;
   answer(node, { ...reply, readRound: 0 });
-  assertEquals(node.readStates, [], "a reply sent before the read arrived does not confirm it");
+  assertEquals(node.readStates, [], "a reply sent before the read arrived does not confirm the read");
   answer(node, { ...reply, readRound: 1 });
   assertEquals(node.readStates, [{ kind: "ready", context: 1, index: 1 }]);
 });
@@ -453,7 +453,11 @@ Deno.test("thesis 4.2.3: a server that hears from a leader ignores candidates an
   assertEquals(answer(node, { ...request, leadershipTransfer: false }), []);
   assertEquals(node.raft.status().currentTerm, 1);
   assertEquals(only(answer(node, { ...request, leadershipTransfer: true }), "RequestVoteReply").length, 1);
-  assertEquals(node.raft.status().votedFor, "c", "unless the leader itself asked for the election (thesis 3.10)");
+  assertEquals(
+    node.raft.status().votedFor,
+    "c",
+    "the server does vote if the leader itself asked for the election (thesis 3.10)",
+  );
 });
 
 Deno.test("thesis 3.10: leadership passes to a caught-up follower immediately, by TimeoutNow", () => {

@@ -19,7 +19,7 @@ function minOf(configuration: Configuration): number {
   return quorumMin(configuration, (member) => reached[member] ?? 0);
 }
 
-Deno.test("quorumMin is the value that a majority of the voters has reached, or both majorities in a joint configuration", () => {
+Deno.test("quorumMin is the value reached by a majority of the voters or, in a joint configuration, by both majorities", () => {
   assertEquals(minOf(simpleConfiguration(["a"])), 7);
   assertEquals(minOf(simpleConfiguration(["a", "b", "c"])), 5);
   assertEquals(minOf(simpleConfiguration(["a", "b", "c", "d"])), 3, "three of four");

@@ -1,7 +1,7 @@
 /**
  * Runs a scenario. A scenario is a text file in which each line that begins with `$` is a command to a cluster of
- * cores, and the lines below the command are its output. The files are golden traces (as in etcd-io/raft's testdata),
- * which the test compares exactly.
+ * cores, and the lines below the command are its output. The files are golden traces (as in etcd-io/raft's testdata):
+ * the actual output must match them exactly.
  *
  * In these commands, `N`, `A` and `B` are nodes:
  *
@@ -192,7 +192,7 @@ function withoutRepeats(lines: readonly string[]): string[] {
 }
 
 /**
- * Runs a scenario, and returns it with the actual output below each command. Comments (`#`) and empty lines are kept.
+ * Runs a scenario, and returns its text with the actual output below each command. Comments (`#`) and empty lines are kept.
  */
 export function playScenario(text: string): string {
   const runner = new ScenarioRunner();

@@ -50,7 +50,7 @@ export function collect(node: TestNode): Message[] {
   return messages;
 }
 
-/** Delivers a message to the node and returns the messages that it sends in response. */
+/** Delivers a message to the node and returns the messages that the node sends in response. */
 export function answer(node: TestNode, message: Message): Message[] {
   node.step({ type: "message", message });
   return collect(node);

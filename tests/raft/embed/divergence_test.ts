@@ -1,5 +1,5 @@
 /**
- * A replica that diverges is detected and stops with the reason, while the others continue.
+ * A replica that diverges is detected. It stops and reports the reason, while the others continue.
  *
  * @module
  */
@@ -79,7 +79,7 @@ for (const isLeader of [false, true]) {
   });
 }
 
-Deno.test("a single divergent result is detected later, even after snapshots and although the states are equal", async () => {
+Deno.test("a single divergent result is detected later, even if snapshots were taken in between and the states are equal", async () => {
   await using cluster = await Cluster.start(3, { maxRaftState: 2000 });
   const leader = await cluster.elect();
   const [victim] = cluster.others(leader);
@@ -142,7 +142,7 @@ Deno.test("if the replicas of a two-node cluster differ, both stop, because neit
   }
 });
 
-Deno.test("if two of three replicas differ while the third is unreachable, they wait for it and then stop", async () => {
+Deno.test("if two of three replicas differ while the third is unreachable, the two wait for the third for a while and then stop", async () => {
   await using cluster = await Cluster.start(3);
   const leader = await cluster.elect();
   const [corrupted, away] = cluster.others(leader);

@@ -51,14 +51,14 @@ class Bench {
   }
 }
 
-Deno.test("the log bound is the largest of four times the limit, the state's size and 4 KiB", () => {
+Deno.test("the log bound is the largest of three values: four times maxRaftState, the snapshot's size, and 4 KiB", () => {
   assertEquals(logBoundBytes(1_000_000, 0), 4_000_000);
   assertEquals(logBoundBytes(1_000_000, 10_000_000), 10_000_000);
   assertEquals(logBoundBytes(1, 0), 4_096);
   assertEquals(urgentLogBytes(1_000_000, 10_000_000), 5_000_000);
 });
 
-Deno.test("commands are not throttled up to half of the bound", () => {
+Deno.test("commands are not throttled until the log reaches half of its bound", () => {
   const bench = new Bench();
   assertEquals(bench.pace.bytes(0), urgentBytes);
   bench.logBytes = 49_000;
@@ -113,7 +113,7 @@ Deno.test("a snapshot that takes ten times as long as expected throttles command
   for (let tenths = 1; tenths <= 100; tenths++) {
     bench.snapshots.expectedMs = Math.max(1_000, tenths * 100);
     const count = bench.run(100, 1);
-    assert(count >= 10, `${count} bytes in the ${tenths}th tenth of a second`);
+    assert(count >= 10, `${count} bytes admitted in the 100 ms up to ${tenths * 100} ms`);
   }
 });
 
@@ -126,7 +126,7 @@ Deno.test("a command that exceeds the allowance delays the following commands", 
   assertEquals(bench.run(10, 10_000), 1);
 });
 
-Deno.test("a follower's quota is exceeded above twice the bound, but only while a snapshot is running", () => {
+Deno.test("a follower's quota is exceeded when its log is larger than twice the bound, but only while a snapshot is running", () => {
   const bench = new Bench();
   bench.logBytes = 2 * boundBytes;
   assertEquals(bench.pace.isExceeded, false);
@@ -167,7 +167,7 @@ class HeldJournal extends Journal {
 const line = "x".repeat(100);
 /** Maximum size of a line in the log. */
 const lineBytes = line.length + entryOverheadBytes;
-/** The log bound for a limit of 1,000 bytes and snapshots of less than 4 KiB. */
+/** The log bound for a `maxRaftState` of 1,000 bytes and snapshots of less than 4 KiB. */
 const smallBoundBytes = 4_096;
 
 function logBytesOf({ replica }: Member): number {
@@ -220,7 +220,7 @@ async function watchLog(cluster: Cluster, member: Member, forMs: number): Promis
   return maxBytes;
 }
 
-Deno.test("a leader with a blocked snapshot stays within the bound, keeps leading, serves reads, and refuses overdue commands", async () => {
+Deno.test("a leader with a blocked snapshot keeps its log within the bound, remains leader, serves reads, and refuses commands that have waited too long", async () => {
   await using held = await HeldCluster.start(3);
   const { cluster, leader } = held;
   held.journalOf(leader).hold();
@@ -243,7 +243,7 @@ Deno.test("a leader with a blocked snapshot stays within the bound, keeps leadin
   assertEquals(await cluster.outcome(leader.replica.submit("last"), 100), done + 1);
 });
 
-Deno.test("a follower with a blocked snapshot stays within twice the bound, delays no other member, and catches up", async () => {
+Deno.test("a follower with a blocked snapshot keeps its log within twice the bound, delays no other member, and catches up", async () => {
   await using held = await HeldCluster.start(3);
   const { cluster, leader } = held;
   const [slow] = cluster.others(leader);

@@ -1,5 +1,5 @@
 /**
- * A replicated state machine, in clusters of three members and of one.
+ * Tests a replicated state machine in three-node and single-node clusters.
  *
  * @module
  */
@@ -55,7 +55,7 @@ Deno.test("when the leader stops, another member takes over and nothing is lost"
   assertEquals(second.journal.lines, ["before", "after"]);
 });
 
-Deno.test("a deposed leader's caller learns that its slot was taken by another command", async () => {
+Deno.test("a caller of a deposed leader learns that another command has taken the log index of the caller's command", async () => {
   await using cluster = await Cluster.start(3);
   const old = await cluster.elect();
   cluster.network.isolate(old.id);
@@ -70,7 +70,7 @@ Deno.test("a deposed leader's caller learns that its slot was taken by another c
   assertEquals(old.journal.lines, ["won"]);
 });
 
-Deno.test("losing leadership does not fail a command: an entry that survives is reported done", async () => {
+Deno.test("losing leadership does not fail a command: if its entry survives, the command is reported as done", async () => {
   await using cluster = await Cluster.start(3);
   const old = await cluster.elect();
   // The followers get the entry, but their replies never reach the leader.
@@ -144,7 +144,7 @@ Deno.test("a command submitted while there is no leader waits up to 400 ms for a
   assertEquals(outcomes.length, 2, "later commands fail immediately");
 });
 
-Deno.test("a command pending when the node stops has an unknown outcome, and a command submitted afterwards is reported as notDone", async () => {
+Deno.test("when the node stops, a pending command has an unknown outcome, and a command submitted afterwards is reported as notDone", async () => {
   await using cluster = await Cluster.start(3);
   const leader = await cluster.elect();
   cluster.network.drop = () => true;
@@ -200,14 +200,14 @@ Deno.test("a member that has just started refuses stale reads until it has caugh
   assertEquals(await read(), ["old"]);
 });
 
-/** Performs a lease read on a member. Returns the number of lines read, and of messages sent meanwhile. */
+/** Performs a lease read on a member. Returns the number of lines read and the number of messages sent meanwhile. */
 async function readByLease(cluster: Cluster, { replica }: Member): Promise<{ lines: number; sent: number }> {
   const sent = cluster.network.sent.length;
   const lines = await cluster.outcome(replica.read("all", { consistency: "lease" }));
   return { lines: lines.length, sent: cluster.network.sent.length - sent };
 }
 
-Deno.test("a leader with a lease reads without messages; a follower or a leader without a lease contacts a quorum", async () => {
+Deno.test("a leader with a lease reads without sending messages; a leader without a lease, or a follower, contacts a quorum", async () => {
   await using cluster = await Cluster.start(3);
   const leader = await cluster.elect();
   await cluster.outcome(leader.replica.submit("one"));
@@ -281,7 +281,7 @@ Deno.test("a command larger than the limit is refused before it is proposed", as
   assertEquals(error.reason, "tooLarge");
 });
 
-Deno.test("a machine that throws stops the node, and pending calls fail", async () => {
+Deno.test("a state machine that throws stops the node, and pending calls fail", async () => {
   await using cluster = await Cluster.start(1);
   const { replica, stopped } = cluster.member("n1");
   const error = await assertRejects(() => cluster.outcome(replica.submit("poison")), UnknownOutcomeError);

@@ -1,5 +1,5 @@
 /**
- * Snapshots: when they are taken, how a lagging member receives one, and their header format.
+ * Snapshots: when they are taken, how a lagging member receives one, and the format of their header.
  *
  * @module
  */
@@ -22,7 +22,7 @@ async function submitMany(cluster: Cluster, leader: Member, count: number): Prom
   }
 }
 
-Deno.test("with a limit of 1,000 bytes, no log ever exceeds 8,000 bytes", async () => {
+Deno.test("with a maxRaftState of 1,000 bytes, no log ever exceeds 8,000 bytes", async () => {
   await using cluster = await Cluster.start(3, { maxRaftState: 1_000 });
   const leader = await cluster.elect();
   await submitMany(cluster, leader, 1_000);
@@ -32,7 +32,7 @@ Deno.test("with a limit of 1,000 bytes, no log ever exceeds 8,000 bytes", async 
   }
 });
 
-Deno.test("a snapshot frees at least half the limit, so a large state does not cause back-to-back snapshots", async () => {
+Deno.test("a snapshot frees at least half of maxRaftState from the log, so a large state does not cause back-to-back snapshots", async () => {
   await using cluster = await Cluster.start(1, { maxRaftState: 1_000 });
   const member = cluster.member("n1");
   member.journal.paddingBytes = 100_000;
@@ -41,7 +41,7 @@ Deno.test("a snapshot frees at least half the limit, so a large state does not c
   assert(member.journal.snapshots <= 80, `${member.journal.snapshots} snapshots`);
 });
 
-Deno.test("with a limit of -1 there is never a snapshot", async () => {
+Deno.test("with a maxRaftState of -1, there is never a snapshot", async () => {
   await using cluster = await Cluster.start(1, { maxRaftState: -1 });
   const member = cluster.member("n1");
   await cluster.outcome(Promise.all(Array.from({ length: 1_000 }, (_, at) => member.replica.submit(`${at}`))));
@@ -64,7 +64,7 @@ Deno.test("a member that needs compacted entries catches up from a snapshot", as
   assertEquals((await cluster.outcome(away.replica.read("all"))).length, 301);
 });
 
-Deno.test("a deposed leader reports an unknown outcome for a command whose index an installed snapshot covers", async () => {
+Deno.test("a deposed leader reports an unknown outcome for a command whose index is covered by an installed snapshot", async () => {
   await using cluster = await Cluster.start(3, { maxRaftState: 1_000 });
   const old = await cluster.elect();
   cluster.network.isolate(old.id);

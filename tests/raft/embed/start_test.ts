@@ -32,7 +32,7 @@ function options(dataDir: string, changes: Partial<NodeOptions> = {}): NodeOptio
   return { id: "n1", listen: address, peers: { n1: address }, dataDir, ...changes };
 }
 
-Deno.test("a single-node cluster keeps its state across restarts from a snapshot", async () => {
+Deno.test("a single-node cluster keeps its state when it restarts from a snapshot", async () => {
   const dataDir = await Deno.makeTempDir();
   const settings = options(dataDir);
   const expected: string[] = [];
@@ -140,7 +140,7 @@ Deno.test("if the port is in use, opening a node fails and releases the data dir
   }
 });
 
-Deno.test("a data directory that another node has open is refused", async () => {
+Deno.test("a data directory that is in use by another node is refused", async () => {
   const dataDir = await Deno.makeTempDir();
   try {
     await using _opened = await openRaft(options(dataDir));

@@ -38,7 +38,7 @@ Deno.test("cbor fuzz: random bytes are either refused or canonical", () => {
   }
 });
 
-Deno.test("cbor fuzz: the decoder throws only CborError for every input of one or two bytes, and for every head followed by zeros", () => {
+Deno.test("cbor fuzz: no input of one or two bytes, and no initial byte followed by zeros, causes an error other than CborError", () => {
   for (let first = 0; first < 256; first++) {
     tryDecode(Uint8Array.of(first));
     const padded = new Uint8Array(64);

@@ -15,7 +15,7 @@ Deno.test("cbor oracle: cborg decodes our encoding to the original value", () =>
   }
 });
 
-Deno.test("cbor oracle: cborg writes the same bytes as our encoder when it is set to use float64", () => {
+Deno.test("cbor oracle: with its float64 option, cborg writes the same bytes as our encoder", () => {
   const random = new SeededRandom("cborg writes");
   for (let round = 0; round < 2_000; round++) {
     const value = randomValue(random);

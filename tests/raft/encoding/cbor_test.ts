@@ -4,7 +4,7 @@ import { CborError, type CborValue, decodeCbor, encodeCbor, maxDepth, maxItems }
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
 import { acceptedVectors, refusedVectors } from "./rfc8949_vectors.ts";
 
-/** Decoded maps have no prototype; this gives them one, so that they compare equal to object literals. */
+/** Returns a copy in which decoded maps, which have no prototype, are ordinary objects and so equal object literals. */
 function plain(value: CborValue): CborValue {
   return structuredClone(value);
 }
@@ -47,7 +47,7 @@ Deno.test("cbor: integers beyond 2^53 - 1 are refused, not rounded", () => {
   assertRefused("3b001fffffffffffff", /below -\(2\^53 - 1\)/);
 });
 
-Deno.test("cbor: arguments must have their shortest form", () => {
+Deno.test("cbor: integers and lengths must be encoded in their shortest form", () => {
   const longer = [
     "1817",
     "190018",
@@ -141,7 +141,8 @@ Deno.test("cbor: nesting is limited when encoding and when decoding", () => {
 
 Deno.test("cbor: map keys are sorted by their encodings, so shorter keys come first", () => {
   const value = { b: 1, aa: 2, a: 3, "": 4, "\u00fc": 5, zz: 6 };
-  // The expected order is "", "a", "b", "aa", "zz", "ü". The last three all have two bytes, so their bytes decide.
+  // The expected order is "", "a", "b", "aa", "zz", "ü". The last three keys are all two bytes long, so they are
+  // ordered by byte value.
   assertEquals(encodeCbor(value).toHex(), "a6600461610361620162616102627a7a0662c3bc05");
   assertEquals(plain(decodeCbor(encodeCbor(value))), value);
   // UTF-16 order would put U+1F600 (D83D DE00) before U+FFFD, but keys are compared as UTF-8.

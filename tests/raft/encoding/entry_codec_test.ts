@@ -176,7 +176,7 @@ Deno.test("entry codec: invalid configurations are refused", () => {
   assertEquals([...addresses.values(), ...formerAddresses], [longest, longest]);
 });
 
-Deno.test("entry codec: a configuration includes its version unless that is 3", () => {
+Deno.test("entry codec: an encoded configuration includes its version unless the version is 3", () => {
   const configuration = simpleConfiguration(["n1"]);
   for (const [version, fields] of [[3, []], [4, [4]]] as const) {
     const bytes = written((writer) => writeConfiguration(writer, { ...configuration, version }));

@@ -88,7 +88,7 @@ const full: Box = {
 };
 const fields: readonly CborValue[] = [3, "a", null, "v", 300, true, 1, [["t", -5]], [[23]]];
 
-Deno.test("one of: an item is an array of its code and its fields, and is read as it was written", () => {
+Deno.test("one of: an item is an array of its code and its fields, and it round-trips", () => {
   assertEquals(bytesOf(things, full).toHex(), encodeCbor([...fields]).toHex());
   assertEquals(itemFrom(things, encodeCbor([...fields])), full);
   const other: Box = {
@@ -209,7 +209,7 @@ Deno.test("one of: all keys of an item are found, including those in lists", () 
   const inspector = new FieldInspector();
   things.walk(inspector, thing);
   assertEquals(inspector.count, fields.length - 1, "fields of nested items are not counted");
-  assertEquals(things.keysOf({ kind: "box" } as Box), [], "missing fields are left to validation");
+  assertEquals(things.keysOf({ kind: "box" } as Box), [], "keysOf skips missing fields, which validation reports");
 });
 
 Deno.test("one of: a refused item does not affect the next item that is written or read", () => {

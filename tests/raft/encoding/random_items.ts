@@ -146,8 +146,8 @@ export function itemFrom<Item>(shape: Shape<Item>, bytes: Uint8Array): Item {
 }
 
 /**
- * Asserts that the bytes are either refused with a proper error or round-trip exactly. Returns whether they were
- * accepted.
+ * Asserts that the bytes either round-trip exactly or are refused with a `ShapeError` or `CborError`. Returns whether
+ * they were accepted.
  */
 export function isAccepted<Item>(shape: Shape<Item>, bytes: Uint8Array): boolean {
   let item: Item;

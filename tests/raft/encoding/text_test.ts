@@ -1,5 +1,6 @@
 /**
- * Tests decoding text in the forms that editors, spreadsheets and other systems produce, split into blocks of any size.
+ * Tests decoding text in the forms that editors, spreadsheets and other systems produce. The input may be split into
+ * blocks of any size.
  */
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { decodeText, readLines, readText, TextError, type TextOptions } from "../../../raft/encoding/text.ts";

@@ -21,7 +21,7 @@ async function untilAt(world: MembersWorld, addresses: Readonly<Record<string, s
   }
 }
 
-/** Restarts all nodes, with the new addresses of all nodes in their flags. */
+/** Restarts all nodes, each with flags that list the new addresses of all nodes. */
 async function moveAll(world: MembersWorld, addresses: Readonly<Record<string, string>>): Promise<void> {
   for (const id of world.names) world.kill(id);
   await Promise.all(world.names.map((id) => world.start(id, world.flagsWith(id, addresses))));
@@ -86,7 +86,7 @@ for (const victimLeads of [false, true]) {
         for (const id of others) world.kill(id);
         await Promise.all(others.map((id) => world.start(id)));
         expected += await world.append(20, 3);
-        // Clients that know only the other nodes find the moved node when it is the leader.
+        // Clients that know only the other nodes can find the moved node once it has become the leader.
         let answer = await world.change(world.leader() ?? "", "lead", victim);
         // A newly elected leader has not heard from all members yet.
         while (answer.kind === "busy") {
@@ -194,7 +194,11 @@ Deno.test("a node that lost its data rejoins even if the nodes reach each other 
     assertNotEquals(world.status(victim)?.memberId, former);
     assertEquals(await world.values("log"), world.names.map(() => expected));
     const rows = [...world.configuration("n1").addresses.values()].sort();
-    assertEquals(rows, Object.values(world.peers), "one node's proxy addresses are not recorded in the configuration");
+    assertEquals(
+      rows,
+      Object.values(world.peers),
+      "the proxy addresses in a node's flags are not recorded in the configuration",
+    );
   });
 });
 

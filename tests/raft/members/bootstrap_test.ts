@@ -13,13 +13,13 @@ const policies: readonly CrashPolicy[] = ["none", "all", "prefix", "random"];
 
 /**
  * Each disk operation has two phases, "before" and "after". The tests crash only at every third phase, which still
- * covers both kinds. Testing every phase would take a minute.
+ * covers both "before" and "after" phases. Testing every phase would take a minute.
  */
 const step = 3;
 
 /**
- * Waits until all initial nodes are members of one cluster, and checks that it serves and that no other cluster ever
- * existed.
+ * Waits until all initial nodes are members of one cluster. Then checks that the cluster serves requests, and that no
+ * other cluster ever had a leader.
  */
 async function untilBootstrapped(world: MembersWorld, what: string): Promise<void> {
   for (const id of world.names) await world.untilMember(id);
@@ -93,7 +93,7 @@ for (const [victim, role] of [["n1", "the founder"], ["n2", "another node"]] as 
   }
 }
 
-Deno.test("all nodes lose power at any disk operation of the bootstrap, and still form exactly one cluster", async () => {
+Deno.test("if all nodes lose power at any disk operation of the bootstrap, they still form exactly one cluster", async () => {
   const phases = 3 * await phasesOfBootstrap("n1");
   for (let phase = 1; phase <= phases; phase += 3 * step) {
     const world = new MembersWorld(phase);
@@ -118,7 +118,7 @@ Deno.test("all nodes lose power at any disk operation of the bootstrap, and stil
   }
 });
 
-Deno.test("nodes whose --peers have different names do not bootstrap, and report both lists", async () => {
+Deno.test("nodes that list different node names in --peers do not bootstrap, and report both lists", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
     const { n2 = "", n3 = "" } = world.peers;
@@ -136,7 +136,7 @@ Deno.test("nodes whose --peers have different names do not bootstrap, and report
   });
 });
 
-Deno.test("a founder does not bootstrap if its --peers give its own address for another node", async () => {
+Deno.test("a founder does not bootstrap if its --peers assign the founder's own address to another node", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
     const { n1 = "" } = world.peers;
@@ -178,7 +178,10 @@ Deno.test("a wrong address in --peers does not pull a new node of another deploy
   });
 });
 
-/** Starts all nodes, and cuts the power of `victims` as soon as `holder` has persisted a draft. */
+/**
+ * Starts all nodes, and cuts the power of `victims` as soon as `holder` has persisted a draft (the proposed initial
+ * state of the cluster).
+ */
 async function cutWhenHeld(world: MembersWorld, holder: string, victims: readonly string[]): Promise<void> {
   const held = Promise.withResolvers<void>();
   const { disk } = world.simulation.process(holder);
@@ -216,8 +219,8 @@ Deno.test("if two of three disks are lost while one node holds a draft, the node
 Deno.test("a node that holds a draft enters its cluster even if it is restarted with --join", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
-    // The founder writes last. By then n2 holds the draft, but it dies before it learns that the bootstrap has
-    // succeeded.
+    // The founder is the last node to write the draft. By then n2 holds the draft, but n2 dies before it learns that
+    // the bootstrap has succeeded.
     await cutWhenHeld(world, "n1", ["n2"]);
     await world.until("a leader", () => world.leader() !== null);
     const { n1 = "", n2 = "", n3 = "" } = world.peers;

@@ -83,7 +83,7 @@ for (const [action, { prepare, change, isMade }] of Object.entries(cases)) {
         simulation.network.block(leader, other, "drop");
         simulation.network.block(other, leader, "drop");
       }
-      assert(await isCommitted, "no node knows the change to be committed");
+      assert(await isCommitted, "the call resolved, but no node knows that the change is committed");
     });
   });
 }
@@ -100,7 +100,7 @@ Deno.test("a change that cannot be committed in time has an unknown outcome", as
   });
 });
 
-Deno.test("a leader does not refuse a request based on an uncommitted configuration", async () => {
+Deno.test("a leader does not use an uncommitted configuration as grounds to refuse a request", async () => {
   const world = new MembersWorld(1, 5);
   using simulation = world.simulation;
   await simulation.run(async () => {

@@ -22,7 +22,7 @@ Deno.test("cluster clock: a clock that is far from the majority's time is clampe
   assertEquals(clusterClock.aheadMs(), 0);
 });
 
-Deno.test("cluster clock: never goes backwards, and does not stand still while cluster time is ahead", async () => {
+Deno.test("cluster clock: never goes backwards, and does not stand still while cluster time is ahead of the wall clock", async () => {
   const clock = new ManualClock();
   const clusterClock = new ClusterClock(clock, () => null);
   clock.wallOffsetMs = dayMs;
@@ -31,7 +31,7 @@ Deno.test("cluster clock: never goes backwards, and does not stand still while c
   await clock.advance(10_000);
   assertEquals(clusterClock.wallMs(), aheadMs + 9_000);
   assertEquals(clusterClock.aheadMs(), dayMs - 1_000);
-  // Another node, whose clock was never wrong, learns the advanced cluster time.
+  // Another node, whose clock was never wrong, learns the cluster time, which is a day ahead.
   const other = new ClusterClock(clock, () => null);
   other.wallMs();
   other.follow(aheadMs);
@@ -39,7 +39,7 @@ Deno.test("cluster clock: never goes backwards, and does not stand still while c
   assertEquals(other.wallMs(), aheadMs + 18_000);
 });
 
-Deno.test("cluster clock: nearly every call reads only the wall clock", () => {
+Deno.test("cluster clock: nearly every call reads only the wall clock, not the monotonic clock", () => {
   const clock = new ManualClock();
   let monotonicReads = 0;
   const clusterClock = new ClusterClock({
@@ -91,7 +91,7 @@ async function lifetimeMs(clerk: Clerk, simulation: Simulation): Promise<number>
   return simulation.nowMs - startedMs;
 }
 
-Deno.test("cluster time: leases expire on time while the leader's clock is a day ahead, and after it is corrected", async () => {
+Deno.test("cluster time: leases expire on time while the leader's clock is a day ahead, and after that clock is corrected", async () => {
   await withCluster(async (clerk, { simulation, setClocks }) => {
     assertAlmostEquals(await lifetimeMs(clerk, simulation), 5_000, 500);
     const held = await clerk.grantLease(20_000);
@@ -104,7 +104,7 @@ Deno.test("cluster time: leases expire on time while the leader's clock is a day
   });
 });
 
-Deno.test("cluster time: leases expire almost on time after all clocks were a day ahead and are corrected", async () => {
+Deno.test("cluster time: leases expire almost on time when all clocks have been a day ahead and are then corrected", async () => {
   await withCluster(async (clerk, { simulation, setClocks }) => {
     setClocks(dayMs);
     await simulation.sleep(60_000);

@@ -18,7 +18,7 @@ export interface ClusterCrashTally {
   readonly appends: number;
   /**
    * What was lost, or why the cluster did not recover. Only the first failing crash is reported, because later crashes
-   * start from its state.
+   * start from the state that it left behind.
    */
   readonly violations: readonly string[];
 }
@@ -42,8 +42,8 @@ function cutPowerAfter(world: MembersWorld, operations: number, policy: CrashPol
 }
 
 /**
- * Cuts the power of all nodes `count` times, each time a little longer after they have started. The first cut comes
- * after `from` phases of disk operations, the second after `from + step` phases, and so on, wrapping around at
+ * Cuts the power of all nodes `count` times. Each time, the nodes run a little longer before the cut. The first cut
+ * comes after `from` phases of disk operations, the second after `from + step` phases, and so on, wrapping around at
  * `period`.
  */
 export async function runClusterCrashes(
@@ -90,7 +90,7 @@ export async function runClusterCrashes(
       await runUntilCrash(operations, policy);
       await using clerk = world.clerk();
       const found = String(await clerk.get("log"));
-      const what = `crash ${at}, after ${operations} operations, ${policy} of what was not synced survives`;
+      const what = `crash ${at}, after ${operations} operations, with crash policy "${policy}"`;
       if (found !== expected) violations.push(`${what}: found "${found}", expected "${expected}"`);
       const damaged = world.reports.find((line) => line.includes("is damaged at offset"));
       if (damaged !== undefined) violations.push(`${what}: ${damaged}`);

@@ -14,7 +14,9 @@ import { at, type Flags, MembersWorld } from "./world.ts";
 
 const names = ["n1", "n2", "n3"];
 
-/** A new node n2, with access to its bootstrap state in memory, after a restart and on disk. */
+/**
+ * A new node n2. Gives access to its bootstrap state in three forms: in memory, as reloaded by a restart, and on disk.
+ */
 interface NewNode {
   readonly node: Bootstrap;
   readonly restarted: () => Promise<Bootstrap>;
@@ -85,7 +87,7 @@ Deno.test("of two founders in the same round, the one with the greater id wins, 
   assertEquals((await hold(again, draftOf(second))).kind, "done");
 });
 
-Deno.test("when a draft and a later round race in one node, either the draft is refused or the later founder receives it", async () => {
+Deno.test("when a draft and a later round race in one node, either the draft is refused or the later round's founder receives the draft", async () => {
   const [first, second] = [{ number: 1, founder: "n1#d0" }, { number: 2, founder: "n1#d3" }];
   for (const isHeldFirst of [true, false]) {
     const { node } = await newNode();
@@ -111,7 +113,7 @@ Deno.test("a process that has closed its directory no longer writes to it", asyn
   assertEquals((await written()).promised?.number, 1);
 });
 
-Deno.test("a node promises nothing if its --peers do not lead to the founder, or have different names", async () => {
+Deno.test("a node promises nothing if its --peers do not lead to the founder, or list other node names than the founder's", async () => {
   const { node, written } = await newNode();
   const round = { number: 1, founder: "n1#d0" };
   const elsewhere = await node.promise({ kind: "promise", round, names }, false);
@@ -119,7 +121,7 @@ Deno.test("a node promises nothing if its --peers do not lead to the founder, or
   assertEquals([elsewhere.kind, differing.kind, (await written()).promised], ["refused", "refused", null]);
 });
 
-Deno.test("exactly one cluster is bootstrapped even if two processes run as n1 while nodes die and flags change", async () => {
+Deno.test("exactly one cluster is bootstrapped even if two processes run as n1, nodes die, and flags change", async () => {
   let bootstrappedLate = 0;
   for (let seed = 1; seed <= 40; seed++) {
     const world = new MembersWorld(seed);
@@ -150,7 +152,7 @@ Deno.test("exactly one cluster is bootstrapped even if two processes run as n1 w
         await restart(machine);
       }
       if (world.ledClusters.size === 0) bootstrappedLate++;
-      // The operator stops the n1 process that is in no cluster, or that the other n1 process has replaced.
+      // The operator stops one of the two n1 processes: the one that is in no cluster, or that the other has replaced.
       const progress = (machine: string): number => world.status(machine)?.lastApplied ?? -1;
       const [latest = ""] = machines.toSorted((one, other) => progress(other) - progress(one));
       const { voters } = world.configuration(latest);

@@ -10,7 +10,7 @@ import { dataDir } from "../../support/simulated_cluster.ts";
 const own = { memberId: "n3#a", clusterId: "new", origin: originFrom(["old"]) };
 const former: ForeignNode = { nodeId: "n1#a", address: "a:1", clusterId: "old", hasLeader: true };
 
-Deno.test("a recovered node waits if the former cluster has a leader, and advises emptying its directory only if a majority confirms that leader", () => {
+Deno.test("a recovered node waits if the former cluster has a leader, and advises the operator to empty the data directory only if a majority confirms that leader", () => {
   assertEquals(reasonNotToStart(own, [{ ...former, hasLeader: false }]), "");
   const dying = reasonNotToStart(own, [former]);
   assertMatch(
@@ -25,7 +25,7 @@ Deno.test("a recovered node waits if the former cluster has a leader, and advise
   );
 });
 
-Deno.test("a learner that had no log when its cluster was recovered elsewhere waits, and reports the next step", async () => {
+Deno.test("if a learner had no log when its cluster was recovered on another node, the learner waits and tells the operator what to do", async () => {
   const world = new MembersWorld(1);
   for (const name of world.names) world.versions.set(name, currentVersion);
   await world.simulation.run(async () => {

@@ -1,5 +1,5 @@
 /**
- * A cluster that grows, moves to other machines and shrinks again while clients write, in virtual time.
+ * In virtual time, a cluster grows, moves to other machines and shrinks again while clients write.
  *
  * @module
  */

@@ -43,7 +43,7 @@ Deno.test("a node started with --join waits and names the command to run; once a
       const id = world.status("n4")?.memberId ?? "";
       assertEquals(world.configuration(leader).learners, [id]);
       await world.until("n4 to vote", () => world.configuration(leader).voters.includes(id));
-      assert((world.status("n4")?.lastApplied ?? 0) >= committed, "a voter has caught up");
+      assert((world.status("n4")?.lastApplied ?? 0) >= committed, "n4 caught up before it became a voter");
       await world.untilMember("n4", 4);
       // n4 now counts as a voter, so two running nodes out of four are not a quorum.
       const [stopped = "", other = ""] = world.names.filter((name) => name !== leader);
@@ -98,7 +98,7 @@ Deno.test("a node that listens on all interfaces suggests an add command with a 
   });
 });
 
-Deno.test("add refuses a node that cannot become a member, and reports the next step", async () => {
+Deno.test("member add refuses a node that cannot become a member, and tells the operator what to do", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
     await world.bootstrap();

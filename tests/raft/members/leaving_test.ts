@@ -80,7 +80,7 @@ Deno.test("a removed node refuses stale reads even while the others are down", a
   });
 });
 
-Deno.test("remove is refused if the remaining connected voters are not a majority", async () => {
+Deno.test("a removal is refused if no majority of the remaining voters is connected", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
     await world.bootstrap();
