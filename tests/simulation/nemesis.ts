@@ -31,7 +31,7 @@ interface Action {
 export class Nemesis implements Recovery {
   readonly #context: NemesisContext;
   readonly #actions: readonly Action[];
-  /** Incremented by every heal, which invalidates the timers of earlier faults. */
+  /** Incremented by every heal. Timers that were set before the increment then do nothing. */
   #era = 0;
   #isActive = false;
 
@@ -88,7 +88,7 @@ export class Nemesis implements Recovery {
   later(minMs: number, maxMs: number, callback: () => void): void {
     const { simulation, random } = this.#context;
     const era = this.#era;
-    // Mostly short: half of all faults end in the first quarter of the range.
+    // Delays are mostly short: half of them fall in the first quarter of the range.
     simulation.scheduler.after(minMs + (maxMs - minMs) * random.next() ** 2, () => {
       if (era === this.#era) callback();
     });
@@ -228,8 +228,8 @@ export class Nemesis implements Recovery {
   }
 
   /**
-   * Pauses a node. Half of all pauses affect the leader and last about as long as one election, so that the deposed
-   * leader then answers requests that arrived earlier.
+   * Pauses a node. Half of all pauses affect the leader and last about as long as one election. The leader is thus
+   * deposed during the pause, and afterwards answers the requests that arrived before it resumed.
    */
   #pause(picked: NodeId): void {
     const { plan, cluster, counters, readers, random } = this.#context;
@@ -284,9 +284,9 @@ export class Nemesis implements Recovery {
 }
 
 /**
- * A corrupted length makes a receiver wait for a frame that never completes, and ignore the peer for up to
- * `peerFrameTimeoutMs`. That is safe, but if the recovery limit is short by comparison, healing must reset the affected
- * connections.
+ * Whether the recovery limit is short compared with `peerFrameTimeoutMs`. A corrupted frame length makes a receiver
+ * wait for a frame that never completes, and ignore the peer for up to `peerFrameTimeoutMs`. That is safe, but with a
+ * short recovery limit, healing must reset the affected connections.
  */
 function isShort(recoveryMs: number): boolean {
   return recoveryMs < 2 * wireLimits.peerFrameTimeoutMs;

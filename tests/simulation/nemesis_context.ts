@@ -33,7 +33,7 @@ export const maxStallMs = 1_500;
 /** Recovery time limit, in election timeouts. After healing, writes must be served again within this time. */
 export const maxRecoveryTimeouts = 10;
 
-/** Which unsynced data survives a power cut. Repeated elements are drawn more often. */
+/** Policies for which unsynced data survives a power cut. A policy that is listed twice is drawn twice as often. */
 export const crashPolicies: readonly CrashPolicy[] = ["none", "all", "prefix", "random", "random"];
 
 /** Draws a way to block links. */

@@ -16,7 +16,9 @@ export class NodePromises {
   readonly votes: Map<Term, NodeId> = new Map();
   /** The latest term in which the node sent a vote. */
   votedTerm: Term = 0;
-  /** The last entry that the node acknowledged to others or counted as durable itself. A log truncation lowers it. */
+  /**
+   * The last entry that the node acknowledged to others, or that it counted as durable. A log truncation moves it back.
+   */
   durable: EntryId = { index: 0, term: 0 };
 }
 
@@ -32,7 +34,7 @@ export interface LogChange {
 export class NodeView {
   /** The member id. It changes when the node gives up its identity and rejoins. */
   readonly id: NodeId;
-  /** The node's name. Like the node's machine, it never changes. */
+  /** The node's name. Unlike the member id, it never changes, and neither does the machine that the node runs on. */
   readonly name: string;
   /** The member id and the incarnation number, for example `n1#2`. */
   readonly label: string;
@@ -40,7 +42,7 @@ export class NodeView {
   readonly state: RaftState;
   /** What the node has promised in this incarnation and in all earlier ones. */
   readonly promises: NodePromises;
-  /** The entries that are certainly durable on its disk. */
+  /** The entries that are certainly durable on the node's disk. */
   readonly disk: DurableRecord;
   /** The node's storage, or null until the node has written something in this incarnation. */
   storage: Pick<Storage, "status"> | null = null;

@@ -40,10 +40,13 @@ export interface Observer {
   beforeStep(raft: Raft, event: CoreEvent): void;
   /** The core has completed the step without throwing. */
   afterStep(raft: Raft, event: CoreEvent): void;
-  /** A core is polled for pending work. Its node is now the one executing, whether or not it has just taken a step. */
+  /**
+   * A core is polled for pending work. Its node is now the running node, even if the core has not just taken a step.
+   */
   asked(raft: Raft): void;
   /**
-   * A node received a lease read. `isAnswered` is true if it answered immediately, false if it must contact a quorum.
+   * A node received a lease read. `isAnswered` is true if the node answered immediately, and false if it must contact a
+   * quorum first.
    */
   readByLease(id: NodeId, isAnswered: boolean): void;
   /** A message is handed to the transport. */

@@ -19,7 +19,7 @@ export function transferLeadership({ cluster, random }: Pick<NemesisContext, "cl
 
 /**
  * Requests a random membership change. Removed nodes keep running. Changes are most dangerous when they fail halfway,
- * so sometimes the leader is cut off at that moment, or receives the next change shortly afterwards.
+ * so sometimes the leader is cut off right after the request, or receives another request shortly afterwards.
  */
 export function changeMembers(context: NemesisContext, recovery: Recovery): void {
   const { random } = context;

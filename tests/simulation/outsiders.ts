@@ -70,15 +70,15 @@ export class Outsiders {
     return outsider.address;
   }
 
-  /** The address of the other cluster's node. The first call starts that node under the given name. */
+  /** Returns the address of the other cluster's node. The first call starts that node under the given name. */
   neighbour(name: string): string {
     this.#neighbour ??= this.#start(name, (address) => ({ peers: { [name]: address } }), null);
     return this.#neighbour.address;
   }
 
   /**
-   * Stops all outsiders except the other cluster's node. Throws a {@link Violation} if one of them has joined a
-   * cluster.
+   * Stops all outsiders except the other cluster's node. Throws a {@link Violation} if one of the stopped outsiders has
+   * joined a cluster.
    */
   stopAll(): void {
     for (const { process, server, address } of this.#strays.splice(0)) {

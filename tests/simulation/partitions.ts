@@ -11,7 +11,7 @@ import type { Recovery } from "./recovery.ts";
 /** A link from one node to another, in one direction. */
 export type Link = readonly [from: NodeId, to: NodeId];
 
-/** Returns all links between a node and others. */
+/** Returns the links between `id` and each of `others`, in both directions. */
 export function around(id: NodeId, others: readonly NodeId[]): Link[] {
   return others.flatMap((other): Link[] => [[id, other], [other, id]]);
 }
@@ -95,7 +95,9 @@ function cutOneWay({ simulation, cluster, workload, counters, random }: NemesisC
   recovery.later(200, 15_000, () => simulation.network.unblock(from, to));
 }
 
-/** Cuts each link in both directions with the same probability, so any topology can result. */
+/**
+ * Cuts random pairs of nodes off from each other. Every pair is equally likely to be cut, so any topology can result.
+ */
 function cutPartially({ simulation, cluster, counters, random }: NemesisContext, recovery: Recovery): void {
   const mode = drawBlockMode(random);
   const share = random.next();

@@ -12,7 +12,7 @@ import type { Execution } from "./invariants/invariant.ts";
 import type { LogChange, NodeView } from "./node_view.ts";
 import type { CoreEvent } from "./observation.ts";
 
-/** Packs a term and an index into one number. Simulated indexes stay far below this bound. */
+/** The multiplier that packs a term and an index into one number. Simulated indexes stay far below this bound. */
 const indexBound = 2 ** 24;
 
 export class RareEvents {

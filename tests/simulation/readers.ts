@@ -2,7 +2,7 @@
  * Readers that bypass the Clerks. A stale read is possible only while a deposed leader is unaware of its successor or a
  * follower lags, and Clerks rarely hit those windows because they follow the leader. These readers therefore query a
  * node's replica directly, as in-process code can, regardless of network faults. They read from all nodes evenly. When
- * a leader may have been deposed because it is cut off or paused, they read from that leader continuously while a rival
+ * a leader is cut off or paused, and so may have been deposed, they read from that leader continuously while a rival
  * client writes through the other nodes.
  *
  * @module
@@ -20,7 +20,7 @@ import type { Workload } from "./workload.ts";
 /** Timeout of a read, in milliseconds. */
 const readTimeoutMs = 2_000;
 
-/** Name of the process of the client that writes while the leader may have been deposed. */
+/** Process name of the rival client, which writes while the leader may have been deposed. */
 const rivalName = "rival";
 
 /** The readers' dependencies. */
@@ -84,7 +84,7 @@ export class Readers {
     });
   }
 
-  /** Writes through all nodes but one, with an attempt timeout of one election timeout. */
+  /** Writes through all nodes except `avoided`. Each attempt times out after one election timeout. */
   #rival(avoided: NodeId, isOver: () => boolean): void {
     const { simulation, plan, cluster, workload } = this.#context;
     const addresses = cluster.addresses.filter((_, position) => cluster.ids[position] !== avoided);

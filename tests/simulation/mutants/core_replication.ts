@@ -64,7 +64,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: "distant-leader-steps-down",
-    origin: "thesis 6.2 counts the time without replies, but the first replies need a round trip (specific to Balsa)",
+    origin: "thesis 6.2: an unanswered leader steps down, yet the first reply takes a round trip (specific to Balsa)",
     file: "raft/core/state.ts",
     find: "graceTicks: this.config.electionTimeoutTicks + this.electionElapsedTicks,",
     replace: "graceTicks: 0,",
@@ -95,7 +95,7 @@ export const replicationMutants: readonly Mutant[] = [
     file: leader,
     find: "if (progress !== undefined && progress.isSending(snapshot)) startSnapshot(state, progress);",
     replace: "if (progress?.pendingSnapshot === null && progress.isSending(snapshot)) startSnapshot(state, progress);",
-    whyItMatters: "a follower waits forever for a snapshot that two newer ones have replaced",
+    whyItMatters: "a follower waits forever for a snapshot that was deleted after two newer snapshots were taken",
     focus: "absences",
   },
   {
@@ -168,11 +168,11 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: "uncommitted-bytes-never-paid-back",
-    origin: "a limit on uncommitted entries must be lifted when they are committed",
+    origin: "entries stop counting towards the limit on uncommitted bytes when they are committed",
     file: leader,
     find: "leadership.uncommittedBytes -= log.bytesBetween(log.commitIndex, reached);",
     replace: "leadership.uncommittedBytes -= 2 * log.bytesBetween(log.commitIndex, reached);",
-    whyItMatters: "a leader refuses everything, or accepts too much",
+    whyItMatters: "a leader refuses all proposals, or accepts too many",
   },
   {
     name: "reminded-of-what-was-sent",

@@ -49,7 +49,7 @@ export const failoverMutants: readonly Mutant[] = [
     file: follower,
     find: `return state.role === "leader" || state.ticksSinceLeader < state.config.electionTimeoutTicks;`,
     replace: `return state.role === "leader" || state.ticksSincePromise < state.config.electionTimeoutTicks;`,
-    whyItMatters: "a single node that loses contact with the leader deposes it",
+    whyItMatters: "the leader is deposed when a single node loses contact with it",
   },
   {
     name: "dead-leader-heard-in-vain",

@@ -63,7 +63,7 @@ export const featureMutants: readonly Mutant[] = [
   },
   {
     name: "lock-released-by-anyone",
-    origin: "Kleppmann 2016: a client that has lost the lock must not take it from the next holder",
+    origin: "Kleppmann 2016: a client that has lost the lock must not release the next holder's lock",
     file: locks,
     find: "if (this.held(name, nowMs)?.token !== token) return notHeld;\n    this.#locks.delete(name);",
     replace: "if (this.held(name, nowMs) === null) return notHeld;\n    this.#locks.delete(name);",

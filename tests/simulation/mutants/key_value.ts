@@ -27,7 +27,7 @@ export const keyValueMutants: readonly Mutant[] = [
     file: "kv/machine/snapshot.ts",
     find: 'counterFrom(deletedVersion, 0, "the highest deleted version")',
     replace: "0 * Number(deletedVersion)",
-    whyItMatters: "a restored replica assigns different versions to new keys than the other replicas",
+    whyItMatters: "a restored replica and the other replicas assign different versions to new keys",
   },
   {
     name: "retry-executed-again",
@@ -84,7 +84,7 @@ export const keyValueMutants: readonly Mutant[] = [
   },
   {
     name: "lowest-serial-of-the-next-batch",
-    origin: "thesis 6.3: the lowest sequence number without a response",
+    origin: "thesis 6.3: each request carries the lowest serial number that has no response yet",
     file: "raft/service/client/client_session.ts",
     find: "return this.#batches[this.#first]?.firstSerial ?? this.#nextSerial;",
     replace: "return this.#batches[this.#first + 1]?.firstSerial ?? this.#nextSerial;",
@@ -150,7 +150,7 @@ export const keyValueMutants: readonly Mutant[] = [
     file: "kv/state/store.ts",
     find: "{ value: kept, version, bytes, hash }",
     replace: "{ value: kept, version: Math.min(version, 1), bytes, hash }",
-    whyItMatters: "a replica that starts from a snapshot returns different versions",
+    whyItMatters: "a replica that starts from a snapshot returns the wrong key versions",
   },
   {
     name: "session-activity-lost-on-restore",
@@ -171,7 +171,7 @@ export const keyValueMutants: readonly Mutant[] = [
   },
   {
     name: "unknown-taken-for-not-done",
-    origin: "protocol.ts: such a command may have been executed, or may still be executed; Redis-Raft 23",
+    origin: "protocol.ts: a command with an unknown outcome may have run, or may still run; Redis-Raft 23",
     knownBug: 14,
     file: client,
     find: 'if (refusal.kind === "unknown") batch.mayHaveRun = true;\n        else for',

@@ -3,7 +3,7 @@
  * mutant again, in seconds instead of minutes. After a change to the sources, the same seed may produce a different
  * run. If that run passes, the usual search follows.
  *
- * `deno task mutants --remember` writes the file.
+ * `deno task mutants --remember` writes these records to `last_catches.json`.
  *
  * @module
  */
@@ -38,7 +38,7 @@ export function parseCatches(text: string): Catches {
     Object.entries(entries).map(([name, { seed, focus }]) => {
       const known = focusNames.find((one) => one === focus);
       if (typeof seed !== "number" || !Number.isSafeInteger(seed) || seed < 0 || known !== focus) {
-        throw new RangeError(`Cannot use the recorded catch of ${name}: ${JSON.stringify({ seed, focus })}`);
+        throw new RangeError(`Invalid recorded catch of ${name}: ${JSON.stringify({ seed, focus })}`);
       }
       return [name, known === undefined ? { seed } : { seed, focus: known }];
     }),

@@ -20,7 +20,7 @@ export const leaseMutants: readonly Mutant[] = [
   },
   {
     name: "lease-kept-alive-after-its-end",
-    origin: "cluster time decides whether a lease has expired, not the order of commands",
+    origin: "cluster time, not the order of commands, decides whether a lease has expired",
     file: leases,
     find: "const lease = this.#alive(id, nowMs);\n    if (lease === null) return false;",
     replace: "const lease = this.#leases.get(id) ?? null;\n    if (lease === null) return false;",
@@ -33,11 +33,11 @@ export const leaseMutants: readonly Mutant[] = [
     file: machine,
     find: "Object.assign(this.#state, restored,",
     replace: "Object.assign(this.#state, restored, { leases: new LeaseTable(this.#options) },",
-    whyItMatters: "a replica that starts from a snapshot refuses leases that the others renew",
+    whyItMatters: "a replica that starts from a snapshot refuses to renew leases that the other replicas renew",
   },
   {
     name: "leases-ended-only-once",
-    origin: "the leader must keep expiring leases, whatever the outcome of its last attempt",
+    origin: "the leader must keep expiring leases, whether or not its last attempt succeeded",
     file: "kv/server/leader_tasks.ts",
     find: "      this.#isProposing = false;\n",
     replace: "",

@@ -26,7 +26,7 @@ const mutants: readonly Mutant[] = [
     file: bootstrap,
     find: "    if (!leadsToFounder) return refused(`its --peers do not lead to ${round.founder}`);\n",
     replace: "",
-    whyItMatters: "a second process with the name of the bootstrapping node forms a cluster with the other nodes",
+    whyItMatters: "a second process that has the bootstrapping node's name forms a cluster with the other nodes",
     focus: "founding",
   },
   {
@@ -106,7 +106,7 @@ const mutants: readonly Mutant[] = [
   },
   {
     name: "former-addresses-forgotten",
-    origin: "flags are outdated as soon as a node moves",
+    origin: "the addresses in command-line flags are outdated as soon as a node moves",
     file: next,
     find: "formerAddresses: formerAddresses.slice(0, maxFormerAddresses) };",
     replace: "formerAddresses: formerAddresses.slice(0, 0) };",
@@ -139,5 +139,5 @@ const mutants: readonly Mutant[] = [
   },
 ];
 
-/** Unless a mutant names another focus, runs in which an operator makes mistakes expose it. */
+/** Mutants that name no focus get the focus "operator", in which an operator makes mistakes. */
 export const memberMutants: readonly Mutant[] = mutants.map((mutant) => ({ focus: "operator", ...mutant }));

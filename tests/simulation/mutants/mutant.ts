@@ -34,8 +34,7 @@ export interface Mutant extends Edit {
   /** The swarm that must catch the bug. Defaults to the single-cluster swarm. */
   readonly swarm?: "shards";
   /**
-   * Checks that must each catch the bug when all other checks are disabled. This proves that each of these checks can
-   * fail.
+   * Names of checks. Each of them must catch the bug when it is the only check enabled, which proves that it can fail.
    */
   readonly provokes?: readonly string[];
 }
@@ -56,7 +55,9 @@ export function locate(source: string, { file, find }: Edit): number {
   if (at < 0) throw new Error(`Cannot patch ${file}: it does not contain ${JSON.stringify(find)}; adapt the mutant`);
   if (source.indexOf(find, at + 1) >= 0) {
     throw new Error(
-      `Cannot patch ${file}: it contains ${JSON.stringify(find)} more than once; include more context`,
+      `Cannot patch ${file}: it contains ${
+        JSON.stringify(find)
+      } more than once; add more context to the mutant's find text`,
     );
   }
   return at;

@@ -87,7 +87,7 @@ export const nodeMutants: readonly Mutant[] = [
     file: driver,
     find: "if (entry.clusterTimeMs > this.#clusterTimeMs) this.#advanceTime(entry.clusterTimeMs);",
     replace: "if (entry.clusterTimeMs > 0) this.#advanceTime(entry.clusterTimeMs);",
-    // The sessions have their own guard, for shards that move.
+    // The session layer has its own guard against time going back, because shards move between groups.
     also: [{
       file: sessions,
       find: "if (clusterTimeMs > this.#clusterTimeMs) this.#clusterTimeMs = clusterTimeMs;",
@@ -106,7 +106,7 @@ export const nodeMutants: readonly Mutant[] = [
   },
   {
     name: "waiter-without-term",
-    origin: "course notes on Raft: index alone does not identify a command; Redis-Raft 23",
+    origin: "course notes on Raft: the log index alone does not identify a command; Redis-Raft 23",
     knownBug: 14,
     file: commands,
     find: `      if (proposedIn < term) {
@@ -140,7 +140,7 @@ export const nodeMutants: readonly Mutant[] = [
   },
   {
     name: "dials-broken-by-each-other",
-    origin: "an attempt that is always restarted too early never completes (specific to Balsa)",
+    origin: "a connection attempt that is always restarted too early never completes (specific to Balsa)",
     file: "raft/wire/peer_link.ts",
     find: "      this.#staleness.next();\n",
     replace: "",

@@ -58,7 +58,7 @@ const mutants: readonly Mutant[] = [
     file: watches,
     find: '    if (isFromCurrentCommand) this.listener?.changed(this.#keys[slot] ?? "", this.#index);\n',
     replace: "",
-    whyItMatters: "a waiting watch silently misses the changes of a command that exceeds the history",
+    whyItMatters: "a waiting watch silently misses changes if one command makes more than the history holds",
   },
   {
     name: "watch-counts-code-units",
@@ -66,7 +66,7 @@ const mutants: readonly Mutant[] = [
     file: watches,
     find: "bytes += utf8Bytes(key) + (entry?.bytes ?? 0) + changeOverheadBytes;",
     replace: "bytes += changeBytes(key, entry);",
-    whyItMatters: "an answer has three times the requested bytes, and exceeds the frame limit",
+    whyItMatters: "an answer is three times as large as requested, and exceeds the frame limit",
     provokes: ["limits"],
   },
   {
@@ -75,7 +75,7 @@ const mutants: readonly Mutant[] = [
     file: watches,
     find: "changes.length === thresholds.answerChanges || ",
     replace: "",
-    whyItMatters: "a client cannot skip an answer with many small changes",
+    whyItMatters: "an answer with many small changes has too many items to be decoded as one CBOR value",
   },
   {
     name: "items-of-answers-not-counted",
@@ -83,7 +83,7 @@ const mutants: readonly Mutant[] = [
     file: "kv/operations/answers.ts",
     find: "return Math.max(bytes, itemBytes * itemsEach * (list.length + 1));",
     replace: "return bytes;",
-    whyItMatters: "a client cannot skip a reply with many pages of small entries",
+    whyItMatters: "a reply with many pages of small entries has too many items to be decoded as one CBOR value",
   },
   {
     name: "table-query-unbounded",
@@ -99,7 +99,7 @@ const mutants: readonly Mutant[] = [
     file: connect,
     find: "key.most + keySuffixBytes",
     replace: "key.most",
-    whyItMatters: "after one write, no range with that key can be read",
+    whyItMatters: "after a write of the longest versionstamped key, no range that contains it can be read",
   },
   {
     name: "longest-key-cannot-be-followed",
@@ -115,7 +115,7 @@ const mutants: readonly Mutant[] = [
     file: "raft/encoding/shape.ts",
     find: "if (/[\\u0100-\\uffff]/.test(text)) {",
     replace: "if (text.length < 0) {",
-    whyItMatters: "putOpenKvEntries silently writes another key",
+    whyItMatters: "putOpenKvEntries silently writes a different key than the one given",
   },
   {
     name: "empty-chunk-begins-a-table",

@@ -69,7 +69,7 @@ const mutants: readonly Mutant[] = [
     file: joining,
     find: `      if (advice !== "") return advice;\n`,
     replace: "",
-    whyItMatters: "a node that lost its disk waits forever on addresses where no node listens",
+    whyItMatters: "a node that lost its disk keeps dialling addresses where no node listens",
   },
   {
     name: "founded-without-the-silent",

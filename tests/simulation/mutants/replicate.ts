@@ -1,6 +1,6 @@
 /**
  * Bugs in the part of `replicate()` that runs each command only once, on the leader. The scenario "replicate" catches
- * them.
+ * these bugs.
  *
  * @module
  */
@@ -64,7 +64,7 @@ export const replicateMutants: readonly Mutant[] = [
       replace:
         'const begin = { kind: "begin", id: this.#newId() } as const;\n    const early = sessions.inner.running?.(false);',
     }, {
-      // The token check waits for the same condition.
+      // The token check also waits until the inherited log is applied, so disable that wait too.
       file: "raft/service/server/access.ts",
       find: "return appliedIndex >= log.last.index || log.termAt(appliedIndex + 1) === currentTerm;",
       replace: "return appliedIndex >= 0 || log.termAt(appliedIndex + 1) === currentTerm;",
@@ -139,7 +139,7 @@ export const replicateMutants: readonly Mutant[] = [
   },
   {
     name: "replicate-split-keeps-all-commands",
-    origin: "the first part of a split request has only its own commands",
+    origin: "the first part of a split request must not contain the commands of the second part",
     file: runs,
     find: "    command: { ...command, commands: command.commands.slice(0, count) } as ClientCommand<Command>,\n",
     replace: "",

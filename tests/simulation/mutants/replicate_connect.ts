@@ -37,12 +37,12 @@ export const connectMutants: readonly Mutant[] = [
   },
   {
     name: "replicate-connect-plain-state-in-one-chunk",
-    origin: "the part of a state outside its ReplicatedMaps is cut into slices, too",
+    origin: "the plain part of a state, outside its ReplicatedMaps, is also sent in slices",
     file: "raft/replicate/state.ts",
     find: "offset: offset + thresholds.bytes }",
     replace: "offset: Infinity }",
     focus: "replicate",
-    whyItMatters: "a large plain state exceeds the limit of a reply, and cannot be loaded",
+    whyItMatters: "a large plain state exceeds the size limit of a reply, and cannot be loaded",
   },
   {
     name: "replicate-connect-answer-unbounded-in-items",
@@ -88,7 +88,7 @@ export const connectMutants: readonly Mutant[] = [
   },
   {
     name: "replicate-connect-reload-when-follower-lags",
-    origin: "a node confirms that it is up to date before it reports an unknown id, and only a read discards the id",
+    origin: "a node reports an id as unknown only when it is up to date, and only a read discards the client's id",
     file: feed,
     find: "query.id === this.#id || !this.#positions.has(query.id) ?",
     replace: "query.id === this.#id ?",
@@ -99,7 +99,7 @@ export const connectMutants: readonly Mutant[] = [
         "        if (answer !== null && this.#isAt(origin)) this.#discardId();\n        // A node may lack an id",
     }],
     focus: "replicate",
-    whyItMatters: "a client that calls, reads and follows keeps reloading the whole state",
+    whyItMatters: "a client keeps reloading the whole state if it follows that state while it calls and reads",
   },
   {
     name: "replicate-connect-earlier-load-counts",

@@ -26,7 +26,7 @@ export function lineOf({ mutant, only, trial: { verdict, tookMs } }: Tried): str
       const seeds = verdict.isAgain ? "as before" : again;
       const missedFocus = mutant.focus === undefined || verdict.isAgain
         ? ""
-        : `  after ${focusSeeds} focused on ${mutant.focus} without a catch`;
+        : `  after ${focusSeeds} seeds focused on ${mutant.focus} missed it`;
       const focus = verdict.focus === undefined ? missedFocus : `  focused on ${verdict.focus}`;
       return `${name} ${verdict.check.padEnd(26)} ${seeds.padStart(10)} ${took}${focus}`;
     }
@@ -81,7 +81,7 @@ export function idleChecks(tried: readonly Tried[]): string[] {
 
 /** Formats the summary of all trials. */
 export function matrix(tried: readonly Tried[]): string {
-  const lines = ["Mutants by the check that caught them"];
+  const lines = ["Mutants, grouped by the check that caught them"];
   for (const [check, names] of caughtBy(tried)) {
     const remark = names.length === 0 && exemptChecks.has(check) ? "(exempt)" : "";
     lines.push(`  ${check.padEnd(26)} ${String(names.length).padStart(3)}  ${names.join(", ")}${remark}`);
@@ -92,7 +92,7 @@ export function matrix(tried: readonly Tried[]): string {
   const median = counts[Math.floor((counts.length - 1) / 2)] ?? 0;
   const others = counts.length === 0
     ? ""
-    : `; seeds the others needed: median ${median}, maximum ${counts.at(-1) ?? 0}`;
+    : `; seeds needed to catch the others: median ${median}, maximum ${counts.at(-1) ?? 0}`;
   lines.push(
     `${caught.length} of ${all.length} mutants caught, ${
       caught.length - counts.length

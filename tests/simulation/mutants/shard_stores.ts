@@ -42,8 +42,7 @@ export const storeMutants: readonly Omit<Mutant, "swarm">[] = [
     file: "kv/shards/server/mover.ts",
     find: "clusterName: clusterNameOf(group), clusterId };",
     replace: "clusterName: clusterNameOf(group) };",
-    whyItMatters:
-      "an old group fetches shards of a rebuilt store, and causes the only copies of those shards to be dropped",
+    whyItMatters: "an old group fetches shards from a rebuilt store, which then drops its only copies of those shards",
   },
   {
     name: "restored-store-names-no-former-one",

@@ -100,7 +100,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
       replace: "    let number = configuration === null ? 0 : configuration.number + 1;\n" +
         "    if (number > 0 && await controller.at(number + 1, { timeoutMs: 4 * askTimeoutMs }) !== null) number++;\n",
     }],
-    whyItMatters: "a group skips the configuration at which it should freeze a shard that another group requests",
+    whyItMatters: "a group skips a configuration, and so never freezes a shard that another group requests",
   },
   {
     name: "dropped-before-it-is-whole",
@@ -177,7 +177,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     file: snapshot,
     find: "    ...[...lost.values()].sort(byName).map(",
     replace: "    ...[...lost.values()].filter(({ shard }) => shard < 0).sort(byName).map(",
-    whyItMatters: "a group that restarts has nothing to give to the new owner",
+    whyItMatters: "a group that restarts no longer has the shard that the new owner must fetch",
   },
   {
     name: "obligations-not-in-the-snapshot",
@@ -281,7 +281,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     file: controller,
     find: "if (options.asksServers === false)",
     replace: "if (options.asksServers !== true)",
-    whyItMatters: "shards are given to another group's server at a wrong address",
+    whyItMatters: "shards are assigned to a wrong address, which belongs to another group's server",
   },
   {
     name: "number-used-again",
@@ -385,7 +385,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     file: group,
     find: 'isGivenUp(configuration, to) ? copy : "another";',
     replace: "isGivenUp(configuration, to) ? copy : copy;",
-    whyItMatters: "a group with a configuration that the controller has lost fetches another group's shard",
+    whyItMatters: "a group fetches another group's shard, based on a configuration that the controller has lost",
   },
   {
     name: "forgotten-group-serves-on",

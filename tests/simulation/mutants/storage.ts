@@ -91,7 +91,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: "checksums-not-compared",
-    origin: "a torn write holds whatever was there before",
+    origin: "after a torn write, part of the range still holds its previous contents",
     file: "raft/storage/record.ts",
     find: "if (crc32(bytes.subarray(offset + 4, end)) !== checksum) {",
     replace: "if (checksum === 0) {",
@@ -141,7 +141,7 @@ export const storageMutants: readonly Mutant[] = [
     file: directory,
     find: "return { snapshot, suffix: [], replaced: true };",
     replace: "return { snapshot, suffix: [], replaced: false };",
-    whyItMatters: "a crash between writing the snapshot and resetting the log leaves them inconsistent",
+    whyItMatters: "a crash between writing the snapshot and resetting the log leaves the two inconsistent",
   },
   {
     name: "refused-batch-not-cut-off",

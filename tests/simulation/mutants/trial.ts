@@ -9,7 +9,7 @@ import { editsOf, type Mutant } from "./mutant.ts";
 import type { ScratchCopy } from "./scratch_copy.ts";
 import type { SwarmSettings } from "../swarm_runner.ts";
 
-/** Number of seeds in the first swarm that is run for a mutant, and the maximum number of seeds in a later swarm. */
+/** Number of seeds in a mutant's first swarm, and the maximum number of seeds in each of its later swarms. */
 const firstSwarmSeeds = 10;
 const maxSwarmSeeds = 40;
 
@@ -45,7 +45,7 @@ export interface Budget {
 
 /** The outcome of a trial. */
 export type Verdict =
-  /** A check failed on the last of `seeds` seeds. `focus` is the focus of those runs. */
+  /** A check failed. `seeds` seeds were run, and the last of them failed. `focus` is the focus of those runs. */
   | {
     readonly kind: "caught";
     readonly check: string;

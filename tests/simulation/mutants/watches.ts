@@ -14,7 +14,7 @@ export const watchMutants: readonly Mutant[] = [
     file: history,
     find: "index: Math.max(from.index, this.#index + 1), offset: 0, isAll: true };",
     replace: "index: Math.max(from.index, this.#index + 2), offset: 0, isAll: true };",
-    whyItMatters: "a change is never reported, without an error",
+    whyItMatters: "a watch silently skips a change",
     focus: "features",
     provokes: ["watch"],
   },

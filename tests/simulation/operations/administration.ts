@@ -1,5 +1,6 @@
 /**
- * Generators for exports, backups, the status and tokens. Exports, backups and the status have their own timeouts.
+ * Generators for exports, backups, the status and tokens. Exports, backups and status requests can time out, although
+ * the client itself sets no timeout.
  *
  * @module
  */
@@ -35,7 +36,7 @@ export async function addToken(addresses: readonly string[], connection: Connect
     sendsTokenCommands: true,
   });
   const { problem } = await client.execute({ kind: "add", ...token, hash: presentedToken(text).hash });
-  expectSame(problem, null, `the problem of the token ${token.name}`, "access");
+  expectSame(problem, null, `the error from adding the token ${token.name}`, "access");
   return text;
 }
 
@@ -98,11 +99,19 @@ export async function status(client: Client): Promise<void> {
   const { addresses } = client.world;
   await using clerk = new Clerk(addresses, client.connection);
   const at = client.random.integer(addresses.length);
-  await client.call(() => clerk.status(addresses[at] ?? ""), ({ id }) => expectSame(id, `n${at + 1}`, "the node"), [
-    "timeout",
-  ]);
+  await client.call(
+    () => clerk.status(addresses[at] ?? ""),
+    ({ id }) => expectSame(id, `n${at + 1}`, "the node's id"),
+    [
+      "timeout",
+    ],
+  );
   await clerk.close();
-  expectSame(await clerk.put(client.prefix, "closed").catch(codeOf), "closed", "the failure of a closed Clerk");
+  expectSame(
+    await clerk.put(client.prefix, "closed").catch(codeOf),
+    "closed",
+    "the error code of a put on a closed Clerk",
+  );
 }
 
 /** Tests `TokensClient`: adds a read-only token, uses it and removes it. */

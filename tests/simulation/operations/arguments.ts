@@ -10,7 +10,7 @@ import type { Value } from "../../../kv/values.ts";
 import { utf8Bytes } from "../../../raft/encoding/fields.ts";
 import type { SeededRandom } from "../../../raft/testing/mod.ts";
 
-/** The clients' prefixes. No prefix starts with another one, and they are adjacent in key order. */
+/** The clients' prefixes. No prefix starts with another one, and the prefixes are adjacent in key order. */
 export const prefixes: readonly string[] = ["app/", "app0", "team📁", "team📂", "z\ud7ff", "z\uffff"];
 
 const names = [
@@ -63,12 +63,15 @@ export class Arguments {
     return refusal;
   }
 
-  /** Notes that the next call must be refused. The client validates arguments before a server checks the token. */
+  /**
+   * Records that the next call must be refused. "invalid" takes precedence, because the client validates arguments
+   * before a server checks the token.
+   */
   expectRefusal(refusal: Refusal): void {
     if (this.#refusal !== "invalid") this.#refusal = refusal;
   }
 
-  /** Notes that the next call needs a token without a prefix. */
+  /** Records that the next call needs a token that is not restricted to a prefix. */
   needsAllKeys(): void {
     if (this.#isRestricted) this.expectRefusal("forbidden");
   }

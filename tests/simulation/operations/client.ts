@@ -107,7 +107,10 @@ export class Client {
       this.answered++;
     }
     if (refusal === null) return await check(found);
-    throw new Violation(refusal === "forbidden" ? "access" : "limits", `a call succeeded that is ${refusal}`);
+    throw new Violation(
+      refusal === "forbidden" ? "access" : "limits",
+      `a call succeeded, but should have been refused as ${refusal}`,
+    );
   }
 
   /**
@@ -142,7 +145,10 @@ export class Client {
   expectVisible(keys: readonly string[]): void {
     const foreign = this.isRestricted ? keys.find((key) => !key.startsWith(this.prefix)) : undefined;
     if (foreign === undefined) return;
-    throw new Violation("access", `a token for ${this.prefix} has seen ${JSON.stringify(truncate(foreign, 40))}`);
+    throw new Violation(
+      "access",
+      `a client limited to ${this.prefix} has seen ${JSON.stringify(truncate(foreign, 40))}`,
+    );
   }
 }
 

@@ -28,12 +28,12 @@ export class Cluster {
     this.addresses = this.names.map((_, at) => `127.0.0.1:${7001 + at}`);
     this.#maxRaftState = this.#random.pick([20_000, 100_000, 4_000_000]);
     simulation.network.intercept(({ kind, from, bytes }) => {
-      // A shorter frame cannot have too many items.
+      // A frame of at most `maxItems` bytes cannot have too many items.
       if (kind !== "reply" || bytes.length <= maxItems) return null;
       try {
         decodeCbor(bytes.subarray(4));
       } catch (error) {
-        simulation.scheduler.fail(new Violation("limits", `${from} sent a reply that cannot be skipped: ${error}`));
+        simulation.scheduler.fail(new Violation("limits", `${from} sent a reply that is not one CBOR value: ${error}`));
       }
       return null;
     });

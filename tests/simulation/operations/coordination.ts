@@ -1,6 +1,6 @@
 /**
- * Generators for leases, locks, elections and barriers. Names are private to a client, and only {@link expiry} lets
- * anything expire, so all results are known. The workloads in `features/` test contention.
+ * Generators for leases, locks, elections and barriers. Each client uses its own names, and only {@link expiry} lets
+ * anything expire, so all results are predictable. Contention is tested by the workloads in `features/`.
  *
  * @module
  */
@@ -39,7 +39,9 @@ export function revokeLease(client: Client): Promise<void> {
   return client.write({ kind: "revokeLease", lease }, () => client.clerk.revokeLease(lease));
 }
 
-/** Checks the client's leases among `found` against the model's leases that `isWanted` selects. */
+/**
+ * Compares the client's leases in `found` with the model's leases. Only model leases that pass `isWanted` are expected.
+ */
 function checkLeases({ model }: Client, found: readonly LeaseState[], isWanted: (lease: number) => boolean): void {
   const keysOf = (id: number): number =>
     model.keys({ prefix: "" }).filter((key) => model.entry(key)?.lease === id).length;
@@ -83,7 +85,7 @@ export function heldLease(client: Client): Promise<void> {
   });
 }
 
-/** Lets several leases with keys, and a lock, expire at about the same time. */
+/** Lets a lock and several leases with attached keys expire at about the same time. */
 export async function expiry(client: Client): Promise<void> {
   const { args, clerk, model, service } = client;
   await clerk.acquireLock(client.prefix + client.unique(), minLeaseMs);
@@ -93,7 +95,7 @@ export async function expiry(client: Client): Promise<void> {
     const prefix = client.prefix + client.unique();
     const put = (lease: number, at: number): Promise<unknown> => clerk.put(prefix + at, "", { lease }).catch(codeOf);
     for (const code of await Promise.all([...leases, ...leases].map(put))) {
-      if (code !== undefined) expectSame(code, "unknownLease", "the failure of a put with a lease", "lease");
+      if (code !== undefined) expectSame(code, "unknownLease", "the error code of a put with a lease", "lease");
     }
     // The leader proposes this automatically. It is harmless when a client sends it.
     await service.execute({ kind: "expireLeases" });
@@ -118,7 +120,7 @@ export function lockCalls(client: Client): Promise<void> {
       await clerk.lockState(name),
     ];
     const expected = ["held", token, false, true, false, true, { token: 0, remainingMs: 0 }];
-    expectSame(found, expected, "the life of a lock", "mutual-exclusion");
+    expectSame(found, expected, "the list of results of the lock calls", "mutual-exclusion");
   });
 }
 
@@ -149,7 +151,7 @@ export function lock(client: Client): Promise<void> {
     const found = [await lock.tryAcquire(), await first.release()];
     await using second = await lock.tryAcquire();
     found.push((second?.token ?? 0) > first.token);
-    expectSame(found, [null, true, true], "the life of a lock", "mutual-exclusion");
+    expectSame(found, [null, true, true], "the list of results of the lock calls", "mutual-exclusion");
   });
 }
 
@@ -171,7 +173,7 @@ export function election(client: Client): Promise<void> {
       await election.leader(),
       await election.lead((lead) => lead.token > token),
     ];
-    expectSame(found, [true, null, true], "the end of a leadership", "mutual-exclusion");
+    expectSame(found, [true, null, true], "the list of results of resign, leader and lead", "mutual-exclusion");
   });
 }
 

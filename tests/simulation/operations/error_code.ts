@@ -1,5 +1,5 @@
 /**
- * Maps the errors of a Clerk, a protocol client and a view to a common set of codes.
+ * Maps the errors of a Clerk, of a protocol client and of `fetchView` to a common set of codes.
  *
  * @module
  */

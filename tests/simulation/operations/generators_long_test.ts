@@ -1,6 +1,6 @@
 /**
- * The generators do what their tables claim: the first seeds call every method, and servers receive every operation and
- * query.
+ * Checks that the generators do what their tables claim: the runs of the first few seeds call every method, and the
+ * servers receive every operation and query.
  */
 import { assertEquals } from "@std/assert";
 import { operations } from "../../../kv/operations/mod.ts";
@@ -8,7 +8,7 @@ import { queries } from "../../../kv/operations/queries.ts";
 import { runOperations } from "./operations.ts";
 import { publicMethods } from "./public_methods.ts";
 
-/** Calls `onReturn` with the result of each call of a method that `owner` has or inherits. */
+/** Wraps the method `key`, which `owner` has or inherits, so that the result of each call is passed to `onReturn`. */
 function spy(owner: object, key: string | symbol, onReturn: (result: unknown) => void): Disposable {
   const own = Object.getOwnPropertyDescriptor(owner, key);
   const original = Reflect.get(owner, key);

@@ -13,10 +13,10 @@ import { codeOf } from "./error_code.ts";
 
 /** The prefix that the impatient client's token covers. */
 export const impatientPrefix = "impatient/";
-/** The prefix of the writes that this token does not cover. */
+/** The prefix of the keys that this token does not cover. */
 const outsidePrefix = "impatient?";
 
-/** Each of these writes stores "1" in a missing key. */
+/** Each of these writes stores "1" if the key does not exist yet. */
 const writes: readonly ((clerk: Clerk, key: string, options: CallOptions) => Promise<unknown>)[] = [
   (clerk, key, options) => clerk.append(key, "1", options),
   (clerk, key, options) => clerk.increment(key, 1, options),
@@ -57,7 +57,9 @@ export class ImpatientClient {
     }
   }
 
-  /** Checks the entries of a state that was read after the writes to the `acknowledged` keys had completed. */
+  /**
+   * Checks the entries of the store. They must have been read after the writes to the `acknowledged` keys completed.
+   */
   check(entries: readonly RangeEntry[], acknowledged: readonly string[]): void {
     const values = new Map(entries.map(({ key, value }) => [key, value]));
     const fail = (message: string): never => {

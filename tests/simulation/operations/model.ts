@@ -59,7 +59,7 @@ export function expectSame(actual: unknown, expected: unknown, what: string, che
 export class Model {
   /** The ids of the client's live leases. */
   readonly leases = new Set<number>();
-  /** The client's keys of `Deno.openKv` that never expire. */
+  /** The client's non-expiring keys in the `Deno.openKv` table. */
   readonly table = new Map<string, Uint8Array>();
   /** All changes so far. An operation changes a key at most once. */
   readonly changes: Change[] = [];
@@ -101,7 +101,10 @@ export class Model {
     const what = `the version of ${JSON.stringify(truncate(key, 20))}`;
     if (entry === undefined || entry.isExact) return expectSame(version, entry?.version ?? 0, what);
     if (version < entry.version) {
-      throw new Violation("key-versions", `${what} is ${version}, but it has had versions up to ${entry.version - 1}`);
+      throw new Violation(
+        "key-versions",
+        `${what} is ${version}, but the key has had versions up to ${entry.version - 1}`,
+      );
     }
     entry.version = version;
     entry.isExact = true;

@@ -1,5 +1,5 @@
 /**
- * Generators for the table of `Deno.openKv`. Only tokens without a prefix may use it.
+ * Generators for the `Deno.openKv` table. A token that is restricted to a prefix may not use this table.
  *
  * @module
  */
@@ -43,7 +43,7 @@ export function putOpenKvEntries(client: Client): Promise<void> {
     return { key, data: args.bytes(), encoding: "bytes", expiresAtMs };
   });
   if (random.chance(0.1)) {
-    // Such a key is not a sequence of bytes.
+    // Neither key is a byte string: each has a character above U+00FF.
     entries.push({ key: random.pick(["€", "\ud83d"]), data: args.bytes(), encoding: "bytes", expiresAtMs: 0 });
     args.expectRefusal("invalid");
   }
@@ -71,8 +71,8 @@ export function connectWrite(client: Client): Promise<void> {
 }
 
 /**
- * Tests the query `connect`, both directly and through the gateway. The gateway also reads the values that an answer
- * leaves out.
+ * Tests the query `connect`, both directly and through the gateway. If the answer leaves out values, the gateway
+ * fetches them with further reads.
  */
 export function connectQuery(client: Client): Promise<void> {
   const { args, random, service } = client;

@@ -62,7 +62,7 @@ class Operations implements Scenario {
   async live(): Promise<void> {
     const cluster = this.#cluster;
     cluster.heal();
-    const { admin, impatientToken } = await this.#within("the tokens", this.#connect());
+    const { admin, impatientToken } = await this.#within("creating the tokens", this.#connect());
     const calls = Promise.all([
       ...[...this.#clients.keys()].map((client) => this.#work(client)),
       this.#impatient.run(cluster.addresses, impatientToken, () => this.#isOver),
@@ -138,7 +138,12 @@ class Operations implements Scenario {
       if (statuses.length < this.names.length || new Set(statuses.map(({ lastApplied }) => lastApplied)).size > 1) {
         continue;
       }
-      return expectSame(new Set(statuses.map(({ hash }) => hash)).size, 1, "the number of states", "convergence");
+      return expectSame(
+        new Set(statuses.map(({ hash }) => hash)).size,
+        1,
+        "the number of distinct replica states",
+        "convergence",
+      );
     }
   }
 

@@ -53,7 +53,8 @@ function get(client: Client, read: (key: string) => Promise<ReadResult>): Promis
 }
 
 /**
- * Reads a key as one type. `convert` returns what the call must return, or undefined if it must fail with "wrongType".
+ * Reads a key with a getter for one value type. Given the model's value, `convert` returns the expected result, or
+ * undefined if the call must fail with "wrongType".
  */
 function getAs(
   client: Client,

@@ -48,7 +48,7 @@ async function consume(client: Client, watch: Watch, selection: WatchSelection, 
       .map((key) => [key, model.entry(key)?.value ?? null]);
   const [firstChange, firstIndex] = [model.changes.length, await watch.started];
   let mirror = new Map<string, Value | null>(state());
-  /** Null once a snapshot has replaced some changes. */
+  /** The changes seen so far. Becomes null once the watch has sent a snapshot in place of some changes. */
   let changes: Change[] | null = [];
   const versions = new Map<string, number>();
   for await (const event of watch) {
@@ -177,8 +177,8 @@ export async function watchQuery(client: Client): Promise<void> {
 }
 
 /**
- * Requests more changes than the CBOR item limit of a reply allows, and then too many pages in one batch. `Cluster`
- * checks the replies.
+ * Requests more changes than fit within the CBOR item limit of one reply. Then requests, in one batch, more range pages
+ * than fit within that limit. `Cluster` checks the replies.
  */
 export async function largestReplies(client: Client): Promise<void> {
   const { model, clerk } = client;

@@ -1,6 +1,6 @@
 /**
- * Programs that keep running while their cluster is replaced. Each writes, follows a key, and may hold a lock and a
- * lease.
+ * Programs that keep running while their cluster is replaced. Each program writes keys, follows one key, and may hold a
+ * lock and a lease.
  *
  * @module
  */
@@ -11,8 +11,8 @@ import { RpcClient } from "../../../raft/wire/rpc_client.ts";
 import { Violation } from "../violation.ts";
 
 /**
- * Lease duration in milliseconds. A lease is renewed after a third of this time, and lasts longer than it takes to
- * replace the cluster.
+ * Lease duration in milliseconds. It is longer than the time needed to replace the cluster. A lease is renewed after a
+ * third of this duration.
  */
 export const leaseMs = 9_000;
 
@@ -21,14 +21,15 @@ export class Program {
   readonly name: string;
   readonly clerk: Clerk;
   /**
-   * Whether the program ignores cluster ids, as the clients of release 13b5482 do once all their servers are replaced.
+   * Whether the program ignores cluster ids. Clients of release 13b5482 behave like this once all their servers have
+   * been replaced.
    */
   readonly isLegacy: boolean;
   lock: HeldLock | null = null;
   lease: HeldLease | null = null;
   /** The last value of the followed key. */
   followed = "";
-  /** The error that ended the plain watch; null while the watch is running. */
+  /** The error that ended the watch started by `Clerk.watch`; null while that watch is running. */
   watchError: unknown = null;
   readonly #simulation: Simulation;
 

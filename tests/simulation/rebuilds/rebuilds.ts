@@ -1,8 +1,8 @@
 /**
- * A cluster is repeatedly replaced at the same addresses while its clients keep running. Each time it is rebuilt from
- * scratch, restored from the same backup, or recovered from the same copy of a directory. No identifier from one
- * cluster may work in another: no acknowledged write is lost, no lock or lease has two holders, and no watch continues
- * unaware of the change.
+ * A cluster is repeatedly replaced by a new cluster at the same addresses while its clients keep running. The new
+ * cluster is rebuilt from scratch, restored from a backup, or recovered from a copy of a directory. All replacements in
+ * a run use the same backup or copy. No identifier from one cluster may work in another: no acknowledged write is lost,
+ * no lock or lease has two holders, and no watch continues without noticing the replacement.
  *
  * @module
  */
@@ -124,7 +124,7 @@ class Rebuilds implements Scenario {
     for (const id of [lock?.token, lease?.id].filter((id) => id !== undefined)) {
       const highest = Math.max(0, ...this.#issued);
       if (id <= highest) {
-        throw new Violation("clusters", `${name} got the id ${id}, after an earlier one got ${highest}`);
+        throw new Violation("clusters", `${name} got the id ${id}, after an earlier program got ${highest}`);
       }
       this.#issued.add(id);
     }
@@ -135,7 +135,7 @@ class Rebuilds implements Scenario {
     if (holders.length > 1) throw new Violation("mutual-exclusion", `${holders.join(" and ")} hold the lock`);
     const leases = this.#programs.flatMap(({ lease }) => lease?.isHeld ? [lease.id] : []);
     if (new Set(leases).size < leases.length) {
-      throw new Violation("lease", `two programs hold one of ${leases.join(", ")}`);
+      throw new Violation("lease", `two programs hold the same lease; the held leases are ${leases.join(", ")}`);
     }
   }
 
@@ -143,7 +143,7 @@ class Rebuilds implements Scenario {
     for (const [started, { name, isLegacy, followed, watchError }] of this.#programs.entries()) {
       if (isLegacy) continue;
       if (followed !== `of cluster ${generation}`) {
-        throw new Violation("watch", `in cluster ${generation}, ${name} still follows the value "${followed}"`);
+        throw new Violation("watch", `in cluster ${generation}, ${name} still sees the old value "${followed}"`);
       }
       if (started < generation !== watchError instanceof CompactedError) {
         throw new Violation("watch", `in cluster ${generation}, the watch of ${name} has the error ${watchError}`);
@@ -151,13 +151,15 @@ class Rebuilds implements Scenario {
     }
   }
 
-  /** Lets the cluster execute a put of each program, and drops the replies. The cluster must be stopped next. */
+  /**
+   * Lets the cluster execute one put from each program, and drops the replies. The caller must stop the cluster next.
+   */
   async #loseReplies(generation: number): Promise<void> {
     const { network } = this.simulation;
     const links = this.#programs.flatMap(({ name }) => this.names.map((node) => [node, name] as const));
     for (const [node, name] of links) network.block(node, name);
-    // A legacy client may find its own session in the backup. Its call then runs once in each history, which is also
-    // correct.
+    // A legacy client may find its own session in the backup. Its call then runs once in the old cluster and once in
+    // the new one, which is also correct. Such clients are therefore left out.
     const programs = this.#programs.filter(({ isLegacy }) => !isLegacy || this.#kind === "rebuilt");
     this.#inFlight = programs.map((program) => {
       const key = `in flight/${generation}/${program.name}`;
