@@ -9,8 +9,8 @@
  *   +--timer--- waiting <-----------------------+        waiting --peer connects to us--> dialling (restarts a stale dial)
  * ```
  *
- * Connectivity may be asymmetric, so that the peer can reach this node but this node cannot reach the peer. As long as
- * the peer's messages arrive, the backoff stays short, because a leader that gets no replies steps down.
+ * Connectivity may be asymmetric: the peer can reach this node, but this node cannot reach the peer. As long as the
+ * peer's messages arrive, the backoff stays short, because a leader that gets no replies steps down.
  *
  * @module
  */
@@ -73,7 +73,7 @@ type LinkState =
     readonly timer: Timer;
     /** When the backoff started, in monotonic milliseconds. */
     readonly sinceMs: number;
-    /** The dialled address if nothing listens there, otherwise null. */
+    /** The dialled address if nothing listens at that address, otherwise null. */
     readonly closedPort: string | null;
   }
   | { readonly kind: "stopped" };
@@ -101,7 +101,7 @@ const idleMs = 5_000;
 export class PeerLink {
   readonly #options: PeerLinkOptions;
   #state: LinkState = { kind: "idle" };
-  /** The backoff after a dial that failed or whose connection closed immediately. */
+  /** The backoff after a dial fails, or after a new connection closes immediately. */
   readonly #backoff: Backoff;
   /** How many of the {@link immediateRedials} are left. */
   #immediateRedials = 0;
@@ -117,7 +117,7 @@ export class PeerLink {
   /** Index of the current or most recently dialled address. */
   #addressIndex = 0;
   /**
-   * Whether the next dial gets twice the timeout. This alternates after each unanswered dial, because a lost packet
+   * Whether the next dial gets twice the timeout. The flag is toggled after each unanswered dial, because a lost packet
    * calls for a quick retry, while a peer on another continent needs more time.
    */
   #usesLongTimeout = false;
@@ -177,7 +177,7 @@ export class PeerLink {
 
   /**
    * Dials immediately, because the peer has connected to this node and is therefore reachable again. Also restarts a
-   * stale dial, whose packets may have been lost. The operating system would take seconds to retransmit them.
+   * stale dial, because its packets may have been lost and the operating system would take seconds to retransmit them.
    */
   noteAlive(): void {
     const state = this.#state;
@@ -231,7 +231,7 @@ export class PeerLink {
     }
   }
 
-  /** Dials, and sends the frames in `waiting` first. */
+  /** Dials, and sends the frames in `waiting` as soon as the connection is open. */
   #dial(waiting: readonly Uint8Array[]): void {
     const queue: Uint8Array[] = [];
     const attempt = new AbortController();
@@ -269,7 +269,8 @@ export class PeerLink {
     this.#failing = null;
     this.#staleness.reset();
     connection.open(diallerTerms("peer", limits), {
-      // The peer sends its Raft messages on the connection that it opened. On this connection it sends only pings.
+      // The peer sends its Raft messages on the connection that it opened. On this node's outgoing connection, the peer
+      // sends only pings.
       frame: (item) => {
         const number = numberOfPing(item);
         if (number !== null && outbox !== null) outbox.answered(number);

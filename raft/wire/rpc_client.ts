@@ -38,11 +38,11 @@ interface RpcClientOptions {
   readonly signal?: AbortSignal | undefined;
   /** Limits that differ from {@link wireLimits}. */
   readonly limits?: Partial<WireLimits>;
-  /** Called once when the connection has closed, after the callbacks of all calls. */
+  /** Called once when the connection has closed, after the callbacks of all pending calls have run. */
   readonly onClosed?: (reason: string) => void;
 }
 
-/** Connecting to a server failed. No request was sent. */
+/** The error for a failed attempt to connect to a server. No request was sent. */
 export class RpcConnectError extends Error {
   override readonly name = "RpcConnectError";
   /**
@@ -95,7 +95,7 @@ export class RpcClient {
     connection.unref();
   }
 
-  /** Connects. Rejects with {@link RpcConnectError}, or with the signal's reason when it is aborted. */
+  /** Connects. Rejects with {@link RpcConnectError}, or with the signal's reason if the signal aborts. */
   static async connect(network: Network, address: string, options: RpcClientOptions): Promise<RpcClient> {
     const { clock, clusterName = "", token, nodeId = "", timeoutMs, signal, onClosed } = options;
     const limits = { ...wireLimits, ...options.limits };
@@ -123,9 +123,9 @@ export class RpcClient {
 
   /**
    * Sends a request. `callback` is called once, and never before this method returns. The returned function cancels the
-   * callback, but the server may still execute the request. `readBody` decodes the reply's body. By default it accepts
-   * any CBOR value. The connection does not keep the process alive, so the caller must run a timer while it waits for
-   * the reply.
+   * callback, but the server may still execute the request. `readBody` decodes the reply's body, and by default accepts
+   * any CBOR value. The connection does not keep the process alive, so the caller must keep a timer pending while it
+   * waits for the reply.
    */
   call(body: CborValue | BodyWriter, callback: (outcome: RpcOutcome) => void): () => void;
   call<Body>(

@@ -2,10 +2,10 @@
  * The server side of RPC connections: passes requests to a handler and sends its replies. `rpc.ts` describes the frames.
  *
  * A client consumes server memory for its requests in flight and for replies that it has not read. The server bounds
- * both with backpressure, by no longer reading requests. Once a few megabytes of replies are queued, further replies
- * are queued as values instead of encoded bytes. This saves memory, because the state machine holds most of those
- * values anyway. A request counts as in flight until its reply is encoded. If the client reads nothing for too long,
- * the server closes the connection (see `limits.ts`).
+ * both with backpressure: it stops reading requests. Once a few megabytes of replies are queued, further replies are
+ * queued as values instead of encoded bytes. This saves memory, because the state machine holds most of those values
+ * anyway. A request counts as in flight until its reply is encoded. If the client reads nothing for too long, the
+ * server closes the connection (see `limits.ts`).
  *
  * @module
  */
@@ -22,8 +22,8 @@ import { type BodyReader, type BodyWriter, decodeCall, encodeCall } from "./rpc.
 export type { Caller } from "./hello.ts";
 
 /**
- * Handles a request and calls `respond` once, now or later. Further calls, or calls after the connection has closed, do
- * nothing. If the handler or the reply's writer throws, only this request fails; see
+ * Handles a request and calls `respond` once, now or later. `respond` does nothing if it is called again or after the
+ * connection has closed. If the handler or the reply's writer throws, only this request fails; see
  * {@link RpcServerOptions.onFailure}.
  *
  * Calling `hold` before `respond` marks the request as waiting for an event. A held request does not count toward the
@@ -71,7 +71,7 @@ export interface RpcServerOptions<Request> {
 /** Maximum length of {@link RequestFailure.message}, in UTF-16 code units. */
 const maxFailureLength = 1000;
 
-/** Returns a reply that fails its request with `error`, as if the handler had thrown it. */
+/** Returns a reply that makes the request fail with `error`, as if the handler had thrown that error. */
 export function failWith(error: unknown): BodyWriter {
   return () => {
     throw error;
@@ -166,7 +166,7 @@ class ServedClient<Request> implements RpcServerConnection {
   #waiting: WaitingReply<Request>[] = [];
   readonly #recentIds = new RecentIds();
   #isPaused = false;
-  /** The timer for {@link #drain}. It is set while `#waiting` has replies. */
+  /** The timer for {@link #drain}. It runs while `#waiting` is not empty. */
   #drainTimer: Timer | null = null;
   #queuedAtLastDrain = 0;
   #lastProgressMs = 0;
@@ -312,8 +312,8 @@ class ServedClient<Request> implements RpcServerConnection {
   }
 
   /**
-   * Stops reading when a limit is reached, and resumes below three quarters of the limit. The gap avoids pausing and
-   * resuming for every request.
+   * Stops reading when a limit is reached, and resumes when usage falls below three quarters of the limit. The gap
+   * between the two thresholds avoids pausing and resuming for every request.
    */
   #updatePaused(): void {
     const { maxInflightRequests, maxInflightBytes } = this.#limits;

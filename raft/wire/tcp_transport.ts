@@ -1,6 +1,6 @@
 /**
- * The {@link Transport} of a real node. It sends on one {@link PeerLink} to each member, and receives on the connections that
- * members opened.
+ * The {@link Transport} of a real node. It sends to each member through a separate {@link PeerLink}, and receives on
+ * the connections that the members have opened.
  *
  * A node replies to every member of its cluster, even to a member that it does not know yet. While the node was down, a
  * majority may have added a member that has since become the leader. The node reaches such a member at the address in
@@ -8,9 +8,9 @@
  *
  * A member's process is assumed dead when it has cleanly closed its connection to this node and nothing listens at its
  * address. Neither condition suffices alone, because a node closes connections for many reasons, and a proxy may refuse
- * a dial. A firewall or a lost route does not close connections cleanly, but resets them or goes silent. An unknown
- * proxy can still cause both conditions. For this reason, a process that was wrongly assumed dead once is never assumed
- * dead again.
+ * a dial. A firewall or a lost route does not close connections cleanly: the connections are reset or go silent. A
+ * proxy that this node does not know about can still cause both conditions. For this reason, a process that was wrongly
+ * assumed dead once is never assumed dead again.
  *
  * @module
  */
@@ -75,7 +75,9 @@ export class TcpTransport implements Transport {
   readonly #links = new Map<NodeId, { readonly link: PeerLink; readonly addresses: readonly string[] }>();
   /** The newest connection from each member. */
   readonly #inbound = new Map<NodeId, Inbound>();
-  /** The hello of each member that has cleanly closed its connection. It is removed when the member reconnects. */
+  /**
+   * The hello of each member that has cleanly closed its connection. An entry is removed when its member reconnects.
+   */
   readonly #finished = new Map<NodeId, Hello>();
   /** For each member, the `run` number of the process that was most recently assumed dead. */
   readonly #dead = new Map<NodeId, number>();
@@ -89,7 +91,7 @@ export class TcpTransport implements Transport {
     this.#limits = { ...wireLimits, ...options.limits };
   }
 
-  /** Starts delivering. Messages that arrived earlier are lost. */
+  /** Starts delivering messages. Messages that arrived earlier are lost. */
   start(deliver: (message: PeerMessage) => void, gone?: (peer: NodeId) => void): void {
     this.#deliver = deliver;
     this.#onGone = gone ?? null;

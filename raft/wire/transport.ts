@@ -13,7 +13,10 @@ export interface Transport extends AsyncDisposable {
    * exited, it calls `gone`. This detection is optional and may have false positives.
    */
   start(deliver: (message: PeerMessage) => void, gone?: (peer: NodeId) => void): void;
-  /** Queues a message to `message.to`. Drops it if that node is unknown or unreachable, or if its queue is full. */
+  /**
+   * Queues a message for `message.to`. Drops the message if that node is unknown or unreachable, or if the send queue
+   * for that node is full.
+   */
   send(message: PeerMessage): void;
   /** Closes all connections. */
   [Symbol.asyncDispose](): Promise<void>;

@@ -24,7 +24,7 @@ export const connectCommand: Command<Output> = {
     "Let programs on this machine use the cluster through Deno.openKv, until Ctrl-C or until the given program exits.",
   options: [
     ["--servers <addresses:string>", "Addresses of the nodes: HOST:PORT,HOST:PORT,…", { required: true }],
-    ["--listen <address:string>", "HOST:PORT that programs connect to", { default: "127.0.0.1:4512" }],
+    ["--listen <address:string>", "HOST:PORT to listen on for programs", { default: "127.0.0.1:4512" }],
     ["--cluster <name:string>", "The cluster's name; nodes of another cluster refuse the call"],
   ],
   examples: [[
@@ -49,8 +49,8 @@ async function run(output: Output, flags: Flags, words: readonly string[]): Prom
   }
   if (accessToken === "" && !/^(?:localhost|::1|127(?:\.\d{1,3}){3})$/.test(address.host)) {
     throw new UsageError(
-      `Cannot listen on ${listen}: other machines could read and write; ` +
-        "set DENO_KV_ACCESS_TOKEN, here and for the programs, or listen on 127.0.0.1",
+      `Cannot listen on ${listen}: other machines could read and write the database; ` +
+        "set DENO_KV_ACCESS_TOKEN for this command and for the programs, or listen on 127.0.0.1",
     );
   }
   await using gateway = new ConnectDoor(servers, {
@@ -69,7 +69,9 @@ async function run(output: Output, flags: Flags, words: readonly string[]): Prom
       if (program !== undefined) return;
       output.note(
         `Deno.openKv("${urlOf(listen, port)}") opens the cluster's database. ` +
-          `The program needs --unstable-kv and ${accessToken === "" ? "any" : "the same"} DENO_KV_ACCESS_TOKEN.`,
+          `The program needs --unstable-kv and ${
+            accessToken === "" ? "any" : "the same"
+          } value in DENO_KV_ACCESS_TOKEN.`,
       );
     },
   }, gateway.handle);

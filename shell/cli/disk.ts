@@ -25,7 +25,7 @@ export const diskCommands: readonly Command<Output>[] = [
     name: "disk verify",
     arguments: "<directory...>",
     description:
-      "Check every byte; if any is damaged, print file, offset and remedy, and exit with 1. Given several directories, " +
+      "Check every byte. On damage, print the file, offset and remedy, and exit with 1. Given several directories, " +
       "also print which one to recover from.",
     options: [jsonOption],
     run: verify,
@@ -134,8 +134,10 @@ function renderReport(report: DirectoryReport, colors: Palette): string {
     const what = missing.length === 0
       ? "every entry can still be read"
       : `missing: ${missing.map(describeRange).join(", ")}`;
-    const tail = isTailUncertain ? "; more may have followed" : "";
-    parts.push(`in need of repair: ${what}, of ${last.index} entries${tail}; term ${hardState.currentTerm} is known`);
+    const tail = isTailUncertain ? "; later entries may have been lost" : "";
+    parts.push(
+      `in need of repair: ${what} (the log has ${last.index} entries${tail}); term ${hardState.currentTerm} is known`,
+    );
   }
   parts.push(
     syncMarker === null
@@ -183,7 +185,7 @@ async function recover(output: Output, flags: Flags, [directory = ""]: readonly 
 /** Lets a node start on a copied directory. */
 async function adopt(output: Output, _flags: Flags, [directory = ""]: readonly string[]): Promise<number> {
   const { name, others, lastIndex } = await adoptDataDirectory(directory);
-  const kept = `${directory} is now the directory of ${name}, up to entry ${lastIndex} of its log.`;
+  const kept = `${directory} is now the directory of ${name}, and holds its log up to entry ${lastIndex}.`;
   output.result(
     others.length > 0
       ? `${kept} Start ${name} on it, and never use the original directory again.`
@@ -204,17 +206,17 @@ async function describeRecovery(directory: string): Promise<string> {
   const others = [...new Set([...voters, ...outgoing, ...learners].map(nameOf))].filter((other) => other !== name)
     .sort();
   const command = `balsa disk recover ${directory} --accept-loss`;
-  return `Nothing has been changed. This makes ${name} a single-node cluster, with everything up to entry ` +
+  return `Nothing has been changed. Recovery would make ${name} a single-node cluster, with everything up to entry ` +
     `${state.last.index} of its log.\n` +
     `${
       others.length === 0 ? "Other members" : others.join(", ")
-    } will no longer belong to it, and anything they committed ` +
-    `after that entry will be LOST.\n` +
+    } would no longer belong to the cluster, and anything they committed ` +
+    `after that entry would be LOST.\n` +
     `If a majority of the members can still be started, start them instead. If not: ${command}`;
 }
 
 function nextSteps(name: string, others: DecidedDirectory["others"]): string {
   const who = others.length === 0 ? "other nodes, if there are any," : others.join(", ");
-  return `Next: start ${name} as before. Start ${who} with EMPTY directories, then run for each: ` +
+  return `Next: start ${name} as before. Start ${who} with EMPTY directories, then add each of them with: ` +
     "balsa member add NAME HOST:PORT";
 }

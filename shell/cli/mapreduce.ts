@@ -35,7 +35,7 @@ import { readTimeout, readTls } from "../common/target.ts";
 
 const clusterOption: Option = [
   "--cluster <name:string>",
-  "The coordinators' cluster",
+  "Name of the coordinators' cluster",
   { default: defaultMapReduceClusterName },
 ];
 const serversOption: Option = [
@@ -63,17 +63,17 @@ export const mapReduceCommands: readonly Command<Output>[] = [
         required: true,
         collect: true,
       }],
-      ["--output <directory:string>", "Output directory; must not exist, or be empty", { required: true }],
+      ["--output <directory:string>", "Output directory; must be new or empty", { required: true }],
       ["--reduces <count:integer>", "Number of reduce tasks, and so of output files", { default: 10 }],
-      ["--workers <count:integer>", "Worker processes; 2 by default, none with --servers"],
-      ["--coordinators <count:integer>", "Coordinator processes; 3 by default, which tolerates one failure"],
+      ["--workers <count:integer>", "Number of workers; 2 by default, or 0 with --servers"],
+      ["--coordinators <count:integer>", "Number of coordinators; 3 by default, which tolerates one failure"],
       ["--servers <addresses:string>", "Use these coordinators instead of starting new ones: HOST:PORT,HOST:PORT,…"],
       ["--parameter <assignment:string>", "NAME=VALUE for the job; may be repeated", { collect: true }],
       ["--lease <time:string>", "Reassign a task that makes no progress for this long", {
         default: "10s",
       }],
       ["--buffer <size:string>", "Size of a map task's output buffer; 32MiB by default"],
-      ["--read <path:string>", "A path that the job may read besides its inputs and its directory; may be repeated", {
+      ["--read <path:string>", "Path that the job may read besides its inputs and its directory; may be repeated", {
         collect: true,
       }],
       ["--import-host <host:string>", "Host that the job may load modules from; may be repeated", { collect: true }],
@@ -86,7 +86,7 @@ export const mapReduceCommands: readonly Command<Output>[] = [
     name: "mapreduce coordinator",
     description: "Run one coordinator until it is stopped (Ctrl-C).",
     options: [
-      ["--id <id:string>", "This coordinator's name, one of those in --peers", { required: true }],
+      ["--id <id:string>", "This coordinator's name; must be listed in --peers", { required: true }],
       ["--listen <address:string>", "HOST:PORT to listen on", { required: true }],
       ["--peers <list:string>", "Address of each member: c1=HOST:PORT,c2=HOST:PORT,…", { required: true }],
       ["--data <directory:string>", "Data directory; created if missing", { required: true }],
@@ -102,12 +102,12 @@ export const mapReduceCommands: readonly Command<Output>[] = [
     description: "Run one worker until it is stopped (Ctrl-C). It can access only the paths and hosts given here.",
     options: [
       serversOption,
-      ["--read <path:string>", "A path to allow reading: inputs, the job's directory; may be repeated", {
+      ["--read <path:string>", "Path that jobs may read, such as the inputs or the job's directory; may be repeated", {
         collect: true,
       }],
       [
         "--write <path:string>",
-        "A path to allow writing: OUTPUT and OUTPUT.working, or their parent; may be repeated",
+        "Path that jobs may write: OUTPUT and OUTPUT.working, or their parent; may be repeated",
         {
           collect: true,
         },
@@ -117,7 +117,7 @@ export const mapReduceCommands: readonly Command<Output>[] = [
       ["--give-up <time:string>", "Exit when no coordinator responds for this long", { default: "30s" }],
       [
         "--heap <size:string>",
-        "Memory for the job's data: 104MiB, plus four times the largest input for map, which reads whole files",
+        "Heap size. A job needs 104MiB; if it uses map, add four times the size of the largest input file",
         { default: "136MiB" },
       ],
       clusterOption,
@@ -219,7 +219,7 @@ class Interrupt implements Disposable {
    */
   throwIfAny(output: string): void {
     if (!this.signal.aborted) return;
-    const outcome = hasOutput(output) ? `the output in ${output} was complete by then` : "no output was written";
+    const outcome = hasOutput(output) ? `the output in ${output} was already complete` : "no output was written";
     throw new CommandFailed(`Interrupted: ${outcome}`, this.#exitCode);
   }
 

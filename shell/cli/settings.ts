@@ -144,9 +144,9 @@ function warnOfMisspelt(names: ReadonlySet<string>, sources: SettingsSources, no
 /** Flags that change only a command's output, not its effect. */
 const outputFlags = ["--json", "--consistency", "--check"];
 
-/** Returns those options of a command that can also be set in the environment or in the settings file. */
+/** Returns the options of `command` that can also be set in the environment or in the settings file. */
 function settingsOf(command: Parser, path: string): ParserOption[] {
-  // A sharded store has the same commands.
+  // A sharded store has the same commands as a single cluster, with the prefix "shards".
   const call = path.replace(/^shards /, "");
   const commandLineOnly = clusterCommands.find(({ name }) => name === call)?.options
     ?.map(([definition]) => definition.split(" ")[0] ?? "").filter((flag) => !outputFlags.includes(flag)) ?? [];
@@ -165,12 +165,12 @@ function allSettings(command: Parser, path: string): Set<string> {
 function flagOf({ name, typeDefinition = "" }: ParserOption, setting: Setting, sources: SettingsSources): string[] {
   const { value, written, place } = setting;
   if (typeDefinition !== "") {
-    // Earlier releases treated quotes and comments as part of the value, and so created a directory whose name contains
-    // them.
+    // Earlier releases treated quotes and comments as part of the value, and so may have created a directory with the
+    // quotes or the comment in its name.
     if (typeDefinition.startsWith("<directory") && written !== value && sources.isDirectory?.(written)) {
       throw new UsageError(
-        `Cannot use ${place}: it means the directory ${value}, but a directory named ${written} exists, created by an earlier ` +
-          `release: move it to ${value}, or delete it`,
+        `Cannot use ${place}: it means the directory ${value}, but a directory named ${written} exists. An earlier ` +
+          `release created that directory; move it to ${value}, or delete it`,
       );
     }
     return [`--${name}=${value}`];

@@ -51,7 +51,7 @@ export const shardCommands: readonly Command<Output>[] = [
       ["--nodes <count:integer>", "Number of servers in each group and in the controller", { default: 3 }],
       ["--shards <count:integer>", "Number of shards; fixed when the data directory is created", { default: 256 }],
       ["--data <directory:string>", "Where the servers keep their data and logs", { default: "./balsa-shards" }],
-      ["--port <port:integer>", "Port of the first server; busy ports are avoided", { default: 7101 }],
+      ["--port <port:integer>", "Port of the first server; busy ports are skipped", { default: 7101 }],
       ["--timeout <time:string>", "Timeout for each call, such as 5s"],
     ],
     run: start,
@@ -63,15 +63,15 @@ export const shardCommands: readonly Command<Output>[] = [
   },
   {
     name: "shards node",
-    description: "Run one server of a group until it is stopped (Ctrl-C). The controller consists of ordinary nodes.",
+    description: "Run one server of a group until it is stopped (Ctrl-C). For the controller, use balsa node.",
     options: [
       ["--group <number:integer>", "The group's number, 1 or more", { required: true }],
       ["--controllers <addresses:string>", serversText, { required: true }],
-      ["--id <id:string>", "This server's name, one of those in --peers if that is given", { required: true }],
+      ["--id <id:string>", "This server's name; with --peers, it must be in that list", { required: true }],
       ["--listen <address:string>", "HOST:PORT to listen on", { required: true }],
       [
         "--peers <list:string>",
-        "Address of each server of a new group, itself included: a=HOST:PORT,b=HOST:PORT,…",
+        "All servers of a new group, including this one: a=HOST:PORT,b=HOST:PORT,…",
       ],
       ["--join <addresses:string>", "Instead of --peers: servers of the running group, HOST:PORT,HOST:PORT,…"],
       ["--data <directory:string>", "Data directory; created if missing", { required: true }],
@@ -115,7 +115,7 @@ export const shardCommands: readonly Command<Output>[] = [
   {
     name: "shards leave",
     arguments: "<group:integer>",
-    description: "Remove a group, and wait until the other groups have its shards.",
+    description: "Remove a group, and wait until the other groups have taken its shards.",
     options: controllerOptions,
     run: async (output, flags, [group]) =>
       await changeShards(

@@ -51,10 +51,10 @@ const defaultTimeoutMs = 10_000;
 /** Polling interval, in milliseconds, while the controller recovers. */
 const recoveryPollMs = 200;
 
-/** Timeout, in milliseconds, for confirming that a group that left earlier is no longer needed. */
+/** Timeout, in milliseconds, for confirming that a departed group is no longer needed. */
 const neededMs = 2_000;
 
-/** Timeout, in milliseconds, for a departed group to notify the other groups which data they can delete. */
+/** Timeout, in milliseconds, for a departed group to tell the other groups which data they can delete. */
 const releaseMs = 5_000;
 
 /** Shows the configuration, groups, sizes and pending transfers. Returns the exit code. */
@@ -82,8 +82,8 @@ function severalStoresText(stores: readonly FoundStore[], shown: string): string
     return `  ${servers.join(",")}: ${state}`;
   });
   const advice = stores.filter(({ isSuperseded }) => !isSuperseded).length === 1
-    ? "Clients that reach both use the restored one. Stop the controller and the groups of the old one"
-    : "Each client uses whichever it reaches first. Give clients the addresses of one controller only";
+    ? "Clients that can reach both stores use the restored store. Stop the old store's controller and groups"
+    : "Each client uses whichever store it reaches first. Give clients the addresses of only one controller";
   return [`These addresses lead to ${stores.length} sharded stores:`, ...lines, advice].join("\n");
 }
 
@@ -103,13 +103,13 @@ export async function recoverController(target: ControllerTarget): Promise<void>
       if (configuration !== null) {
         const { number, groups } = configuration;
         if (asJson) output.result(JSON.stringify({ ok: true, configuration: number }));
-        else output.result(`configuration ${number} is back, with ${Object.keys(groups).length} groups`);
+        else output.result(`recovered configuration ${number} with ${Object.keys(groups).length} groups`);
         return;
       }
       if (performance.now() > endMs) {
         throw new CommandFailed(
-          "No group has answered yet. Start the groups' servers with this controller's addresses in --controllers; it fetches " +
-            "their configurations once they are up",
+          "No group has answered yet. Start the groups' servers with this controller's addresses in --controllers; the " +
+            "controller fetches their configurations once they are up",
         );
       }
       await new Promise((resolve) => setTimeout(resolve, recoveryPollMs));
@@ -128,7 +128,9 @@ export async function changeShards(
     const { shardCount = null } = target;
     const shards = shardCount === null ? null : (await controller.query(undefined, limits))?.shards ?? null;
     if (shards !== null && shards.length !== shardCount) {
-      throw new UsageError(`Cannot use --shards ${shardCount}: there are ${shards.length}, and that cannot be changed`);
+      throw new UsageError(
+        `Cannot use --shards ${shardCount}: the store has ${shards.length} shards, and that number cannot be changed`,
+      );
     }
     const outcome = await change(controller, limits);
     if (leaving !== null && outcome.kind === "unknownGroup" && await isStillNeeded(controller, leaving)) {
@@ -194,7 +196,7 @@ async function finish(
   if (isChanged) {
     const before = (await controller.query(number - 1))?.shards ?? [];
     const moving = [...shards.keys()].filter((shard) => shards[shard] !== before[shard]);
-    output.note(`configuration ${number}: ${moving.length} of ${shards.length} shards change their group`);
+    output.note(`configuration ${number}: ${moving.length} of ${shards.length} shards move to another group`);
     const lost = more.losses?.map(({ shard }) => shard) ?? [];
     await controller.settled(number, { timeoutMs: timeoutMs ?? Infinity, shards: [...moving, ...lost], onWaiting });
     if (leaving !== null) await controller.passedOn(leaving, { timeoutMs: timeoutMs ?? Infinity, onWaiting });
@@ -242,11 +244,11 @@ function refusalText(refusal: Exclude<ShardChange, { readonly kind: "changed" | 
   const seeStatus = "see: balsa shards status";
   switch (refusal.kind) {
     case "noGroups":
-      return "Cannot change the groups: there is no other group to take the shards; let one join first";
+      return "Cannot change the groups: there is no other group to take the shards; let another group join first";
     case "alreadyJoined":
       return `Cannot add group ${refusal.group}: it has already joined; ${seeStatus}`;
     case "unknownGroup":
-      return `Cannot use group ${refusal.group}: it is not there; ${seeStatus}`;
+      return `Cannot use group ${refusal.group}: it is not in the current configuration; ${seeStatus}`;
     case "noServers":
       return `Cannot add group ${refusal.group}: it has no servers; write HOST:PORT,HOST:PORT,…`;
     case "invalidGroup":

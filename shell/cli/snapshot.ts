@@ -42,7 +42,7 @@ export const snapshotCommands: readonly Command<Output>[] = [
   {
     name: "snapshot save",
     arguments: "<file:string>",
-    description: "Save a point-in-time copy of all keys, leases and locks, from a follower of a running cluster.",
+    description: "Fetch a point-in-time copy of all keys, leases and locks from a running follower, and save it.",
     options: [...targetOptions.slice(0, 2), jsonOption],
     run: save,
   },
@@ -65,7 +65,7 @@ export const snapshotCommands: readonly Command<Output>[] = [
     arguments: "<file:string>",
     description: "Create the data directory of a new cluster's first node. The other nodes start empty.",
     options: [
-      ["--id <id:string>", "The node's name, the first of those in --peers", { required: true }],
+      ["--id <id:string>", "The node's name; must be listed first in --peers", { required: true }],
       ["--peers <list:string>", "The nodes of the new cluster: n1=HOST:PORT,n2=HOST:PORT,…", { required: true }],
       ["--data <directory:string>", "The node's data directory; must be new or empty", { required: true }],
       ["--cluster <name:string>", "The new cluster's name", { default: defaultClusterName }],
@@ -82,7 +82,7 @@ export const shardSnapshotCommands: readonly Command<Output>[] = [
     examples: [
       ["Save all shards", "balsa shards snapshot save --servers C1,C2,C3 backup"],
       [
-        "A new store of two groups",
+        "Restore onto two groups",
         "balsa shards snapshot restore --servers C1 --group 1=A1,A2 --group 2=B1,B2 backup",
       ],
     ],
@@ -97,7 +97,7 @@ export const shardSnapshotCommands: readonly Command<Output>[] = [
   {
     name: "shards snapshot verify",
     arguments: "<file:string>",
-    description: "Check every byte of a backup, and load each shard into memory; exit with 1 if it is damaged.",
+    description: "Check every byte of a backup, and load each shard into memory; exit with 1 on any damage.",
     options: [jsonOption],
     run: verifyShards,
   },
@@ -121,7 +121,7 @@ export const shardSnapshotCommands: readonly Command<Output>[] = [
       }],
       [
         "--listen <address:string>",
-        "HOST:PORT on this machine from which the groups fetch the shards; required if they are remote",
+        "HOST:PORT on this machine from which groups fetch the shards; required for remote groups",
       ],
       ["--insecure", "Allow --listen on a non-loopback address without authentication"],
     ],
@@ -152,7 +152,7 @@ async function verify(output: Output, flags: Flags, [file = ""]: readonly string
   const backup = await openClusterBackup(file);
   const contents = await contentsOf(backup).catch((error) => unreadable(file, error));
   if (flags.isSet("json")) return output.result(JSON.stringify({ file, ...backup.info, contents }));
-  const held = contents === null ? "a state that only the program that made it can read" : describeContents(contents);
+  const held = contents === null ? "application state that only its own program can read" : describeContents(contents);
   output.result(`${file} is intact: ${describe(backup.info)}, with ${held}`);
 }
 
@@ -173,7 +173,7 @@ function unreadable(file: string, error: Error): never {
 }
 
 function describeContents({ keys, leases, locks, openKvKeys }: BackupContents): string {
-  const others = openKvKeys === 0 ? "" : `, and ${openKvKeys} keys of Deno.openKv`;
+  const others = openKvKeys === 0 ? "" : `, and ${openKvKeys} Deno.openKv keys`;
   return `${keys} keys, ${leases} leases, ${locks} locks${others}`;
 }
 
@@ -218,13 +218,13 @@ async function restore(output: Output, flags: Flags, [file = ""]: readonly strin
   const others = Object.keys(peers).filter((name) => name !== id);
   const next = others.length === 0
     ? ""
-    : `, and ${
+    : `, and start ${
       others.join(", ")
     } with EMPTY directories: they copy the data from ${id}. Until they have done so, only ${id} holds new writes`;
   output.result(
     `${dataDir} holds ${
       describe(backup.info)
-    }, and is ${id} of a new cluster.\nNext: start ${id} on it as usual${next}.`,
+    }, and now belongs to node ${id} of a new cluster.\nNext: start ${id} on this directory as usual${next}.`,
   );
 }
 
@@ -282,7 +282,7 @@ async function restoreShards(output: Output, flags: Flags, [file = ""]: readonly
     },
   }).finally(() => notice.clear());
   const { size } = new Set(shards);
-  output.result(`${size === 1 ? "1 group has" : `${size} groups have`} ${describeShards(backup)}`);
+  output.result(`${size === 1 ? "1 group now holds" : `${size} groups now hold`} ${describeShards(backup)}`);
 }
 
 /** Reads `NUMBER=HOST:PORT,HOST:PORT,…`. */

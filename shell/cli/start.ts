@@ -23,10 +23,10 @@ import {
 /** The `start` command. */
 export const startCommand: Command<Output> = {
   name: "start",
-  description: "Run three nodes on this machine and a shell; without a terminal, commands come from standard input.",
+  description: "Run three local nodes and open a shell; without a terminal, commands come from standard input.",
   options: [
     ["--data <directory:string>", "Where the nodes keep their data and logs", { default: "./balsa-data" }],
-    ["--port <port:integer>", "Port of the first node; busy ports are avoided", { default: 7001 }],
+    ["--port <port:integer>", "Port of the first node; busy ports are skipped", { default: 7001 }],
     timeoutOption,
   ],
   async run(output, flags) {
@@ -56,8 +56,8 @@ export const shellCommand: Command<Output> = {
 };
 
 /**
- * Stops the cluster and exits on a termination signal. The returned signal aborts first, so that the prompt can close
- * and restore the terminal mode.
+ * Stops the cluster and exits on a termination signal. The returned `AbortSignal` is aborted before the cluster stops,
+ * so that the prompt can close and restore the terminal mode.
  */
 export function stopOnSignal(cluster: { stop(): Promise<void> }): AbortSignal {
   const leave = new AbortController();
@@ -83,8 +83,10 @@ function greet(output: Output, cluster: LocalCluster, dataDir: string): void {
   const colors = palette(output.colors);
   const nodes = cluster.children.map((child) => `${child.settings.id} ${child.settings.listen}`).join(", ");
   output.note(`${colors.strong("Balsa")} runs on this machine: ${nodes}`);
-  output.note(`See it at http://${cluster.children[0]?.settings.http}`);
+  output.note(`Status page: http://${cluster.children[0]?.settings.http}`);
   output.note(
-    colors.faint(`Data and logs: ${dataDir}. Another shell: balsa shell --servers ${cluster.servers.join(",")}`),
+    colors.faint(
+      `Data and logs: ${dataDir}. To open another shell: balsa shell --servers ${cluster.servers.join(",")}`,
+    ),
   );
 }

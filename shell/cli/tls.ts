@@ -16,7 +16,7 @@ export const tlsCommands: readonly Command<Output>[] = [
   { name: "tls", description: "Create certificates for a cluster that uses TLS." },
   {
     name: "tls init",
-    description: "Create an authority, and certificates for nodes and clients, with openssl. Keeps existing files.",
+    description: "Use openssl to create a CA and certificates for nodes and clients. Existing files are kept.",
     options: [
       ["--peers <list:string>", "The nodes, as in balsa node --peers: n1=HOST:PORT,n2=HOST:PORT,…", { required: true }],
       ["--out <directory:string>", "Directory for the files", { default: "./tls" }],
@@ -27,12 +27,14 @@ export const tlsCommands: readonly Command<Output>[] = [
       const valid = flags.neededAmount("days", days, 1, 36_500);
       const made = await makeCertificates({ directory, peers: readPeers(flags.needed("peers")), days: valid });
       if (made.length === 0) {
-        return output.note(`All certificates are already in ${directory}; delete one to renew it`);
+        return output.note(
+          `All certificates are already in ${directory}; to renew a certificate, delete its .crt and .key files`,
+        );
       }
       output.result(made.map((name) => `${directory}/${name}.crt`).join("\n"));
       output.note(
-        `Copy ca.crt and each node's own .crt and .key to its machine, and keep ca.key off the nodes. Start a node ` +
-          `with --tls-cert n1.crt --tls-key n1.key --tls-ca ca.crt; a shell takes client.crt and client.key`,
+        `Copy ca.crt and the node's own .crt and .key files to each node's machine, and keep ca.key off the nodes. Start a node ` +
+          `with --tls-cert n1.crt --tls-key n1.key --tls-ca ca.crt; for a shell, use client.crt and client.key`,
       );
     },
   },
@@ -49,8 +51,8 @@ interface CertificateOptions {
 }
 
 /**
- * Selects P-256 as a named curve. Otherwise LibreSSL before 3.4.1 (macOS) writes explicit parameters, which Deno
- * rejects.
+ * Selects P-256 as a named curve. Otherwise LibreSSL before 3.4.1, which macOS ships, writes explicit curve parameters,
+ * and Deno rejects them.
  */
 const curve = ["-pkeyopt", "ec_paramgen_curve:P-256", "-pkeyopt", "ec_param_enc:named_curve"];
 
@@ -94,7 +96,9 @@ async function pairExists(directory: string, name: string): Promise<boolean> {
   const found = await Promise.all(files.map((file) => Deno.lstat(file).then(() => true, () => false)));
   if (found[0] === found[1]) return found[0] === true;
   const [present, missing] = found[0] ? files : files.reverse();
-  throw new CommandFailed(`Cannot continue: ${present} exists but ${missing} is missing; restore it, or delete both`);
+  throw new CommandFailed(
+    `Cannot continue: ${present} exists but ${missing} is missing; restore the missing file, or delete the other one`,
+  );
 }
 
 function alternativeName(address: string): string {

@@ -3,7 +3,7 @@
  *
  * | format | keys and values |
  * |---|---|
- * | Balsa | `{"key":…,"value":…}`, or `"bytes"` in hexadecimal; lines from `scan --json` also have a version |
+ * | Balsa | `{"key":…,"value":…}`, with hexadecimal `"bytes"` instead of `"value"` for binary data; lines from `scan --json` also have a version |
  * | `Deno.openKv` | `{"openKv":…}` with the key as Deno encodes it (one character per byte); see `transfer.ts` |
  * | etcd | `etcdctl get -w json`: the whole response, or its entries; keys and values in base64 |
  * | Consul | `consul kv export`, or the response of `/v1/kv/?recurse`; values in base64 |
@@ -27,7 +27,7 @@ const binaryFormats: readonly (readonly [start: RegExp, what: string])[] = [
   [/^.{4}.lbalsa-backup/s, "it is a backup. To start a new cluster from it, use balsa snapshot restore"],
   [
     /^SQLite format 3\0/,
-    "it is an SQLite database, such as Deno.openKv creates; docs/deno_kv.md shows how to copy one",
+    "it is an SQLite database, probably from Deno.openKv; docs/deno_kv.md shows how to copy its data",
   ],
   [/^REDIS\d/, "it is a Redis snapshot; docs/backups.md shows how to get its keys as text"],
   [/^PK\p{Cc}{2}/u, "it is a ZIP file, probably a spreadsheet; save it as CSV"],
@@ -173,7 +173,7 @@ const foreignForms: readonly ForeignForm[] = [
     name: "etcd",
     marks: ["create_revision", "mod_revision"],
     members: ["key", "value", "create_revision", "mod_revision", "version", "lease"],
-    lost: { lease: "Keys that had a lease, and no longer expire" },
+    lost: { lease: "Keys that lost their lease and no longer expire" },
     read: ({ key, value = "" }) => ({ key: fromBase64(key), value: fromBase64(value) }),
   },
   {
@@ -187,7 +187,10 @@ const foreignForms: readonly ForeignForm[] = [
     name: "Consul",
     marks: ["LockIndex", "Flags", "CreateIndex"],
     members: ["Key", "Value", "Flags", "LockIndex", "CreateIndex", "ModifyIndex", "Session", "Namespace", "Partition"],
-    lost: { Flags: "Keys whose flags were dropped", Session: "Keys that were locked, and are not locked here" },
+    lost: {
+      Flags: "Keys whose flags were dropped",
+      Session: "Keys that were locked in Consul but are not locked in Balsa",
+    },
     read: ({ Key, Value }) => ({ key: Key, value: fromBase64(Value ?? "") }),
   },
 ];
@@ -195,8 +198,8 @@ const foreignForms: readonly ForeignForm[] = [
 /** Decodes base64 to a string if it is valid UTF-8, otherwise to bytes. Returns null if `text` is not base64. */
 function fromBase64(text: unknown): string | Uint8Array | null {
   if (typeof text !== "string") return null;
-  // `decodeBase64` rejects the line breaks that encoders insert. It also accepts wrong padding, which indicates a
-  // truncated value.
+  // `decodeBase64` rejects the line breaks that encoders insert, so they are removed. It accepts wrong padding, which
+  // indicates a truncated value, so the padding is checked here.
   const digits = text.replace(/[\t\n\f\r ]/g, "");
   const isComplete = digits.endsWith("=") ? digits.length % 4 === 0 : digits.length % 4 !== 1;
   if (!isComplete || !/^[A-Za-z\d+/]*={0,2}$/.test(digits)) return null;
@@ -284,9 +287,14 @@ class JsonReader implements ImportReader {
   #foreignEntry(form: ForeignForm, members: Members, line: number): ImportedEntry {
     checkMembers(members, form.members, line);
     const { key, value } = form.read(members);
-    if (typeof key !== "string") throw lineError(line, `the ${form.name} key is not valid UTF-8, which Balsa requires`);
+    if (typeof key !== "string") {
+      throw lineError(line, `the ${form.name} key is not valid UTF-8, and Balsa requires UTF-8 keys`);
+    }
     if (typeof value !== "string" && !(value instanceof Uint8Array)) {
-      throw lineError(line, `the value of ${JSON.stringify(key)} is not base64, as ${form.name} writes it`);
+      throw lineError(
+        line,
+        `the value of ${JSON.stringify(key)} is not base64, although ${form.name} exports values in base64`,
+      );
     }
     this.#forms.add(form.name);
     for (const [name, what] of Object.entries(form.lost)) {
@@ -337,8 +345,8 @@ function checkMembers(members: Members, known: readonly string[], line: number):
   if (unknown === undefined) return;
   const hint = /ttl|expir/i.test(unknown)
     ? " expiring keys need a lease; see: balsa lease"
-    : didYouMean(unknown, known) || ` an entry has ${known.join(", ")}`;
-  throw lineError(line, `"${unknown}" is not known, and would be lost;${hint}`);
+    : didYouMean(unknown, known) || ` the allowed fields are ${known.join(", ")}`;
+  throw lineError(line, `the field "${unknown}" is unknown, and its data would be lost;${hint}`);
 }
 
 function ownEntry(members: Members, { text, line }: RawValue): ImportedEntry {
@@ -380,7 +388,7 @@ function openKvEntry(members: Members, line: number): OpenKvEntry {
   const isKey = typeof key === "string" && /^[\0-\xff]+$/.test(key);
   const isValue = isHex(hex) && others.length === 0;
   if (encoding === undefined || !isKey || !isValue || typeof expiresAtMs !== "number") {
-    throw lineError(line, "it is not a Deno.openKv entry as balsa export writes it");
+    throw lineError(line, "it is not a Deno.openKv entry in the format that balsa export writes");
   }
   return { key, data: decodeHex(hex), encoding, expiresAtMs };
 }
@@ -395,7 +403,7 @@ class CsvReader implements ImportReader {
   #isQuoted = false;
   /** The column delimiter; "" until it has been detected. */
   #delimiter = "";
-  /** The columns of key and value. */
+  /** The column indexes of the key and the value. */
   #columns: readonly [key: number, value: number] = [0, 1];
   #hasKeys = false;
   /** Whether a space follows each delimiter in the header. */
@@ -481,7 +489,7 @@ function isHeader(cells: readonly string[]): boolean {
 }
 
 /**
- * Splits a row into cells. Drops empty cells at the end of the row beyond the first two, because spreadsheets add such
+ * Splits a row into cells. Drops trailing empty cells, because spreadsheets add them, but always keeps the first two
  * cells. Returns null if a quote is misplaced.
  */
 function cellsOf(row: string, delimiter: string, isSpaced = false): string[] | null {

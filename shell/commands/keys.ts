@@ -52,7 +52,7 @@ export const singleKeyCommands: readonly ShellCommand[] = [
     name: "put",
     arguments: "<key> [value]",
     usage: "<key> <value>",
-    description: "Replace the value of a key; put KEY < FILE and put KEY - take it from standard input",
+    description: 'Replace the value of a key; if the value is "-" or omitted, read standard input',
     options: [["--lease <id:integer>", "Delete the key when this lease expires; see: lease grant"], jsonOption],
     literalWords: 2,
     readsInput: true,
@@ -89,7 +89,7 @@ export const singleKeyCommands: readonly ShellCommand[] = [
     usage: "<key> <expected> <value>",
     description: "Replace a key's value if it equals the expected value; otherwise fail",
     options: [
-      ["--absent", "Expect no value: cas --absent KEY VALUE"],
+      ["--absent", "Expect a missing key: cas --absent KEY VALUE"],
       ["--version <version:integer>", "Expect this version, 0 for a missing key: cas --version N KEY VALUE"],
       jsonOption,
     ],
@@ -99,7 +99,7 @@ export const singleKeyCommands: readonly ShellCommand[] = [
     name: "del",
     arguments: "[key]",
     usage: "<key>",
-    description: "Delete a key, or with --prefix all keys that begin with it",
+    description: "Delete one key, or all keys that match --prefix",
     options: [["--prefix <prefix>", "Delete the keys with this prefix"], jsonOption],
     run: deleteKeys,
   },
@@ -114,7 +114,7 @@ export const singleKeyCommands: readonly ShellCommand[] = [
   {
     name: "scan",
     usage: "[--prefix P] [--from K] [--to K] [--limit N]",
-    description: "Print keys with their values, in order; a terminal shows as much of each as fits",
+    description: "Print keys with their values, in order; on a terminal, long lines are truncated",
     options: [
       ["--prefix <prefix>", "Only keys with this prefix"],
       ["--from <key>", "Lower bound of the keys (inclusive)"],
@@ -131,10 +131,10 @@ export const singleKeyCommands: readonly ShellCommand[] = [
   {
     name: "sizes",
     usage: "[--prefix P] [--separators S] [--limit N]",
-    description: "Print the number of keys and their size for each prefix; the largest first",
+    description: "Print the number of keys and their size for each prefix; sorted by size",
     options: [
-      ["--prefix <prefix>", "Only keys with this prefix, grouped by what follows it"],
-      ["--separators <characters>", 'A prefix ends with the first of these characters; "/:" by default'],
+      ["--prefix <prefix>", "Only keys with this prefix, grouped by the next part of the key"],
+      ["--separators <characters>", 'Characters that mark the end of a prefix; "/:" by default'],
       ["--limit <count:integer>", "Maximum number of prefixes; default: 20 on a terminal, otherwise all"],
       jsonOption,
     ],
@@ -197,7 +197,7 @@ async function readInput({ stdinIsFree, output }: ShellContext, isImplicit: bool
   // Empty input is probably unintended. An unset shell variable expands to no argument, and most programs start child
   // processes with empty input.
   if (length === 0) {
-    throw new UsageError('Missing argument: value; standard input is empty, too; write "" for the empty value');
+    throw new UsageError('Missing argument: value; standard input is empty as well. To store an empty value, write ""');
   }
   const bytes = new Uint8Array(await new Blob(blocks as BlobPart[]).arrayBuffer());
   try {
@@ -230,7 +230,7 @@ async function compareAndSet(context: ShellContext, flags: Flags, words: readonl
     if (version === null) return await context.clerk.compareAndSet(key, expected, value, options);
     const result = await context.clerk.putIfVersion(key, value, version, options);
     if (result.kind === "maybe") {
-      throw new CommandFailed("The cas may or may not have taken effect; read the key", exitUnknown);
+      throw new CommandFailed("The cas may or may not have taken effect; read the key to find out", exitUnknown);
     }
     return result.kind === "ok";
   });
@@ -271,7 +271,7 @@ async function scan(context: ShellContext, flags: Flags): Promise<void> {
   if (flags.isSet("count")) {
     const unused = ["limit", "reverse", "keys"].find((name) => flags.has(name));
     if (unused !== undefined) {
-      throw new UsageError(`Cannot use --count with --${unused}: it counts all keys of the range`);
+      throw new UsageError(`Cannot use --count with --${unused}: --count counts all keys in the range`);
     }
     const count = await call(
       context,
@@ -300,7 +300,7 @@ async function scan(context: ShellContext, flags: Flags): Promise<void> {
     cursor = page.cursor;
     if (cursor === null) break;
     if (left <= 0) {
-      context.output.note(`There are more keys; continue with: --${range.reverse ? "to" : "from"} and the last key`);
+      context.output.note(`There are more keys; to continue, pass the last key to --${range.reverse ? "to" : "from"}`);
     }
   }
   if (isTable) printTable(context, flags, shown);
@@ -375,6 +375,8 @@ async function printSizes(context: ShellContext, flags: Flags): Promise<void> {
   output.result(renderTable(["prefix", ">keys", ">room", ">share"], rows, palette(output.colors)));
   const rest = sizes.length - shown.length;
   output.note(
-    `${sum("keys")} keys take ${renderBytes(allBytes)}${rest === 0 ? "" : `; ${rest} more prefixes: --limit`}`,
+    `${sum("keys")} keys take ${renderBytes(allBytes)}${
+      rest === 0 ? "" : `; ${rest} more prefixes are not shown (see --limit)`
+    }`,
   );
 }

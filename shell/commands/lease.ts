@@ -42,7 +42,7 @@ async function run(context: ShellContext, flags: Flags, words: readonly string[]
   const action = aliases[typed] ?? typed;
   const usage = usages[action];
   if (usage === undefined) {
-    throw new UsageError(`Cannot do "${action}" with leases: use ${actions.join(", ")}`);
+    throw new UsageError(`Unknown lease action "${action}": use ${actions.join(", ")}`);
   }
   if (rest.length !== usage.split(" ").filter((word) => word !== "").length) {
     throw new UsageError(`Cannot run lease ${action}: write it as lease ${action} ${usage}`.trimEnd());
@@ -68,7 +68,7 @@ async function run(context: ShellContext, flags: Flags, words: readonly string[]
 function clusterClerk({ clerk }: ShellContext): Clerk {
   if (clerk instanceof Clerk) return clerk;
   throw new CommandFailed(
-    "Cannot use leases of a sharded store here: they last as long as the program that holds them; see ShardClerk.lease",
+    "Cannot use leases of a sharded store here: such a lease lasts only as long as the program that holds it; see ShardClerk.lease",
   );
 }
 
@@ -130,7 +130,7 @@ function jsonOf({ id, remainingMs, ttlMs, keys }: LeaseState): string {
 }
 
 function textOf({ id, remainingMs, ttlMs, keys }: LeaseState): string {
-  return `Lease ${id} has ${remainingMs} of ${ttlMs} ms left and ${keys} ${keys === 1 ? "key" : "keys"}`;
+  return `Lease ${id} has ${remainingMs} of ${ttlMs} ms left, and holds ${keys} ${keys === 1 ? "key" : "keys"}`;
 }
 
 function idOf(word: string): number {

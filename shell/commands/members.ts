@@ -28,7 +28,7 @@ export const memberCommands: readonly ShellCommand[] = [
     name: "leader transfer",
     arguments: "[name]",
     usage: "[<name>]",
-    description: "Hand leadership to a member, or to any other voter",
+    description: "Hand leadership to the named member or any other voter",
     async run(context, _flags, [name]) {
       const checked = name === undefined ? undefined : readName(name);
       await change(context, (members) => members.lead(checked));

@@ -118,9 +118,9 @@ function printHelp(context: ShellContext, flags: Flags, name: string | undefined
   }
   if (name !== undefined) return;
   if (columns < Infinity) {
-    output.result("\nhelp COMMAND shows its arguments and options; help --wide shows all arguments.");
+    output.result("\nhelp COMMAND describes one command; help --wide lists commands with arguments.");
   }
-  output.result(`${columns < Infinity ? "" : "\n"}Quote words with spaces: put greeting "hello world"`);
+  output.result(`${columns < Infinity ? "" : "\n"}Quote arguments that contain spaces: put greeting "hello world"`);
 }
 
 /** Formats pairs as two columns, wrapping the second. */

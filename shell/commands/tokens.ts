@@ -24,12 +24,12 @@ export const tokenCommands: readonly ShellCommand[] = [
     name: "token add",
     arguments: "<name>",
     usage: "<name> [--read] [--write] [--admin] [--prefix P]",
-    description: "Create a token and print it only once; the first token must have --admin",
+    description: "Create a token, shown only once; the first token must have --admin",
     options: [
       ["--read", "Allow reads"],
       ["--write", "Allow writes"],
-      ["--admin", "Allow changes of members and tokens, and snapshots"],
-      ["--prefix <prefix>", "Only keys with this prefix"],
+      ["--admin", "Allow saving snapshots and changing members and tokens"],
+      ["--prefix <prefix>", "Allow access only to keys with this prefix"],
     ],
     run: addToken,
   },
@@ -57,7 +57,7 @@ async function addToken(context: ShellContext, flags: Flags, [name = ""]: readon
   if (problem !== null) throw new UsageError(`Cannot add the token ${JSON.stringify(name)}: ${problem}`);
   await call(context, async (tokens, limits) => {
     context.output.result(await tokens.add(token, limits));
-    context.output.note("It is not shown again. Commands take it as BALSA_TOKEN, or with --token");
+    context.output.note("This token will not be shown again. Pass it to commands in BALSA_TOKEN or with --token");
   });
 }
 

@@ -65,7 +65,9 @@ function readComparison(given: unknown): TransactionComparison[] {
   ];
   if (members.has("absent")) {
     if (members.get("absent") === true && expected.length === 0) return [{ key, absent: true }];
-    throw parseError(`"absent" of ${JSON.stringify(key)} can only be true, and excludes "value" and "version"`);
+    throw parseError(
+      `"absent" of ${JSON.stringify(key)} can only be true, and cannot be combined with "value" or "version"`,
+    );
   }
   if (expected.length > 0) return expected;
   throw parseError(`the comparison of ${JSON.stringify(key)} has neither "value" nor "version" nor "absent":true`);
@@ -114,7 +116,7 @@ class Members {
     if (unknown === undefined) return;
     const hint = didYouMean(unknown, names);
     throw parseError(
-      `"${unknown}" is not known in ${what}${hint === "" ? `, which has ${names.join(", ")}` : `;${hint}`}`,
+      `"${unknown}" is not known in ${what}${hint === "" ? `, whose fields are ${names.join(", ")}` : `;${hint}`}`,
     );
   }
 
@@ -135,7 +137,7 @@ class Members {
   text(name: string, what: string = this.#what): string {
     const found = this.#members.get(name);
     if (typeof found === "string") return found;
-    throw parseError(`${what} has no string "${name}"`);
+    throw parseError(`${what} has no string field "${name}"`);
   }
 
   number(name: string): number {

@@ -66,7 +66,7 @@ async function exportKeys(context: ShellContext, flags: Flags): Promise<void> {
     });
   } else await exportPages(context, prefix, print);
   if (isShown) output.control(clearLine);
-  const others = openKvKeys === 0 ? "" : `, and ${openKvKeys} of Deno.openKv`;
+  const others = openKvKeys === 0 ? "" : `, and ${openKvKeys} Deno.openKv keys`;
   if (output.isAttended) output.note(`${exported} keys exported${others}`);
 }
 
@@ -233,7 +233,9 @@ async function putOpenKvEntries(
   options: CallOptions,
 ): Promise<void> {
   if (clerk instanceof Clerk) return await clerk.putOpenKvEntries(entries, options);
-  throw new CommandFailed("Cannot import keys of Deno.openKv into a sharded store: it does not serve Deno.openKv");
+  throw new CommandFailed(
+    "Cannot import Deno.openKv keys into a sharded store: a sharded store does not support Deno.openKv",
+  );
 }
 
 /** Carriage return, then clear to the end of the line. */

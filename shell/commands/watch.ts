@@ -22,7 +22,7 @@ export const watchCommand: ShellCommand = {
   options: [
     ["--prefix <prefix>", "Watch the keys with this prefix"],
     ["--from <index:integer>", "Start at this log index; by default, start with the next change"],
-    ["--snapshot", "Print the current keys first, and again if the history does not reach back far enough"],
+    ["--snapshot", "Print the current keys first, and again if the servers have discarded the next change"],
     ["--limit <count:integer>", "Stop after this many changes"],
     ["--json", "Print JSON Lines"],
   ],

@@ -47,7 +47,9 @@ export function readAddress(option: string, text: string, allowZero = false): st
     throw new UsageError(`Cannot read ${option} "${text}": ${parts.problem}; write HOST:PORT, such as 127.0.0.1:7001`);
   }
   if (parts.port === 0 && !allowZero) {
-    throw new UsageError(`Cannot read ${option} "${text}": port 0 cannot be dialled; write the port it listens on`);
+    throw new UsageError(
+      `Cannot read ${option} "${text}": port 0 cannot be dialled; write the port that the node listens on`,
+    );
   }
   return text.trim();
 }
@@ -86,7 +88,7 @@ export function readPeers(text: string): Record<string, string> {
     if (id.length > 64) complain(`the id "${truncate(id, 16)}…" is ${id.length} characters long`, "at most 64");
     const parts = splitAddress(address);
     if ("problem" in parts) complain(parts.problem, `${id}=HOST:PORT, such as ${id}=127.0.0.1:7001`);
-    else if (parts.port === 0) complain(`port 0 of ${id} cannot be dialled`, "the port it listens on");
+    else if (parts.port === 0) complain(`port 0 of ${id} cannot be dialled`, "the port that the node listens on");
     if (id in peers) complain(`${id} is named twice`, "each id once");
     peers[id] = address;
   }

@@ -35,7 +35,7 @@ export interface Command<Context> {
   readonly readsInput?: boolean;
   /** The command's options. */
   readonly options?: readonly Option[];
-  /** Options that its subcommands inherit. */
+  /** Options that the command's subcommands inherit. */
   readonly sharedOptions?: readonly Option[];
   /** Completion values for `<level:string:NAME>`, keyed by NAME. */
   readonly choices?: Readonly<Record<string, readonly string[]>>;
@@ -101,7 +101,7 @@ export class Flags {
     throw new UsageError(
       `Cannot use --${
         dashed(name)
-      } ${path}: your shell did not expand ${found}; write the full path, or put a space before it`,
+      } ${path}: your shell did not expand ${found}; write the full path, or put a space instead of = between the flag and the path`,
     );
   }
 
@@ -119,7 +119,7 @@ export class Flags {
     const value = this.#given.get(name);
     if (value === undefined) return null;
     if (typeof value === "number" && Number.isSafeInteger(value) && value >= min && value <= max) return value;
-    const range = max === Number.MAX_SAFE_INTEGER ? `from ${min} on` : `from ${min} to ${max}`;
+    const range = max === Number.MAX_SAFE_INTEGER ? `of ${min} or more` : `from ${min} to ${max}`;
     throw new UsageError(`Cannot use --${dashed(name)} ${String(value)}: it takes a whole number ${range}`);
   }
 
@@ -190,8 +190,8 @@ export const bytes: Scale = { units: sizes, plain: "B", examples: "500kB or 32Mi
 export const mebibytes: Scale = { units: sizes, plain: "MiB", examples: "500MiB or 2GiB" };
 
 /**
- * Parses an amount such as `5s`, and returns it in the scale's smallest unit. `what` names the amount in error
- * messages.
+ * Parses an amount such as `5s`, and returns it in the scale's smallest unit. `what` is the name of the amount, for
+ * error messages.
  */
 export function readAmount(what: string, text: string, scale: Scale, min: number, max: number): number {
   const { units, plain, examples } = scale;
@@ -201,8 +201,8 @@ export function readAmount(what: string, text: string, scale: Scale, min: number
   const amount = digits.trim() === "" || factor === undefined ? NaN : Math.round(Number(digits) * factor * 1e3) / 1e3;
   if (Number.isInteger(amount) && amount >= min && amount <= max) return amount;
   const limit = (amount: number): string => `${amount / (units[plain] ?? 1)}${plain}`;
-  const range = max >= 2 ** 31 - 1 ? `${limit(min)} on` : `${limit(min)} to ${limit(max)}`;
+  const range = max >= 2 ** 31 - 1 ? `of ${limit(min)} or more` : `from ${limit(min)} to ${limit(max)}`;
   throw new UsageError(
-    `Cannot use ${what} ${text}: write an amount from ${range}, such as ${examples}; a plain number is in ${plain}`,
+    `Cannot use ${what} ${text}: write an amount ${range}, such as ${examples}; a plain number is in ${plain}`,
   );
 }

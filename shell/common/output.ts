@@ -38,7 +38,10 @@ function writeAll(stream: { writeSync(bytes: Uint8Array): number }, text: string
   return true;
 }
 
-/** Writes to standard error. A write error, such as a full disk, is ignored, because only results must be delivered. */
+/**
+ * Writes to standard error. A write error, for example from a full disk, is ignored, because only results have to be
+ * delivered.
+ */
 function writeNote(text: string): void {
   try {
     writeAll(Deno.stderr, text);

@@ -222,7 +222,9 @@ function clustersOf(up: readonly ReachableServer[]): string[] {
     `${members.map((member) => `${member.id} at ${member.address}`).join(", ")} in ${id}`
   );
   return [
-    `These nodes are in ${clusters.length} clusters: ${parts.join("; ")}. Clients must know the addresses of one only.`,
+    `These nodes are in ${clusters.length} clusters: ${
+      parts.join("; ")
+    }. Give clients the addresses of only one cluster.`,
   ];
 }
 
@@ -236,7 +238,7 @@ function problemsOf({ id, state, waiting, isDiskFull }: ReachableServer): string
   if (isDiskFull) problems.push(`${id} has a full disk: it accepts no writes until space is freed.`);
   if (state === "diverged") {
     problems.push(
-      `${id} has or may have diverged from the other replicas and serves no requests. See its log for details.`,
+      `${id} serves no requests because it has diverged, or may have diverged, from the other replicas. See its log for details.`,
     );
   }
   return problems;
@@ -313,8 +315,8 @@ export function renderShards(
   if (withEach) parts.push(shardTable(configuration, reports, colors));
   const holders = [...new Set(configuration.abandoned ?? [])].filter((group) => group !== 0);
   if (holders.length > 0) {
-    const place = `Their data is only at group ${holders.join(", ")}: keep its servers, and let a group join`;
-    parts.push(colors.bad(`no group has the shards, so no key can be read. ${place}`));
+    const place = `Only group ${holders.join(", ")} has their data: keep its servers, and let a group join`;
+    parts.push(colors.bad(`no group owns the shards, so no key can be read. ${place}`));
   }
   if (waits.length > 0) parts.push(waitingText(waits));
   else if (holders.length === 0) parts.push(colors.good("all shards are where they belong"));
@@ -325,7 +327,7 @@ export function renderShards(
 export function waitingText(waits: readonly GroupWait[]): string {
   const silent = new Set(waits.flatMap((wait) => wait.silent ?? []));
   const advice = [...silent].map((group) =>
-    `start group ${group}'s servers on their directories; if those are permanently lost: balsa shards give-up ${group}`
+    `start group ${group}'s servers on their data directories; if the directories are permanently lost: balsa shards give-up ${group}`
   );
   const texts = waits.map((wait) => {
     const { bytes, allBytes } = wait;
@@ -346,10 +348,12 @@ export function lossText(group: number, losses: readonly ShardLoss[]): string {
   for (const [from, shards] of Map.groupBy(losses, (loss) => loss.from)) {
     if (from === null) continue;
     const [uncertain, certain] = [true, false].map((is) => shards.filter(({ isUncertain }) => isUncertain === is));
-    add(certain ?? [], `taken back from group ${from}; what group ${group} has written since is LOST`);
-    add(uncertain ?? [], `not known; group ${from} may still have the data, and does not answer`);
+    add(certain ?? [], `restored from the older copy in group ${from}; later writes in group ${group} are LOST`);
+    add(uncertain ?? [], `loss unknown; group ${from} may still have the data, but does not answer`);
   }
-  return lines.length === 0 ? `Nothing is lost: no shard is only at group ${group}` : lines.join("\n");
+  return lines.length === 0
+    ? `Nothing is lost: group ${group} does not hold the only copy of any shard`
+    : lines.join("\n");
 }
 
 /** Formats shard numbers as ranges: `shards 1-3, 7`. */

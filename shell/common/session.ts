@@ -43,7 +43,7 @@ export interface Store {
 /** The part of a `MembersClient` that commands use. The type is small so that tests can fake it. */
 export type MemberCalls = Pick<MembersClient, "list" | "add" | "remove" | "move" | "lead">;
 
-/** Options of one call of {@link MemberCalls}: its limits and its progress callbacks. */
+/** Options for one call to a {@link MemberCalls} method: the call's limits and progress callbacks. */
 export type MemberCallOptions = Omit<MembersClientOptions, "network" | "clock" | "clusterName">;
 
 /** The part of a `TokensClient` that commands use. The type is small so that tests can fake it. */
@@ -85,7 +85,7 @@ export interface ShellContext {
   isLeaving: boolean;
 }
 
-/** A command on a cluster, or on the prompt itself. */
+/** A command that acts on a cluster, or on the prompt itself. */
 export interface ShellCommand extends Command<ShellContext> {
   /**
    * The number of leading arguments that the prompt treats as keys and values even if they begin with `--`. Defaults to
@@ -175,7 +175,7 @@ function reasonOf(error: unknown, address: string): string {
 /** The user cancelled the call with Ctrl-C. */
 export class Interrupted extends CommandFailed {}
 
-/** The command that makes a call; `read` stands for the lease queries. */
+/** The name of the command that makes a call; `read` stands for the lease queries. */
 type Verb =
   | "get"
   | "put"
@@ -249,7 +249,7 @@ export function printDone(context: ShellContext): void {
   printTime(context);
 }
 
-/** Prints the duration of the last call to standard error, after `time on`. */
+/** Prints the duration of the last call to standard error, if `time on` is in effect. */
 export function printTime(context: ShellContext): void {
   if (context.showTime) context.output.note(palette(context.output.colors).faint(renderDuration(context.lastCallMs)));
 }

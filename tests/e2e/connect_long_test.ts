@@ -73,7 +73,7 @@ Deno.test("balsa connect explains what is wrong with its flags", async () => {
   assertMatch(await refusal(...servers, "--listen", "4512"), /^2 .*"4512" has no port/);
   assertMatch(
     await refusal(...servers, "--listen", "0.0.0.0:0"),
-    /^2 .*other machines could read and write; set DENO_KV_ACCESS_TOKEN/,
+    /^2 .*other machines could read and write the database; set DENO_KV_ACCESS_TOKEN/,
   );
   using taken = Deno.listen({ hostname: "127.0.0.1", port: freePorts(1)[0] ?? 0 });
   assertMatch(await refusal(...servers, "--listen", `127.0.0.1:${taken.addr.port}`), /^1 .*in use.*choose another/);

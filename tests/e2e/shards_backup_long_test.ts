@@ -247,7 +247,7 @@ Deno.test("shards snapshot: a backup of three groups, taken during shard moves a
     assertEquals(early.filter((value) => value === ""), []);
     const again = await run(store, "snapshot", "restore", file, ...groups);
     assertEquals(again.code, 0, again.err);
-    assertMatch(again.out, /^2 groups have the 64 shards of a sharded store, /);
+    assertMatch(again.out, /^2 groups now hold the 64 shards of a sharded store, /);
     const { shards = [], groups: there = {} } = await controller.query() ?? {};
     assertEquals([Object.keys(there), shards.filter((group) => group === 1).length], [["1", "2"], 32]);
     for (const [key, [min, max]] of appends) {

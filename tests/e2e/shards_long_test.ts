@@ -56,10 +56,13 @@ Deno.test("shards start: keys stay readable while groups leave and join", async 
     assertEquals((await send("append color blue\nget color")).trim(), "blue");
     const ports: unknown = JSON.parse(await Deno.readTextFile(`${dataDir}/ports.json`));
     const servers = `127.0.0.1:${Array.isArray(ports) ? ports[0] : 0}`;
-    assertMatch((await outputOf("leave", "1", "--servers", servers)).text, /3 of 6 shards change their group\n/);
+    assertMatch((await outputOf("leave", "1", "--servers", servers)).text, /3 of 6 shards move to another group\n/);
     assertEquals((await send("append color -green\nget color")).trim(), "blue-green");
     const refused = await outputOf("leave", "1", "--servers", servers);
-    assertEquals(refused, { code: 1, text: "balsa: Cannot use group 1: it is not there; see: balsa shards status\n" });
+    assertEquals(refused, {
+      code: 1,
+      text: "balsa: Cannot use group 1: it is not in the current configuration; see: balsa shards status\n",
+    });
     const status = await outputOf("status", "--servers", servers);
     assertMatch(status.text, /^configuration 2, 6 shards, 1 groups\n/);
     assertMatch(status.text, /all shards are where they belong\n$/);

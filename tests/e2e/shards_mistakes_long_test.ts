@@ -76,7 +76,7 @@ Deno.test("shards: a store with 64 shards rejects wrong addresses, can give up a
   const asked = await balsa("give-up", "3");
   assertEquals(asked.code, 2);
   assertStringIncludes(asked.err, "Nothing has been changed");
-  assertMatch(asked.err, /taken back from group 1.*\n.*taken back from group 2/);
+  assertMatch(asked.err, /restored from the older copy in group 1.*\n.*restored from the older copy in group 2/);
   const { code, result, err } = await balsa("give-up", "3", "--accept-loss", "--json");
   assertEquals(code, 0, err);
   const given = JSON.parse(result);

@@ -129,7 +129,7 @@ Deno.test("shards recover: a controller that has lost its disks recovers its sta
   await store.machines.lose("c");
   store.startController();
   await until("the controller", async () => (await store.run("status")).err.includes("no sharded store yet"));
-  assertStringIncludes(await store.runOk("recover"), "configuration 2 is back, with 2 groups");
+  assertStringIncludes(await store.runOk("recover"), "recovered configuration 2 with 2 groups");
   await store.check();
   await store.runOk("leave", "1");
   await store.machines.lose("a");

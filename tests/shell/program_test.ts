@@ -20,7 +20,10 @@ const usageErrors: readonly (readonly [words: readonly string[], ...messages: st
   [["get", "k", "--servers", ""], "--servers"],
   [["get", "k", "--servers", "a:1,b"], '"b" has no port'],
   [["get", "k", "--servers", "a:1", "--timeout", "soon"], "soon"],
-  [["get", "k", "--servers", "a:1", "--timeout", "0"], "--timeout 0: write an amount from 1ms on, such as 500ms, 5s"],
+  [
+    ["get", "k", "--servers", "a:1", "--timeout", "0"],
+    "--timeout 0: write an amount of 1ms or more, such as 500ms, 5s",
+  ],
   [
     ["get", "k", "--servers", "a:1", "--consistency", "fresh"],
     "--consistency fresh: use linearizable, lease or stale",

@@ -71,7 +71,7 @@ Deno.test("balsa disk: verify and inspect report whether a directory is locked, 
     await Deno.writeFile(log, bytes);
     const missing = await run("disk", "inspect", directory);
     assertStringIncludes(missing.results, "There is no other member to repair it from");
-    assertMatch(missing.results, /in need of repair: missing: (\d+), of \1 entries; term 2 is known/);
+    assertMatch(missing.results, /in need of repair: missing: (\d+) \(the log has \1 entries\); term 2 is known/);
 
     const none = await run("disk", "verify", `${parent}/n2`);
     assertEquals([none.exitCode, none.results], [1, ""]);
@@ -105,7 +105,7 @@ Deno.test("balsa disk recover: reports what would be lost, and recovers only wit
     const asked = await run("disk", "recover", directory);
     assertEquals([asked.exitCode, asked.results], [2, ""]);
     assertMatch(asked.notes, /^Nothing has been changed\. .* up to entry \d+/);
-    assertStringIncludes(asked.notes, "n2 will no longer belong to it");
+    assertStringIncludes(asked.notes, "n2 would no longer belong to the cluster");
     assertStringIncludes(asked.notes, `balsa disk recover ${directory} --accept-loss`);
     assertEquals(await Deno.readFile(`${directory}/meta`), meta);
 
@@ -114,7 +114,7 @@ Deno.test("balsa disk recover: reports what would be lost, and recovers only wit
     assertMatch(recovered.results, /^n1 is now a single-node cluster\. Everything up to entry \d+ of its log is kept/);
     assertStringIncludes(
       recovered.results,
-      "Start n2 with EMPTY directories, then run for each: balsa member add NAME",
+      "Start n2 with EMPTY directories, then add each of them with: balsa member add NAME",
     );
     await using _alone = await start("n1");
     await using clerk = new Clerk([peers.n1]);
@@ -157,7 +157,7 @@ Deno.test("balsa disk adopt: a node can start on a copied directory after it has
     await assertRejects(() => startServer(`${parent}/copy`), Error, "balsa disk adopt");
     const adopted = await run("disk", "adopt", `${parent}/copy`);
     assertEquals([adopted.exitCode, adopted.notes], [0, ""]);
-    assertStringIncludes(adopted.results, `${parent}/copy is now the directory of n1, up to entry`);
+    assertStringIncludes(adopted.results, `${parent}/copy is now the directory of n1, and holds its log up to entry`);
     await using copy = await startServer(`${parent}/copy`);
     await using reader = copy.clerk();
     assertEquals(await reader.get("color"), "blue");

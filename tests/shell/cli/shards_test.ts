@@ -65,7 +65,7 @@ Deno.test("shards status: shows an unreachable group, the groups that wait for i
     "group 1: none of its servers answers",
     "group 2: it is at configuration 6, not 7",
     "group 2 waits for 2 shards (1, 2) of group 1: none of its servers answers",
-    "start group 1's servers on their directories; if those are permanently lost: balsa shards give-up 1",
+    "start group 1's servers on their data directories; if the directories are permanently lost: balsa shards give-up 1",
   ]);
 });
 
@@ -73,7 +73,7 @@ Deno.test("shards status: after the last group has left, it shows where the data
   const abandoned = { ...configuration, shards: [0, 0, 0], groups: {}, abandoned: [2, 2, 2] };
   const kept = status(2, { shards: [0, 1, 2].map((shard) => row(shard, "lost", 1, 10)) });
   assertEquals(renderShards(abandoned, [report(2, [kept])], palette(false), false).split("\n").slice(3), [
-    "no group has the shards, so no key can be read. Their data is only at group 2: keep its servers, and let a group join",
+    "no group owns the shards, so no key can be read. Only group 2 has their data: keep its servers, and let a group join",
   ]);
 });
 
@@ -91,8 +91,8 @@ Deno.test("shards give-up: reports each shard's loss as total, partial or uncert
   const loss = (shard: number, from: number | null, isUncertain = false) => ({ shard, from, isUncertain });
   assertEquals(lossText(3, [loss(1, null), loss(2, null), loss(4, 2), loss(5, null), loss(9, 1, true)]).split("\n"), [
     "shards 1-2, 5: all data is LOST with group 3",
-    "shard 4: taken back from group 2; what group 3 has written since is LOST",
-    "shard 9: not known; group 1 may still have the data, and does not answer",
+    "shard 4: restored from the older copy in group 2; later writes in group 3 are LOST",
+    "shard 9: loss unknown; group 1 may still have the data, but does not answer",
   ]);
-  assertEquals(lossText(3, []), "Nothing is lost: no shard is only at group 3");
+  assertEquals(lossText(3, []), "Nothing is lost: group 3 does not hold the only copy of any shard");
 });

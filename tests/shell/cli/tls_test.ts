@@ -34,7 +34,10 @@ Deno.test("tls init: creates missing certificates, and never replaces existing o
   assertEquals(((await Deno.stat(`${out}/n2.key`)).mode ?? 0) & 0o077, 0);
   await Deno.remove(`${out}/ca.key`);
   const { exitCode, notes } = await init("n4=10.0.0.4:7001");
-  assertStringIncludes(notes, `${out}/ca.crt exists but ${out}/ca.key is missing; restore it, or delete both`);
+  assertStringIncludes(
+    notes,
+    `${out}/ca.crt exists but ${out}/ca.key is missing; restore the missing file, or delete the other one`,
+  );
   assertEquals([exitCode, await Deno.readTextFile(`${out}/ca.crt`)], [1, authority]);
 });
 

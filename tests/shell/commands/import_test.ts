@@ -107,9 +107,12 @@ const first = '{"key":"a","value":"1"}';
 const refused: readonly (readonly [text: string | Uint8Array, problem: string])[] = [
   [
     `${first}\n{"key":"b","value":"1","ttl":60}`,
-    'line 2: "ttl" is not known, and would be lost; expiring keys need a lease',
+    'line 2: the field "ttl" is unknown, and its data would be lost; expiring keys need a lease',
   ],
-  [`${first}\n{"key":"b","vaule":"1"}`, 'line 2: "vaule" is not known, and would be lost; did you mean "value"?'],
+  [
+    `${first}\n{"key":"b","vaule":"1"}`,
+    'line 2: the field "vaule" is unknown, and its data would be lost; did you mean "value"?',
+  ],
   [`${first}\n{"name":"b"}`, 'line 2: it has no "key"'],
   [`{"name":"b"}\n${first}`, 'line 1: it has no "key"'],
   [`${first}\n{"key":"b","value":{}}`, "line 2: it must be"],
@@ -117,9 +120,9 @@ const refused: readonly (readonly [text: string | Uint8Array, problem: string])[
   [`${first}\n{"key":"b",}`, "line 2: it is not JSON"],
   ['{"a":{"b":1}}', 'the value of "a" is an object; write it as a string'],
   [`[${first},\n${first}`, "line 1: the value that starts there never ends"],
-  ['{"key":"a","flags":0,"value":"blue!"}', 'the value of "a" is not base64, as Consul writes it'],
+  ['{"key":"a","flags":0,"value":"blue!"}', 'the value of "a" is not base64, although Consul exports values in base64'],
   ['{"key":"/w==","mod_revision":1,"value":""}', "the etcd key is not valid UTF-8"],
-  ["SQLite format 3\0", "Cannot import this file: it is an SQLite database, such as Deno.openKv creates"],
+  ["SQLite format 3\0", "Cannot import this file: it is an SQLite database, probably from Deno.openKv"],
   ["color blue", 'line 1: it is "color blue"; it must be'],
   ["key\tvalue\na\tb", "line 1: its columns are separated by tabs; save it as CSV"],
   ["key,value,notes\na,b,c", 'line 1: it has 3 columns: "key,value,notes"; keep two'],
@@ -149,7 +152,7 @@ Deno.test("import: reports what it could not import", async () => {
   assertEquals(notes.split("\n"), [
     "etcd: 1 key imported",
     "etcd has more keys than this response contains: export them without --limit",
-    "Keys that had a lease, and no longer expire: 1",
+    "Keys that lost their lease and no longer expire: 1",
   ]);
 });
 

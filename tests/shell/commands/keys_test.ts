@@ -109,7 +109,7 @@ Deno.test("sizes prints the largest prefixes: plain lines to a pipe, and a table
     await fill(run);
     const { results, notes } = await run("sizes --limit 2");
     assertMatch(results.join("\n"), /prefix +keys +room +share *\nusers\/ +2 .*50.0 % *\n\(other keys\) +3 .*25.1 %/);
-    assertMatch(notes, /^6 keys take .*; 1 more prefixes: --limit$/);
+    assertMatch(notes, /^6 keys take .*; 1 more prefixes are not shown \(see --limit\)$/);
   });
 });
 
@@ -137,18 +137,18 @@ const usageErrors: readonly (readonly [line: string, ...messages: string[]])[] =
   ["cas color blue", "the expected value and the new value"],
   ["cas a b c d", "the expected value and the new value"],
   ["cas --absent --version 1 a b", "--absent and --version together"],
-  ["cas --version -1 a b", "from 0 on"],
+  ["cas --version -1 a b", "of 0 or more"],
   ["del", "give either a key or --prefix"],
   ["del a --prefix b", "give either a key or --prefix"],
   ["incr a b", 'by "b"'],
   ["incr a 1.5", "whole number"],
   ["scan x", "No arguments allowed"],
-  ["scan --limit 0", "from 1 on"],
+  ["scan --limit 0", "of 1 or more"],
   ["scan --frobnicate", "--frobnicate"],
   ["txn", "transaction"],
   ["txn {", "Cannot read the transaction"],
   ["txn []", "it is not an object"],
-  [`txn '{"if":[]}'`, '"if" is not known in it, which has compare, then, else'],
+  [`txn '{"if":[]}'`, '"if" is not known in it, whose fields are compare, then, else'],
   [
     `txn '{"then":[{"kind":"put","key":"a","value":"x","laese":7}]}'`,
     '"laese" is not known in put; did you mean "lease"?',
@@ -158,13 +158,13 @@ const usageErrors: readonly (readonly [line: string, ...messages: string[]])[] =
   [`txn '{"compare":[{"key":"a","absent":true,"value":"x"}]}'`, '"absent" of "a" can only be true'],
   ["scan --count --limit 5", "--count with --limit"],
   [`txn '{"then":{}}'`, '"then" is not a list'],
-  [`txn '{"then":[{"kind":"put","key":"a"}]}'`, 'put has no string "value"'],
+  [`txn '{"then":[{"kind":"put","key":"a"}]}'`, 'put has no string field "value"'],
   [`txn '{"then":[{"kind":"cut","key":"a"}]}'`, "put, append, delete or increment"],
   [`txn '{"compare":[{"key":"a"}]}'`, 'neither "value" nor "version"'],
   [`txn '{"compare":[{"key":"a","version":"1"}]}'`, '"version" is not a number'],
   ["lock", "name"],
   ["lock name", "lock NAME -- command"],
-  ["lock --lease 5 name -- true", "from 100ms on"],
+  ["lock --lease 5 name -- true", "of 100ms or more"],
 ];
 
 for (const [line, ...messages] of usageErrors) {
@@ -338,7 +338,7 @@ Deno.test("watch prints changes as lines, JSON Lines or terminal text, until its
   const both = await run("watch k --prefix k");
   assertEquals(both.code, 2);
   assertStringIncludes(both.notes, "give a key or --prefix, not both");
-  assertStringIncludes((await run("watch k --from 0")).notes, "from 1 on");
+  assertStringIncludes((await run("watch k --from 0")).notes, "of 1 or more");
   cluster.machine = cluster.newMachine({ maxEvents: 2 });
   for (let n = 0; n < 5; n++) await clerk.put("k", String(n));
   const compacted = await run("watch k --from 1");
@@ -360,7 +360,7 @@ Deno.test("the lease command grants a lease, attaches keys, and renews, shows, l
       assertEquals(await resultsOf(`lease put ${lease} other -17 --json`), [`{"lease":${lease},"ok":true}`]);
       assertEquals(await resultsOf("incr other"), ["-16"]);
       assertEquals(await resultsOf(`lease ttl ${lease}`), [
-        isTerminal ? `Lease ${lease} has 60000 of 60000 ms left and 2 keys` : "60000",
+        isTerminal ? `Lease ${lease} has 60000 of 60000 ms left, and holds 2 keys` : "60000",
       ]);
       const json = `{"lease":${lease},"remainingMs":60000,"ttlMs":60000,"keys":2}`;
       assertEquals([await resultsOf(`lease ttl --json ${lease}`), await resultsOf("lease list --json")], [[json], [
@@ -382,7 +382,7 @@ Deno.test("the lease command grants a lease, attaches keys, and renews, shows, l
       }
       const wrong = ["lease", "lease fly", "lease ttl", "lease ttl x", "lease grant", "lease put 7 a", "lease list 7"];
       for (const line of wrong) assertEquals((await run(line)).code, 2, line);
-      assertStringIncludes((await run("lease grant 5")).notes, "write an amount from 100ms on");
+      assertStringIncludes((await run("lease grant 5")).notes, "write an amount of 100ms or more");
     });
   }
 });
@@ -392,7 +392,7 @@ Deno.test("the shell of a sharded store does not offer leases, and explains why"
   const { context, output } = fakeContext({ clerk });
   for (const line of ["lease list", "lease grant 500", "lease put 7 a b"]) {
     assertEquals(await new LineRunner(context).run(line), 1);
-    assertStringIncludes(output.notes.pop() ?? "", "they last as long as the program that holds them");
+    assertStringIncludes(output.notes.pop() ?? "", "such a lease lasts only as long as the program that holds it");
   }
   assertEquals(await new LineRunner(context).run("help"), 0);
   const help = output.results.join("\n");

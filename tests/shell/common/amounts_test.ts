@@ -42,7 +42,11 @@ for (const [text, scale, amount] of amounts) {
 
 Deno.test("amount: ambiguous and out-of-range amounts are rejected", () => {
   for (const text of ["", "soon", "-5", "5 years", "5M", "0.5", "0", "5S"]) {
-    assertThrows(() => readAmount("--timeout", text, milliseconds, 1, max), UsageError, "write an amount from 1ms on");
+    assertThrows(
+      () => readAmount("--timeout", text, milliseconds, 1, max),
+      UsageError,
+      "write an amount of 1ms or more",
+    );
   }
   assertThrows(() => readAmount("--heap", "32M", mebibytes, 1024 ** 2, 1024 ** 3), UsageError, "from 1MiB to 1024MiB");
 });

@@ -65,7 +65,7 @@ Deno.test("renderStatus reports the problems of a reachable server", () => {
   );
   assertEquals(lines.slice(3), [
     "n1 has a full disk: it accepts no writes until space is freed.",
-    "n3 has or may have diverged from the other replicas and serves no requests. See its log for details.",
+    "n3 serves no requests because it has diverged, or may have diverged, from the other replicas. See its log for details.",
   ]);
 });
 
