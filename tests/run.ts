@@ -8,7 +8,7 @@
 import { configFlags } from "./support/deno_config.ts";
 
 const given = Deno.args.filter((argument) => argument !== "--long");
-// `deno task` runs in the repository root, so a path to tests includes the `tests` folder.
+// `deno task` runs in the repository root, so the path of a test file or folder contains the folder name `tests`.
 const paths = given.filter((argument, at) =>
   /(?:^|[\\/])tests(?:[\\/]|$)|\.ts$/.test(argument) && !argument.startsWith("-") && given[at - 1] !== "--filter"
 );

@@ -11,7 +11,7 @@ async function task(...args: string[]) {
   return { code, text: new TextDecoder().decode(stdout) };
 }
 
-Deno.test("deno task test FILE: runs only that file, even if it is a long test, and exits with its result", async () => {
+Deno.test("deno task test FILE: runs only that file, even if it is a long test, and exits with the status of the test run", async () => {
   const directory = await Deno.makeTempDir({ prefix: "balsa-run-" });
   try {
     const file = `${directory}/sample_long_test.ts`;

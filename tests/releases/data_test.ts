@@ -232,7 +232,7 @@ for (const { name: release } of releases) {
   });
 }
 
-// These tests cover features that the first release did not have.
+// These tests cover features that the first release (88bbc65) did not have.
 for (const { name: release } of releases.slice(1)) {
   Deno.test(`data of ${release}: a deleted key continues from its old version when it is recreated`, async () => {
     await using data = await StoredData.of(release);

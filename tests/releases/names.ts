@@ -11,7 +11,7 @@
  * balsa put --servers                     a flag of that command
  * ```
  *
- * `deno run -A tests/releases/names.ts --write` writes the names that are not in any release yet to `next.txt`.
+ * `deno run -A tests/releases/names.ts --write` fills `next.txt` with the names that are not in any release yet.
  *
  * @module
  */
@@ -175,12 +175,12 @@ export async function currentNames(): Promise<string[]> {
   return [...new Set(names)].sort();
 }
 
-/** Returns a name without its parameters. */
+/** Returns the name in a line of a list, without the parameters. */
 function nameIn(line: string): string {
   return line.replace(/\(.*$/, "");
 }
 
-/** Returns the parameters of a name, or null for a property. */
+/** Returns the parameters in a line of a list, or null if the line has no parameter list, as for a property. */
 function parametersIn(line: string): string[] | null {
   const [, list] = /\((.*)\)$/.exec(line) ?? [];
   return list === undefined ? null : list.split(", ").filter((parameter) => parameter !== "");

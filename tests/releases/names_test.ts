@@ -47,7 +47,7 @@ Deno.test("names: every public name is in a list, so that nothing is published b
   assertEquals(
     current.filter((name) => !listed.has(name)),
     [],
-    "A published name can never be removed. If these are intended, run: deno run -A tests/releases/names.ts --write",
+    "A published name can never be removed. If these names are meant to be public, run: deno run -A tests/releases/names.ts --write",
   );
 });
 

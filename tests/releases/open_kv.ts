@@ -1,6 +1,6 @@
 /**
- * Writes or prints entries with Deno's own client: `deno run --unstable-kv open_kv.ts write|read URL`. It runs as a
- * separate process because `Deno.openKv` requires that flag.
+ * Writes or prints entries with Deno's own client: `deno run --unstable-kv open_kv.ts write|read URL`. This script runs
+ * as a separate process because `Deno.openKv` requires `--unstable-kv`.
  *
  * @module
  */

@@ -1,7 +1,7 @@
 /**
- * Writes a data directory of each kind with the release in CHECKOUT, for later releases to open:
- * `deno run -A tests/releases/write.ts CHECKOUT OUT`. It needs the local ports 24901 to 24910. See `releases.ts` for
- * what to do with the result.
+ * Uses the release in CHECKOUT to write a data directory of each kind, for later releases to open:
+ * `deno run -A tests/releases/write.ts CHECKOUT OUT`. This script needs the local ports 24901 to 24910. See
+ * `releases.ts` for what to do with the result.
  *
  * @module
  */
@@ -90,7 +90,7 @@ async function writeWithOpenKv(server: string): Promise<void> {
     args: ["run", "-A", "--unstable-kv", import.meta.resolve("./open_kv.ts"), "write", `http://${address(10)}`],
     env: { DENO_KV_ACCESS_TOKEN: accessToken },
   }).spawn().status;
-  if (!success) throw new Error("Cannot write with Deno.openKv; its message is above");
+  if (!success) throw new Error("Cannot write with Deno.openKv; see the error message above");
 }
 
 async function writeProgram(): Promise<void> {
@@ -143,7 +143,7 @@ async function writeShards(): Promise<void> {
   await using clerk = new ShardClerk([controllers.c1]);
   for (let i = 0; i < 200; i++) await clerk.put(`k${i}`, `v${i}`);
   await clerk.append("k5", "+");
-  // The first release cannot back up a sharded store.
+  // The first release (88bbc65) cannot back up a sharded store.
   await saveShardsBackup?.(`${out}/shards.backup`, [controllers.c1]);
 }
 

@@ -11,8 +11,8 @@
  * tar czf tests/releases/13b5482_duplicates.tgz -C DIRECTORY .
  * ```
  *
- * The node runs in that release's simulator, on a disk that stalls. `facts.json` records the node's last read of its
- * state.
+ * The node runs in that release's simulator, on a disk that stalls. `facts.json` records the state as it was last read
+ * from the node.
  *
  * @module
  */

@@ -83,8 +83,8 @@ export class BrowserPage implements AsyncDisposable {
   }
 
   /**
-   * Waits for an element whose text matches, and returns the match. On a timeout or console error, rejects with the
-   * page's text.
+   * Waits for an element whose text matches `pattern`, and returns the match. On a timeout or console error, rejects
+   * with an error that includes the page's text.
    */
   async untilText(selector: string, pattern: RegExp): Promise<RegExpExecArray> {
     let match: RegExpExecArray | undefined;

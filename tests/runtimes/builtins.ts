@@ -41,8 +41,8 @@ async function deno(...args: string[]): Promise<string> {
 }
 
 /**
- * Loads modules and their imports into a TypeScript program. `virtualFiles` maps paths to contents that are not on
- * disk.
+ * Loads modules and their imports into a TypeScript program. `virtualFiles` supplies files that are not on disk, as a
+ * map from path to contents.
  */
 async function open(modules: readonly string[], virtualFiles: Readonly<Record<string, string>>): Promise<ts.Program> {
   await deno("cache", "--quiet", "--no-config", "--no-lock", `npm:${nodeTypes}`);
@@ -127,7 +127,7 @@ function builtinOf(node: ts.Identifier, checker: ts.TypeChecker): readonly ts.De
 }
 
 /**
- * Returns the built-ins that a runtime lacks although the modules or their imports use them. Each result has the form
+ * Returns the built-ins that `modules` or their imports use, but that a runtime lacks. Each result has the form
  * `FILE: NAME needs RUNTIME VERSION`. `oldestFor` returns the runtimes that a file must support. `virtualFiles`
  * supplies files that are not on disk.
  */

@@ -18,7 +18,7 @@ export async function skipsChromium(): Promise<boolean> {
   return await Promise.try(() => version.output()).then(({ success }) => !success, () => true);
 }
 
-/** Flags for a headless browser that makes no network requests except for the page. */
+/** Flags for a headless browser whose only network requests are those of the page. */
 export const flags: readonly string[] = [
   "--headless",
   "--disable-gpu",

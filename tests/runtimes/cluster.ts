@@ -1,6 +1,6 @@
 /**
- * Tests, on three nodes, the runtime features that a cluster needs besides files and sockets: certificates, tokens,
- * metrics and versionstamped keys. The arguments of the process are a directory with certificates and three ports.
+ * Uses three nodes to test the runtime features that a cluster needs besides files and sockets: certificates, tokens,
+ * metrics and versionstamped keys. The arguments of the process are a certificate directory and three ports.
  *
  * @module
  */
@@ -17,7 +17,7 @@ import { networkContract } from "../raft/ports/network_contract.ts";
 const [, , directory = "", ...ports] = process.argv;
 const files = { cert: `${directory}/node.crt`, key: `${directory}/node.key`, ca: `${directory}/ca.crt` };
 
-/** The certificates, if this runtime supports them (see `docs/tls.md`). Any other runtime must report an error. */
+/** The certificates, if this runtime supports them (see `docs/tls.md`). A runtime without support must reject them. */
 const tls = isDenoBefore("2.8") ? undefined : files;
 
 if (tls === undefined) {

@@ -1,11 +1,11 @@
 /**
- * `deno task runtimes [--seeds N]`: tests the same sources on all supported runtimes, including the oldest, and in
- * Chromium.
+ * `deno task runtimes [--seeds N]`: tests the same sources on all supported runtimes, including their oldest supported
+ * versions, and in Chromium.
  *
  * The package is built and installed as a user would install it. The runtimes are installed from the npm registry. Each
  * runtime runs the programs from the documentation, the suites in `contracts.ts`, and nodes that are killed under load.
- * Next, the task runs a cluster whose nodes switch to another runtime at every start. Finally, it checks that
- * simulation seeds produce the same traces on all runtimes.
+ * Next, the task runs a cluster whose nodes switch to another runtime at every start. Finally, it checks that each
+ * simulation seed produces the same trace on all runtimes.
  *
  * @module
  */
@@ -103,7 +103,8 @@ async function install(): Promise<void> {
 }
 
 /**
- * Returns the programs on a documentation page that do not need Deno, each with the output that its comments promise.
+ * Returns those programs from a documentation page that do not need Deno, each with the output that its comments
+ * promise.
  */
 async function programsOf(
   page: string,
@@ -118,7 +119,7 @@ async function programsOf(
     .filter(({ code }) => !/\bDeno\./.test(code));
 }
 
-/** Strips quotes, commas and spaces, which differ between runtimes when they print an object. */
+/** Strips quotes, commas and spaces, because runtimes use them differently when printing an object. */
 function normalize(text: string): string {
   return text.replace(/['",\s]/g, "");
 }
@@ -126,11 +127,11 @@ function normalize(text: string): string {
 async function tryRuntime({ name, program, supportsUsing }: Runtime): Promise<void> {
   for (const page of ["docs/node.md", ...(supportsUsing ? ["README.md"] : [])]) {
     const programs = await programsOf(page);
-    if (programs.length === 0) record(name, false, `${page} has no program without Deno`);
+    if (programs.length === 0) record(name, false, `${page} has no program that runs without Deno`);
     for (const { code, language, prints } of programs) {
       await Deno.writeTextFile(`${work}/example.${language}`, code);
       const { text } = await run(program, `example.${language}`);
-      record(name, normalize(text) === normalize(prints), `a program of ${page} prints ${text.replace(/\s+/g, " ")}`);
+      record(name, normalize(text) === normalize(prints), `a program from ${page} prints ${text.replace(/\s+/g, " ")}`);
       await Deno.remove(`${work}/data`, { recursive: true }).catch(() => {});
     }
   }
@@ -175,12 +176,20 @@ async function tryLock({ name, program }: Runtime): Promise<void> {
   await fileSystem.prepare();
   const lock = await fileSystem.lock();
   const { text } = await run(program, "node.js", settings);
-  record(name, text.includes(`held by process ${Deno.pid}`), "it cannot open a directory that Deno has locked");
+  record(
+    name,
+    text.includes(`held by process ${Deno.pid}`),
+    "this runtime cannot open a directory that Deno has locked",
+  );
   lock[Symbol.dispose]();
   const holder = new Deno.Command(program, { args: ["node.js", settings], cwd: work, stdin: "null" }).spawn();
   await until("the lock", () => Deno.readTextFileSync(`${dataDir}/lock`).trim() === String(holder.pid));
   const refusal = await fileSystem.lock().then(() => "", String);
-  record(name, refusal.includes(`held by process ${holder.pid}`), "Deno cannot open a directory that it has locked");
+  record(
+    name,
+    refusal.includes(`held by process ${holder.pid}`),
+    "Deno cannot open a directory that this runtime has locked",
+  );
   holder.kill("SIGKILL");
   await holder.status;
   await Deno.remove(dataDir, { recursive: true });
@@ -209,7 +218,9 @@ async function compareSpeed(): Promise<void> {
     }
   }
   for (const [name, rates] of best) {
-    console.log(`       ${name}: ${rates[1]} puts/s with 1 in flight, ${rates[64]} with 64; all in one process`);
+    console.log(
+      `       ${name}: ${rates[1]} puts/s with 1 call in flight, ${rates[64]} with 64; nodes and client in one process`,
+    );
   }
 }
 

@@ -1,5 +1,5 @@
 /**
- * A node process that runs on the built package. The first argument is its settings as JSON.
+ * A Balsa node that uses the built package. The first argument of the process is the node's settings as JSON.
  *
  * @module
  */

@@ -38,7 +38,7 @@ Deno.test("words: an option with an empty value is rejected by every command", (
   assertEquals(mark(["put", "--", "--servers", ""]), ["put", hidden("--servers"), hidden("")], "a key, not an option");
 });
 
-Deno.test("words: marking a word round-trips", () => {
+Deno.test("words: revealing a hidden word returns the original word", () => {
   for (const word of ["", "-", "--help", "plain", "\0"]) assertEquals(revealWord(hideWord(word)), word);
   assertEquals(revealWords(`Too many arguments: ${hideWord("-x")}`), "Too many arguments: -x");
 });

@@ -70,7 +70,10 @@ export class FakeStore implements Store {
   }
 }
 
-/** A members client for a cluster with a leader and an unreachable voter. It records the requested changes in order. */
+/**
+ * A fake members client whose cluster has a leader and an unreachable voter. The client records the requested changes
+ * in order.
+ */
 export class FakeMembers implements MemberCalls {
   readonly asked: string[] = [];
   /** The options of each call. */
@@ -170,7 +173,7 @@ export const someReports: readonly ServerReport[] = [
   { kind: "down", address: "127.0.0.1:7002", reason: "connection refused" },
 ];
 
-/** A shell on a {@link FakeStore}. */
+/** Creates a shell context that uses a {@link FakeStore}. */
 export function fakeContext(
   options: {
     readonly isTerminal?: boolean;

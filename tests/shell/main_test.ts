@@ -47,7 +47,7 @@ Deno.test("completions are generated for bash", async () => {
   assertStringIncludes(stdout, "complete -F _balsa");
 });
 
-Deno.test("completions for bash offer commands, options and the values of both", async () => {
+Deno.test("completions for bash offer commands, options, and values for arguments and options", async () => {
   const { stdout: script } = await balsa("completions", "bash");
   const { stdout: config } = await runScript("without_jsr/config.ts", []);
   const tried: readonly (readonly [line: string, expected: string])[] = [
@@ -58,7 +58,7 @@ Deno.test("completions for bash offer commands, options and the values of both",
     ["lease r", "revoke"],
     ["node --id n1 --log-format j", "json"],
   ];
-  // The real package's script calls `balsa` to get the values.
+  // The completion script that the real Cliffy package generates calls `balsa` to get the values.
   const program = `balsa() { "${Deno.execPath()}" run -qA ${config.trim()} shell/main.ts "$@"; }
     ${script}
     complete_line() {

@@ -80,7 +80,7 @@ Deno.test("--version prints the version in deno.json", async () => {
   assertEquals(await run("--version"), { exitCode: 0, results: `balsa ${manifest.version}`, notes: "" });
 });
 
-Deno.test("status prints every server that cannot be reached, and fails", async () => {
+Deno.test("if no server can be reached, status lists the servers as down and fails", async () => {
   const { exitCode, results, notes } = await run("status", "--servers", "127.0.0.1:1", "--timeout", "2000", "--json");
   assertEquals(exitCode, 1);
   assertEquals(JSON.parse(results)[0].kind, "down");

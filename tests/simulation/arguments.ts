@@ -11,7 +11,7 @@ import type { SwarmSettings } from "./swarm_runner.ts";
 export interface SimulationArguments extends SwarmSettings {
   /** Whether to print the trace of one seed. */
   readonly trace: boolean;
-  /** The HTML file to which the trace replay of one seed is written, or null to write no replay. */
+  /** The HTML file that receives the replay of one seed's trace, or null to write no replay. */
   readonly replayFile: string | null;
 }
 
@@ -25,10 +25,10 @@ export const usage = `deno task sim [--seeds N] [--seed S] [--trace] [--workers 
   --trace           print a trace of all events
   --film FILE       with --seed S: write an HTML page that replays the last seconds of the run
   --workers W       number of worker processes (default 2); 0 runs the seeds in this process
-  --json            print a line {"seed","check","message"} for each failing seed, and nothing else
+  --json            print only one JSON line per failing seed: {"seed","check","message"}
   --stop-on-first   stop at the first failing seed
   --only CHECK,…    count only violations of these checks
-  --shards          simulate a sharded store with shard migrations instead of a single cluster
+  --shards          instead of a single cluster, simulate a sharded store with shard migrations
   --chaos MS        average duration of the fault phase, in virtual milliseconds
   --focus NAME      concentrate every run on one family of faults: ${focusNames.join(", ")}
 `;
@@ -48,7 +48,7 @@ export function parseArguments(args: readonly string[]): SimulationArguments {
   const seeds = line.integer("seeds", 1);
   const replayFile = line.string("film") ?? null;
   if (replayFile !== null && (seed === undefined || seeds !== undefined || line.has("shards"))) {
-    throw new UsageError("Cannot use --film here: it replays one seed. Give --seed S, without --seeds and --shards");
+    throw new UsageError("Cannot use --film here: it replays one seed. Give --seed S, and omit --seeds and --shards");
   }
   return {
     seed: seed ?? 1,

@@ -1,10 +1,10 @@
 /**
- * An operator who makes mistakes while the cluster is under fault injection: loses disks, restores old backups, starts
- * nodes twice, with wrong addresses or on another host, and changes membership at the wrong moment. It reads the nodes'
- * messages and follows their instructions.
+ * An operator who makes mistakes while the cluster is under fault injection. The operator loses disks, restores old
+ * backups, and changes membership at the wrong moment. It also starts nodes twice, starts them with wrong addresses, or
+ * starts them on another host. It reads the nodes' messages and follows their instructions.
  *
  * Invariants: no acknowledged write is lost, no misconfiguration harms a node permanently, and there is only one
- * cluster. The operator always leaves a majority of the members with their data directories.
+ * cluster. The operator ensures that a majority of the members always keep their data directories.
  *
  * @module
  */
@@ -123,7 +123,9 @@ export class ClumsyOperator {
       const [, action, who, address] = /run: balsa member (add|move) (\S+) (\S+)/.exec(waiting) ?? [];
       if ((action !== "add" && action !== "move") || who === undefined || address === undefined) {
         // Otherwise the node would wait forever, and the only symptom would be a "convergence" violation.
-        if (/balsa member (?:add|move)/.test(waiting)) throw new Error(`The operator cannot read: ${waiting}`);
+        if (/balsa member (?:add|move)/.test(waiting)) {
+          throw new Error(`The operator cannot parse this advice: ${waiting}`);
+        }
         continue;
       }
       answers.push(await this.#ask({ action, name: who, address }));
@@ -198,7 +200,10 @@ export class ClumsyOperator {
     });
   }
 
-  /** Handles a node that refused to start. If an old copy is the cause, follows the advice in the error message. */
+  /**
+   * Handles a node that refused to start. If an old copy of its directory is the cause, follows the advice in the error
+   * message.
+   */
   #handleRefusal(name: string, error: unknown): boolean {
     const { cluster, counters } = this.#context;
     if (!this.#copied.has(name) || !(error instanceof StorageError) || error.code !== "copied") return false;
@@ -271,8 +276,8 @@ export class ClumsyOperator {
   }
 
   /**
-   * Moves a node to another address, with or without its directory. The other nodes' flags are then outdated, which is
-   * harmless once the former address is in the cluster's configuration.
+   * Moves a node to another address, with or without its directory. The other nodes' flags then still name the former
+   * address. This is harmless once the cluster's configuration has recorded the node at that former address.
    */
   #moveNode(recovery: Recovery): void {
     const { cluster, counters } = this.#context;

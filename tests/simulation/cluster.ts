@@ -24,7 +24,7 @@ import type { SwarmPlan } from "./swarm_plan.ts";
 import { releases } from "./upgrades.ts";
 import { Violation } from "./violation.ts";
 
-/** The data directory of every node, on the disk of its own machine. */
+/** The name of every node's data directory. Each node has its own machine and disk. */
 const dataDir = "data";
 
 /**
@@ -56,7 +56,8 @@ export class SimulatedCluster {
   /** Flags that override {@link flags}, by node name. */
   readonly #wrongFlags = new Map<string, NodeFlags>();
   /**
-   * By node name, the version that the node supports from its next start. Absent if the node keeps the initial version.
+   * The version that each node will support from its next start, keyed by node name. A node that keeps the initial
+   * version has no entry.
    */
   readonly #installed = new Map<string, number>();
   /** The version that each incarnation of a node supports, keyed by node name and incarnation number. */
@@ -108,7 +109,7 @@ export class SimulatedCluster {
     return this.addresses[this.ids.indexOf(name)] ?? "";
   }
 
-  /** The node's member id, or null while the node, with its current data directory, has not joined the cluster. */
+  /** The node's member id, or null if the node has not joined the cluster with its current data directory. */
   memberOf(name: string): NodeId | null {
     const view = this.#monitor.viewOf(name);
     if (view === undefined || view.state.log.last.index === 0 || this.#lost.has(view.id)) return null;
@@ -135,7 +136,7 @@ export class SimulatedCluster {
     return [...this.#wrongFlags.keys()];
   }
 
-  /** Changes the address on which a dead node listens from its next start. */
+  /** Changes the address of a dead node. The node listens on the new address from its next start. */
   move(name: string, address: string): void {
     this.addresses[this.ids.indexOf(name)] = address;
   }
@@ -239,7 +240,7 @@ export class SimulatedCluster {
     this.#expectedStops.set(id, null);
   }
 
-  /** The error with which an expected stop occurred, or null if the node has not stopped. */
+  /** The error that caused a node's expected stop, or null if the node has not stopped. */
   stopReason(id: NodeId): Error | null {
     return this.#expectedStops.get(id) ?? null;
   }
@@ -286,11 +287,11 @@ export class SimulatedCluster {
     if (segmentNumbers(names).length > 1) this.#counters.add("start from several segments");
     const found = names.filter(isSetAside);
     if (found.length === 0 || found.some((name) => name.endsWith(metaName))) return;
-    const message = `${id}#${life} has found damage on a disk that lost only what was not synced: ${found.join(", ")}`;
+    const message = `${id}#${life} has found damage on a disk that lost only unsynced data: ${found.join(", ")}`;
     this.#onViolation(new Violation("damage", message));
   }
 
-  /** Restarts a node that has correctly stopped after a disk failure, as an operator would. */
+  /** Restarts a node, as an operator would, after it has correctly stopped because of a disk failure. */
   #stoppedByDisk(id: NodeId, life: number): void {
     this.#counters.add("node stopped by a failing disk");
     const process = this.process(id);

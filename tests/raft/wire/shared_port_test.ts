@@ -48,7 +48,7 @@ Deno.test("shared port: two clusters and their clients stay separate", async () 
   });
 });
 
-Deno.test("shared port: rejects a second node of a cluster and a wrong listen address, and closes a silent connection", async () => {
+Deno.test("shared port: rejects a second node of the same cluster, rejects a wrong listen address, and closes a silent connection", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
     const { port, nodeOf } = await machine(simulation, "m1");

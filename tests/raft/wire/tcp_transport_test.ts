@@ -328,7 +328,7 @@ Deno.test("tcp transport: records when a member was last heard from", async () =
   assertEquals(a.transport.connected("b")?.heardMs, startMs + 200);
 });
 
-Deno.test("tcp transport: reports a foreign node that answers at a member's address", async () => {
+Deno.test("tcp transport: reports when a different node answers at a member's address", async () => {
   await using a = new TalkingNode("a");
   await using foreignNode = new TalkingNode("b#new");
   const address = await foreignNode.listen();
@@ -365,7 +365,7 @@ Deno.test("tcp transport: a peer that connects is dialled immediately, however l
   assertEquals(b.terms, [3]);
 });
 
-Deno.test("tcp transport: after disposal it neither sends nor receives", async () => {
+Deno.test("tcp transport: a disposed transport neither sends nor receives", async () => {
   const { a, b } = await pair();
   await using _b = b;
   a.say("b", 1);
@@ -378,7 +378,7 @@ Deno.test("tcp transport: after disposal it neither sends nor receives", async (
   assertEquals(a.terms, []);
 });
 
-/** Runs node `a` on a manual clock, to test when it considers successive processes of member `b` dead. */
+/** Runs node `a` on a manual clock, to test when `a` assumes that a process of member `b` is dead. */
 class DeathObserver implements AsyncDisposable {
   readonly #clock = new ManualClock();
   readonly a = new TalkingNode("a", { clock: this.#clock });
@@ -409,7 +409,7 @@ class DeathObserver implements AsyncDisposable {
   }
 }
 
-Deno.test("tcp transport: a process is assumed dead only after both a clean close and a closed port", async () => {
+Deno.test("tcp transport: a process is assumed dead only after it has closed its connection cleanly and its port is closed", async () => {
   await using observer = new DeathObserver();
   const { a } = observer;
   const b = await observer.meet(1);
@@ -429,7 +429,7 @@ Deno.test("tcp transport: a process is assumed dead only after both a clean clos
   c.stopListening();
 });
 
-Deno.test("tcp transport: a process is assumed dead at most once, and this limit resets when the member restarts", async () => {
+Deno.test("tcp transport: a process is assumed dead at most once, but a new process of the same member can be assumed dead again", async () => {
   await using observer = new DeathObserver();
   const { a } = observer;
   const address = freeAddress();
@@ -447,7 +447,7 @@ Deno.test("tcp transport: a process is assumed dead at most once, and this limit
   assertEquals(goneCounts, [1, 1, 2]);
 });
 
-Deno.test("tcp transport: a closed port is ignored unless it is the process's announced address", async () => {
+Deno.test("tcp transport: a closed port is ignored unless the dialled address is the one that the process announced", async () => {
   await using observer = new DeathObserver();
   const { a } = observer;
   const address = freeAddress();

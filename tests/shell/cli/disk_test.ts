@@ -166,7 +166,7 @@ Deno.test("balsa disk adopt: a node can start on a copied directory after it has
   }
 });
 
-Deno.test("balsa disk verify: given several directories, it picks the one with the latest term, not the longest log", async () => {
+Deno.test("balsa disk verify: given several directories, it picks the log with the latest term, not the longest log", async () => {
   const parent = await Deno.makeTempDir({ prefix: "balsa-disk-" });
   const fileSystem = (name: string) => new RealFileSystem(`${parent}/${name}`);
   const entry = (index: number, term: number): Entry => ({ kind: "noop", index, term, clusterTimeMs: 0 });

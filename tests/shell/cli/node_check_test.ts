@@ -31,7 +31,7 @@ Deno.test("node --check: succeeds for a node that could start", async () => {
   assertEquals(notes, "DIR/new/data has no data: the node would start empty");
 });
 
-Deno.test("node --check: reports every problem with its line number and a remedy", async () => {
+Deno.test("node --check: reports every problem with a line number and a remedy", async () => {
   const { code, results, notes } = await check((directory) =>
     [
       'id = "n1"',

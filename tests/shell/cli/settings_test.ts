@@ -13,7 +13,7 @@ data = ./never-created
 servers = nowhere
 `;
 
-/** Runs a command that must fail, and returns its error message, which reveals the settings that it received. */
+/** Runs a command that must fail, and returns its error message. The message reveals the command's settings. */
 async function errorOf(
   words: string,
   variables: Readonly<Record<string, string>> = {},
@@ -95,7 +95,7 @@ for (const [line, variable, message] of quoted) {
   });
 }
 
-Deno.test("settings: detects a directory that an earlier release created with quotes or a comment in its name", async () => {
+Deno.test("settings: detects a directory whose name contains quotes or a comment, as created by an earlier release", async () => {
   for (const written of ['"/srv/a b"', "/srv/a b # the large disk"]) {
     const text = `id = n1\nlisten = 127.0.0.1:1\npeers = n2=a:1\ndata = ${written}\n`;
     const run = async (directories: readonly string[]): Promise<string> => {
@@ -128,7 +128,7 @@ Deno.test("settings: a misspelt variable is reported, and unrelated ones are ign
   ]);
 });
 
-Deno.test("settings: a directory with an unexpanded tilde or variable is rejected", async () => {
+Deno.test("settings: a directory path with an unexpanded tilde or variable is rejected", async () => {
   for (const path of ["~/data", "$HOME/data", "${HOME}/data"]) {
     const words = `node --id n1 --listen 127.0.0.1:1 --peers n1=a:1 --data=${path}`;
     assertStringIncludes(await errorOf(words), `Cannot use --data ${path}: your shell did not expand`);

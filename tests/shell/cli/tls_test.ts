@@ -133,7 +133,7 @@ Deno.test("docs/deploy: the deployment files use only settings that exist", asyn
   assertStringIncludes(await errorFor(settings), 'there is no setting "no-such-flag"');
 });
 
-Deno.test("tls init: keys use a named curve even if openssl defaults to explicit parameters, like older LibreSSL", async () => {
+Deno.test("tls init: keys use a named curve even if openssl defaults to explicit parameters, as older LibreSSL does", async () => {
   await using place = await directory();
   const path = Deno.env.get("PATH") ?? "";
   // This openssl wrapper requests explicit parameters whenever a curve is given. A later option can override the

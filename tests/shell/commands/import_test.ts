@@ -42,7 +42,7 @@ const gzip = await new Response(
 
 const forms: readonly (readonly [name: string, text: string | Uint8Array, form: string, keys?: readonly string[]])[] = [
   ["JSON Lines", '{"key":"color","value":"blue"}\n{"key":"size","value":"5","version":7}\n', ""],
-  ["a number without changing its source text", '{"key":"price","value":1.10}\n{"key":"on","value":true}', "", [
+  ["a number exactly as it is written", '{"key":"price","value":1.10}\n{"key":"on","value":true}', "", [
     "on=true",
     "price=1.10",
   ]],

@@ -65,7 +65,7 @@ Deno.test("incr prints the sum", async () => {
   });
 });
 
-Deno.test("scan prints plain lines to a pipe, JSON Lines with --json, and a table on a terminal", async () => {
+Deno.test("scan prints plain lines to a pipe, a table on a terminal, and JSON Lines if --json is given", async () => {
   await withLines(false, async (run) => {
     assertEquals((await run("scan")).results, ["bytes\t0x00ff", "color\tblue", "count\t5"]);
     assertEquals((await run("scan --from color --to count --json")).results, [
@@ -199,7 +199,7 @@ Deno.test("one-shot: key commands work outside the REPL, on a real server", asyn
   await Deno.remove(dataDir, { recursive: true });
 });
 
-Deno.test("lock runs a program under the lock, with the fencing token, and returns its exit code", async () => {
+Deno.test("lock runs a program under the lock, passes it the fencing token, and returns the program's exit code", async () => {
   const dataDir = await Deno.makeTempDir();
   await using server = await KvServer.start({ id: "n1", listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" }, dataDir });
   const tokenFile = await Deno.makeTempFile();
@@ -271,7 +271,7 @@ Deno.test("help lists the key commands", async () => {
   });
 });
 
-Deno.test("import shows a progress bar on a terminal, based on the bytes read", async () => {
+Deno.test("import shows a progress bar on a terminal, and measures progress in bytes read", async () => {
   await using cluster = await FakeCluster.start(1);
   await using clerk = cluster.clerk();
   const { context, output } = fakeContext({ isTerminal: true, clerk });
@@ -288,7 +288,7 @@ Deno.test("import shows a progress bar on a terminal, based on the bytes read", 
   }
 });
 
-Deno.test("watch prints changes as lines, JSON Lines or terminal text, until its limit or Ctrl-C", async () => {
+Deno.test("watch prints changes as plain lines, JSON Lines or terminal text, and stops at --limit or on Ctrl-C", async () => {
   await using cluster = await FakeCluster.start(1);
   await using clerk = cluster.clerk();
   const run = async (line: string, isTerminal = false): Promise<{ code: number; results: string[]; notes: string }> => {

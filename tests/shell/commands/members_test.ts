@@ -1,5 +1,6 @@
 /**
- * Tests `member` and `leader`: their output with a fake client, and their effect on real nodes.
+ * Tests the `member` and `leader` commands. Their output is tested with a fake client, and their effect is tested on
+ * real nodes.
  */
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { KvServer } from "../../../kv/mod.ts";
@@ -61,7 +62,7 @@ async function balsa(...words: string[]): Promise<{ exitCode: number; results: s
   return { exitCode, results: output.results.join("\n"), notes: output.notes.join("\n") };
 }
 
-Deno.test("members: add, move and remove on real nodes; invalid changes have no effect", async () => {
+Deno.test("members: add, move and remove work on real nodes; invalid changes have no effect", async () => {
   const dir = await Deno.makeTempDir({ prefix: "balsa-members-" });
   const addresses = choosePorts(0, 4).map((port) => `127.0.0.1:${port}`);
   const [n1 = "", n2 = "", moved = "", nowhere = ""] = addresses;

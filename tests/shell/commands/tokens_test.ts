@@ -52,7 +52,7 @@ Deno.test("tokens: add prints only the secret, list shows rights, and removing t
       "ops   admin        all",
       'app   read, write  "app/"',
     ]);
-    // Files and "docker run --env-file" pass the token in these forms.
+    // The token has these forms when it comes from a file or from "docker run --env-file".
     for (const written of [`\ufeff${ops}\r\n`, `"${ops}"`]) {
       assertEquals((await balsa("token list", { ...env, BALSA_TOKEN: written }))[0], "0");
     }

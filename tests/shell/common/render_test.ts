@@ -69,7 +69,7 @@ Deno.test("renderStatus reports the problems of a reachable server", () => {
   ]);
 });
 
-Deno.test("renderStatus shows what a node without a cluster is waiting for", () => {
+Deno.test("renderStatus shows what a node is waiting for if it is not in a cluster yet", () => {
   const waiting: ReachableServer = {
     ...follower,
     id: "n4",
@@ -81,7 +81,7 @@ Deno.test("renderStatus shows what a node without a cluster is waiting for", () 
   assertEquals(lines.slice(2), ["n4 waits: run: balsa member add n4"]);
 });
 
-Deno.test("renderStatus does not report a missing leader if a follower has one", () => {
+Deno.test("renderStatus does not report a missing leader if a follower knows a leader", () => {
   assertEquals(renderStatus([{ ...follower, leader: "n1" }], plain).split("\n").length, 2);
 });
 
@@ -122,7 +122,7 @@ Deno.test("renderForTerminal escapes control characters", () => {
   assertEquals(renderForTerminal("grün 👍"), "grün 👍");
 });
 
-Deno.test("palette without colors leaves text as it is", () => {
+Deno.test("a palette without colors leaves text unchanged", () => {
   assertEquals(plain.bad("x"), "x");
   assertEquals(palette(true).good("x"), "\x1b[32mx\x1b[39m");
 });

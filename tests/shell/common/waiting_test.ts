@@ -53,7 +53,7 @@ Deno.test("if the leader is up but does not answer, the notice says that the cal
   assertEquals(describeWaiting(state, [someLeader]).text, "Waiting for an answer from a:1");
 });
 
-Deno.test("without a terminal a notice is shown once for each kind of cause", () => {
+Deno.test("without a terminal, a notice is shown once for each kind of cause", () => {
   const output = new RecordedOutput();
   const notice = new WaitingNotice(output);
   notice.show({ kind: "silence", text: "first" }, 1000);
@@ -66,7 +66,7 @@ Deno.test("without a terminal a notice is shown once for each kind of cause", ()
   assertEquals(output.controls, []);
 });
 
-Deno.test("on a terminal each notice replaces the previous one, and the last one is cleared", () => {
+Deno.test("on a terminal, each notice replaces the previous one, and the last one is cleared", () => {
   const output = new RecordedOutput(true);
   const notice = new WaitingNotice(output);
   notice.show({ kind: "election", text: "Waiting for a leader" }, 1000);
@@ -81,7 +81,7 @@ Deno.test("a notice is truncated to the terminal's width, so that it can be repl
   assertEquals(output.controls.map((control) => control.length), ["\r\x1b[K".length + output.columns - 1]);
 });
 
-Deno.test("if only the other nodes can reach the leader, the notice does not blame the cluster", () => {
+Deno.test("if the nodes can reach the leader but the client cannot, the notice does not blame the cluster", () => {
   const detail = "the leader is at n2.inside:1, which this client cannot reach: no such name";
   const far: ClientWaiting = { ...state, reason: "unreachable", server: "n2.inside:1", detail };
   assertEquals(

@@ -23,7 +23,7 @@ const allSettings: readonly NodeSettings[] = [
 ];
 
 for (const settings of allSettings) {
-  Deno.test(`child arguments round-trip ${Object.keys(settings).join(", ")}`, () => {
+  Deno.test(`these settings round-trip through the arguments of a child process: ${Object.keys(settings).join(", ")}`, () => {
     // The JSON round trip drops undefined properties.
     assertEquals(JSON.parse(JSON.stringify(fromArguments(toArguments(settings)))), settings);
   });
@@ -52,7 +52,7 @@ for (const [args, message] of usageErrors) {
   });
 }
 
-Deno.test("a local node may reach every local port, because members may join later, but no other host", () => {
+Deno.test("a local node may reach every local port, because members may join later, but may not reach other hosts", () => {
   const { listen } = node;
   const permission = nodeCommandLine({ ...node, peers: { n1: listen, n2: "127.0.0.2:2" } })
     .find((word) => word.startsWith("--allow-net"));

@@ -42,7 +42,7 @@ Deno.test("server: after a failure it is not restarted, and the exit code is 1",
   assertEquals(counts, { started: 1, disposed: 1 });
 });
 
-Deno.test("server: a stop request disposes of the server, which transfers leadership, and exits with 0", async () => {
+Deno.test("server: on a stop request the server is disposed of, which transfers leadership, and the exit code is 0", async () => {
   const stop = new AbortController();
   const { counts, start } = counted(() => stop.abort());
   assertEquals(await runServer(settings, start, stop.signal), 0);

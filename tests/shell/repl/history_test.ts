@@ -49,7 +49,7 @@ Deno.test("an unusable history file is ignored", () =>
     }
   }));
 
-Deno.test("Ctrl-R finds older lines that match, and a non-text key accepts the line", () => {
+Deno.test("Ctrl-R finds older lines that match; Enter accepts the match, and Escape restores the typed line", () => {
   const lines = ["get color", "put color blue", "status", "put size 5"];
   const press = (search: HistorySearch, keys: string): unknown[] =>
     [...keys].map((key) =>

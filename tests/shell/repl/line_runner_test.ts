@@ -69,7 +69,7 @@ Deno.test("eachLine joins lines and characters that are split across chunks", as
   assertEquals(lines, ["grün", "blau", "", "rot"]);
 });
 
-Deno.test("on a terminal writes are confirmed and control characters are escaped", async () => {
+Deno.test("on a terminal, writes are confirmed and control characters are escaped", async () => {
   const { context, output } = fakeContext({ isTerminal: true });
   const runner = new LineRunner(context);
   assertEquals(await runner.run("put a \x1b[2J"), 0);
@@ -139,7 +139,7 @@ Deno.test("a call that times out reports what it was waiting for", async () => {
   );
 });
 
-Deno.test("time on shows the duration of each call on standard error", async () => {
+Deno.test("after the command 'time on', the shell shows the duration of each call on standard error", async () => {
   const { context, output } = fakeContext();
   const runner = new LineRunner(context);
   await runner.run("time on");
@@ -220,7 +220,7 @@ for (const [line, message] of foreignCommands) {
   });
 }
 
-Deno.test("upper case, pasted prompts and aliases for help and exit are accepted", async () => {
+Deno.test("the shell accepts upper-case commands, pasted prompts, and aliases for help and exit", async () => {
   const { context, output, store } = fakeContext();
   const runner = new LineRunner(context);
   const lines = [
@@ -237,7 +237,7 @@ Deno.test("upper case, pasted prompts and aliases for help and exit are accepted
   assertEquals([await runner.run("\\q"), context.isLeaving], [0, true]);
 });
 
-Deno.test("a missing key is distinguished from an empty value, and bytes from a hex string", async () => {
+Deno.test("a missing key is distinguished from an empty value, and bytes are distinguished from a hex string", async () => {
   const terminal = fakeContext({ isTerminal: true });
   const runner = new LineRunner(terminal.context);
   await runner.run('put empty ""');

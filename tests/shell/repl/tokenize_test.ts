@@ -1,4 +1,4 @@
-/** Tests how typed lines are split into words, and which ambiguous ones are rejected. */
+/** Tests how typed lines are split into words, and which ambiguous lines are rejected. */
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { tokenize } from "../../../shell/repl/tokenize.ts";
 
