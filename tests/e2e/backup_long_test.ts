@@ -57,7 +57,7 @@ Deno.test("backups: a backup taken under load is restored as a new three-node cl
   assertMatch(second.err, /only n1, the first node of the new cluster, is restored. Start n2 with an empty directory/);
   assertMatch(
     await machines.balsaOk(...restore, "--id", "n1", "--data", machines.dataDir("n1")),
-    /Next: start n1 on it/,
+    /Next: start n1 on this directory/,
   );
   for (const name of ["n3", "n2", "n1"]) machines.start(name);
   await machines.untilVoters("n1", "n2", "n3");
