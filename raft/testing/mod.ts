@@ -6,8 +6,8 @@
  * lost, delayed, duplicated or corrupted.
  *
  * To simulate your own program, take its clock, randomness, sockets and files from the {@link Platform} of its
- * {@link SimulatedProcess}. Do not read a real clock (the simulation throws), and do not depend on an unspecified
- * iteration order.
+ * {@link SimulatedProcess}. Do not read a real clock; the simulation throws an error if you do. Do not depend on an
+ * unspecified iteration order.
  *
  * @example A counter on three nodes that survives the loss of its leader
  * ```ts

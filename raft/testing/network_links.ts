@@ -17,7 +17,8 @@ import type { Trace } from "./trace.ts";
  * - `hold` delivers everything in order once the link is unblocked, like TCP retransmission.
  * - `reset` breaks existing connections and refuses new connections, like a firewall.
  * - `finish` is like `reset`, but affects only the connections that were opened in the blocked direction, and closes
- *   them gracefully, like a proxy that exits. If both directions are blocked, the remote process appears to have died.
+ *   them gracefully, like a proxy that exits. If both directions are blocked, each side sees the same as if the other
+ *   process had died.
  */
 export type BlockMode = "drop" | "hold" | "reset" | "finish";
 
@@ -94,7 +95,7 @@ export class NetworkMachine {
   }
 }
 
-/** One direction between two machines. */
+/** One direction of the link between two machines. */
 export class NetworkLink {
   /** The sending machine. */
   readonly from: NetworkMachine;
@@ -110,7 +111,10 @@ export class NetworkLink {
   latency: MsRange | null = null;
   /** Overrides the network's bandwidth. */
   bytesPerSecond: number | null = null;
-  /** The time at which the last byte queued so far departs, in milliseconds. All connections share the link. */
+  /**
+   * The time at which the last byte queued so far departs, in milliseconds. All connections on this link share its
+   * bandwidth.
+   */
   busyUntilMs = 0;
 
   /** Created by {@link NetworkLinks}. */
@@ -126,8 +130,8 @@ export class NetworkLink {
   }
 
   /**
-   * Returns how the link is blocked for one connection. `isOpener` is true if the connection was opened in this
-   * direction.
+   * Returns how the link is blocked for one connection. `isOpener` is true if the connection was opened by the link's
+   * sending machine.
    */
   blockOf(isOpener: boolean): BlockMode | null {
     const { block } = this;
@@ -162,8 +166,8 @@ class NetworkLinks {
   }
 
   /**
-   * Splits machines into groups that cannot reach each other, and replaces the previous partition. A machine that is in
-   * no group, such as a client, can still reach every machine.
+   * Splits machines into groups that cannot reach each other. This replaces any previous partition. A machine that is
+   * in no group, such as a client, can still reach every machine.
    */
   partition(groups: readonly (readonly string[])[], mode: BlockMode): void {
     for (const link of this.#links.values()) link.partitioned = null;
@@ -184,7 +188,7 @@ class NetworkLinks {
   }
 }
 
-/** Properties of a simulated network without faults. */
+/** How a simulated network behaves when there are no faults. */
 export interface NetworkProfile {
   /**
    * One-way latency between machines, drawn uniformly from the range. Connections within one machine have a tenth of
@@ -222,7 +226,7 @@ export const defaultNetworkProfile: NetworkProfile = {
   connectTimeoutMs: 127_000,
 };
 
-/** Describes to an interceptor a frame that is about to be sent. */
+/** A frame that is about to be sent, as an interceptor sees it. */
 export interface FrameInfo {
   /** The sending machine. */
   readonly from: string;
@@ -236,7 +240,7 @@ export interface FrameInfo {
   readonly bytes: Uint8Array;
 }
 
-/** Decides what happens to a frame. Returns null to apply the configured faults. */
+/** Decides what happens to a frame. If it returns null, the configured faults apply. */
 export type FrameInterceptor = (frame: FrameInfo) => FrameVerdict | HeldFrame | null;
 
 /** One direction of a connection. */

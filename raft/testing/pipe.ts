@@ -40,7 +40,7 @@ export interface PipeEnd {
   readonly isOver: boolean;
   /** Receives units. Called only while the process is running. */
   receive(units: readonly Unit[]): void;
-  /** Breaks the connection. `isFinished` means that a middlebox closed it gracefully. */
+  /** Breaks the connection. `isFinished` means that a middlebox closed the connection gracefully. */
   break(reason: string, isFinished?: boolean): void;
 }
 
@@ -60,7 +60,7 @@ export class Pipe implements OpenPipe {
   /** Bytes written in the turn `#writeTurn`. */
   #turnBytes = 0;
   #writeTurn = -1;
-  /** Arrival time of the last units that were sent in order. Later in-order units cannot arrive before it. */
+  /** Arrival time of the last units that were sent in order. Later in-order units cannot arrive before this time. */
   #lastArrivalMs: number;
   /** The units sent in turn `#batchTurn`, which arrive together. */
   #batch: Unit[] = [];
@@ -122,7 +122,7 @@ export class Pipe implements OpenPipe {
     this.#splitter.push(bytes, this.#sendUnit);
   }
 
-  /** Ends the stream. Without `flush`, bytes written in this turn are lost. */
+  /** Ends the stream. If `flush` is false, bytes written in this turn are lost. */
   end(flush: boolean): void {
     const partial = this.#splitter.takePartial();
     if (flush && partial.length > 0) this.#sendInOrder(partial);
@@ -260,8 +260,8 @@ export class Pipe implements OpenPipe {
   }
 
   /**
-   * Drops the units if the link is blocked, and returns whether they were dropped. In `hold` mode they are not dropped,
-   * but held when they arrive.
+   * Drops the units if the link is blocked, and returns whether they were dropped. In `hold` mode the units are not
+   * dropped; instead, they are held back at their arrival time.
    */
   #isLostAtBlock(units: readonly Unit[]): boolean {
     const block = this.#block;

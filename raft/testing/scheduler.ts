@@ -1,5 +1,5 @@
 /**
- * Virtual time: runs events in the order of their times, and skips the time between them.
+ * Virtual time: runs events in chronological order, and skips the time between them.
  *
  * All microtasks run before the next event, so a chain of promises takes no virtual time. Each event runs in its own
  * `setImmediate` callback, because the runtime drains the microtask queue between two such callbacks. The callbacks are
@@ -25,7 +25,8 @@ export type RunOutcome =
   | "idle";
 
 /**
- * Thrown when the simulation cannot continue, because of a nested run or an endless loop that takes no virtual time.
+ * Thrown when the simulation cannot continue, either because runs are nested or because an endless loop takes no
+ * virtual time.
  */
 export class SchedulerError extends Error {
   /** The class name, for logs. */
@@ -57,7 +58,7 @@ export class Scheduler {
   #queuedImmediates = 0;
   #failure: { readonly error: unknown } | null = null;
 
-  /** Creates a scheduler that adds the time of every event to the hash of `trace`. */
+  /** Creates a scheduler. The scheduler adds the time of every event to the hash of `trace`. */
   constructor(trace: Trace | null = null) {
     this.#trace = trace;
   }
@@ -77,7 +78,7 @@ export class Scheduler {
     return this.#queue.size;
   }
 
-  /** Schedules `callback` in `delayMs` of virtual time; a negative delay counts as 0. */
+  /** Schedules `callback` to run after `delayMs` of virtual time; a negative delay counts as 0. */
   after(delayMs: number, callback: () => void): Timer {
     return this.at(this.#nowMs + delayMs, callback);
   }
@@ -158,7 +159,8 @@ export class Scheduler {
       this.#eventsAtThisInstant = 0;
     } else if (++this.#eventsAtThisInstant > maxEventsPerInstant) {
       throw new SchedulerError(
-        `Cannot continue: ${maxEventsPerInstant} events at ${timeMs} ms of virtual time, an endless loop that takes no time`,
+        `Cannot continue: more than ${maxEventsPerInstant} events ran at ${timeMs} ms of virtual time, which ` +
+          "indicates an endless loop that takes no time",
       );
     }
   }
@@ -182,7 +184,7 @@ class ScheduledEvent implements Timer {
     this.callback = callback;
   }
 
-  /** Cancels the event. Does nothing if it has run. */
+  /** Cancels the event. Does nothing if the event has already run. */
   cancel(): void {
     if (this.callback === null) return;
     this.callback = null;
@@ -194,8 +196,8 @@ class ScheduledEvent implements Timer {
 const minimumCancelledToCompact = 256;
 
 /**
- * A min-heap of events, ordered by time and then by sequence number. Cancelled events stay in the heap until they reach
- * the top or outnumber the live events.
+ * A min-heap of events, ordered by time and then by sequence number. A cancelled event stays in the heap until it
+ * reaches the top, or until the cancelled events outnumber the live events.
  */
 export class EventQueue {
   #heap: ScheduledEvent[] = [];
@@ -214,7 +216,7 @@ export class EventQueue {
     const heap = this.#heap;
     let slot = heap.length;
     heap.push(event);
-    // Stop at a parent with the same time, because the new event has the largest sequence number.
+    // Also stop at a parent with the same time: the new event has the largest sequence number, so it comes later.
     while (slot > 0) {
       const parentSlot = (slot - 1) >> 1;
       const parent = heap[parentSlot];

@@ -25,8 +25,8 @@ export class SimulatedTime {
   #wallOffsetMs: number;
 
   /**
-   * `rate` is the number of local milliseconds per virtual millisecond (> 0). `wallOffsetMs` is how far the wall clock is ahead
-   * of the correct time.
+   * `rate` is the number of local milliseconds per virtual millisecond, and must be greater than 0. `wallOffsetMs` is
+   * how far the wall clock is ahead of the correct time.
    */
   constructor(scheduler: Scheduler, options: { readonly rate?: number; readonly wallOffsetMs?: number } = {}) {
     this.#scheduler = scheduler;
@@ -53,7 +53,9 @@ export class SimulatedTime {
 
   /** Changes the clock's rate to simulate drift. The change also affects pending timers. */
   setRate(rate: number): void {
-    if (!(rate > 0 && rate < Infinity)) throw new RangeError(`Cannot set the clock's rate: ${rate} is not above 0`);
+    if (!(rate > 0 && rate < Infinity)) {
+      throw new RangeError(`Cannot set the clock's rate: ${rate} is not a finite number above 0`);
+    }
     this.#anchorLocalMs = this.monotonicMs();
     this.#anchorVirtualMs = this.#scheduler.nowMs;
     this.#rate = rate;

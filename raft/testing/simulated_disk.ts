@@ -33,7 +33,7 @@ const diskOperationCodes: Readonly<Record<DiskOperation, number>> = {
 export interface DiskLatency {
   /** Minimum latency in milliseconds. */
   readonly minMs: number;
-  /** Maximum latency without a stall, in milliseconds. If 0, the operation completes immediately. */
+  /** Maximum latency in milliseconds, not counting stalls. If it is 0, the operation completes immediately. */
   readonly maxMs: number;
   /** Probability of a stall, in [0, 1]. */
   readonly stallProbability?: number;
@@ -49,7 +49,7 @@ export interface DiskProfile {
   readonly read?: DiskLatency;
   /** Latency of file and directory syncs. */
   readonly sync: DiskLatency;
-  /** Size of the disk in bytes. Writes beyond it fail with ENOSPC. */
+  /** Size of the disk in bytes. Writes that would exceed this size fail with ENOSPC. */
   readonly capacityBytes: number;
 }
 
@@ -156,8 +156,8 @@ export interface DiskEvent {
   /** The file, or "" for a directory. */
   readonly name: string;
   /**
-   * `before` if the operation has not taken effect yet. `after` if it has, but its caller has not yet received the
-   * result.
+   * `before` if the operation has not taken effect yet. `after` if the operation has taken effect, but its caller has
+   * not yet received the result.
    */
   readonly phase: "before" | "after";
 }
@@ -169,7 +169,7 @@ export class SimulatedDisk {
   readonly #random: SeededRandom;
   readonly #directories = new Map<string, DiskDirectory>();
   readonly #number: number;
-  /** Latency and size. May be changed. */
+  /** The disk's latency and size. The profile may be replaced at any time. */
   profile: DiskProfile;
   /** The planned faults. */
   readonly faults: DiskFaultPlan;
@@ -231,7 +231,7 @@ export class SimulatedDisk {
     const bytes = this.bytes(directory, name);
     const old = bytes[offset];
     if (old === undefined) {
-      throw new RangeError(`Cannot flip a bit at ${offset} of ${name}: it has ${bytes.length} bytes`);
+      throw new RangeError(`Cannot flip a bit at offset ${offset} of ${name}: the file has ${bytes.length} bytes`);
     }
     bytes[offset] = old ^ (1 << bit);
     this.overwrite(directory, name, bytes);
@@ -335,7 +335,7 @@ export class SimulatedDisk {
       result = Promise.reject(error);
     });
     if (incarnation.isAlive) return result ?? never();
-    // The process is dead, so mark a rejection as handled.
+    // The process is dead and will never see the result. If the result is a rejection, mark it as handled.
     (result ?? never<T>()).catch(() => {});
     return never();
   }

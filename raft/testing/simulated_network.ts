@@ -118,7 +118,7 @@ export class SimulatedNetwork implements PortDirectory {
     return this.#core.links.link(from, to).block !== null;
   }
 
-  /** Splits machines into groups that cannot reach each other, and replaces the previous partition. */
+  /** Splits machines into groups that cannot reach each other. This replaces any previous partition. */
   partition(groups: readonly (readonly string[])[], mode: BlockMode = "drop"): void {
     this.#core.links.partition(groups, mode);
     this.#changed(`partition ${groups.map((group) => group.join(",")).join(" | ")} ${mode}`);

@@ -66,7 +66,7 @@ export class ConnectAttempt {
     this.#dial();
   }
 
-  /** Cancels the attempt and fails with `error`, unless it has already completed. */
+  /** Cancels the attempt and makes it fail with `error`. Does nothing if the attempt has already completed. */
   abort(error: unknown): void {
     if (this.#isOver) return;
     this.#end();
@@ -253,7 +253,9 @@ class SimulatedSocket implements Socket, PipeEnd, OpenSocket {
 
   #drain(): void {
     while (!this.#isPaused && !this.#isOver && this.#incoming.length > 0) {
-      if (this.#handler === null) throw new Error(`Cannot deliver to the socket to ${this.remoteAddress}: not started`);
+      if (this.#handler === null) {
+        throw new Error(`Cannot deliver data from ${this.remoteAddress}: the socket is not started`);
+      }
       const length = this.#fillReadBuffer();
       const view = this.#core.readBuffer.subarray(0, length);
       this.#incomingPipe?.hasBeenRead(length);
@@ -264,7 +266,7 @@ class SimulatedSocket implements Socket, PipeEnd, OpenSocket {
     if (this.#remoteEnd !== null && this.#incoming.length === 0) this.#finishNow(this.#remoteEnd);
   }
 
-  /** Moves bytes into the read buffer, as many as one read would return. */
+  /** Moves as many bytes into the read buffer as one read would return. */
   #fillReadBuffer(): number {
     const buffer = this.#core.readBuffer;
     const { fragmentProbability } = this.#core.profile;

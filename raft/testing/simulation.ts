@@ -1,9 +1,9 @@
 /**
- * A simulation driven by one seed: virtual time, machines with disks, and a network between them. Each machine runs one
- * process, which can be killed, paused and restarted; the machine's disk and clock outlive it.
+ * A simulation driven by one seed: virtual time, machines with disks, and a network between the machines. Each machine
+ * runs one process, which can be killed, paused and restarted; the machine's disk and clock outlive the process.
  *
- * While a simulation runs, a guard makes real clocks, timers and random number generators throw, because a single call
- * to them would make the run nondeterministic. The error says what to use instead.
+ * While a simulation runs, a guard makes every call to a real clock, timer or random number generator throw an error,
+ * because a single such call would make the run nondeterministic. The error says what to use instead.
  *
  * @module
  */
@@ -31,7 +31,9 @@ export interface SimulationOptions {
   readonly disk?: Partial<DiskProfile>;
   /** Whether the trace also records the events as human-readable lines. */
   readonly record?: boolean;
-  /** Whether real clocks, timers and randomness throw while the simulation runs; true by default. */
+  /**
+   * Whether calls to real clocks, timers and random number generators throw while the simulation runs; true by default.
+   */
   readonly guard?: boolean;
 }
 
@@ -96,14 +98,14 @@ export class Simulation implements SimulatedWorld, Disposable {
     return process;
   }
 
-  /** Resolves after `delayMs` of virtual time. Await it inside {@link run}. */
+  /** Resolves after `delayMs` of virtual time. Await the returned promise inside {@link run}. */
   sleep(delayMs: number): Promise<void> {
     return sleep(this.clock, delayMs);
   }
 
   /**
-   * Runs until the promise of `main` settles, and returns its value. Rejects with {@link SimulationError} after `timeoutMs` of
-   * virtual time (an hour by default), or if no event is left.
+   * Runs until the promise that `main` returns has settled, and returns its value. Rejects with {@link SimulationError}
+   * after `timeoutMs` of virtual time (an hour by default), or if no event is left.
    */
   async run<T>(main: () => Promise<T>, options: { readonly timeoutMs?: number } = {}): Promise<T> {
     const timeoutMs = options.timeoutMs ?? 3_600_000;
@@ -167,7 +169,9 @@ const heapLimitBytes = 4 * 1024 ** 3;
 export type KillOptions =
   /** Like `kill -9`: the operating system closes the process's connections and keeps all its writes, synced or not. */
   | { readonly kind: "process" }
-  /** The machine loses power: it stops sending, and `disk` decides which unsynced changes survive (`random` by default). */
+  /**
+   * The machine loses power and stops sending. `disk` decides which unsynced changes survive, and defaults to `random`.
+   */
   | { readonly kind: "power"; readonly disk?: CrashPolicy };
 
 /** Properties of a machine. */
@@ -231,7 +235,8 @@ export class SimulatedProcess {
   }
 
   /**
-   * Starts the process. Pass the returned platform to the node or client that runs in it. Throws if the process is alive.
+   * Starts the process. Pass the returned platform to the node or client that runs in the process. Throws if the
+   * process is already alive.
    */
   start(): Platform {
     if (this.isAlive) throw new Error(`Cannot start process ${this.name}: it is ${this.state}; kill it first`);
@@ -260,7 +265,7 @@ export class SimulatedProcess {
     if (options.kind === "power") this.disk.crash(options.disk ?? "random");
   }
 
-  /** Pauses the process like SIGSTOP: time continues, and its events are deferred. */
+  /** Pauses the process like SIGSTOP: time continues, and the process's events are deferred. */
   pause(): void {
     this.#note("pause");
     this.#incarnation?.pause();
@@ -316,7 +321,7 @@ function dateWithoutNow(real: DateConstructor): DateConstructor {
 
 function refusal(label: string, instead: string): () => never {
   return () => {
-    throw new RealWorldError(`Cannot call ${label} in a simulation: use ${instead} of the platform`);
+    throw new RealWorldError(`Cannot call ${label} in a simulation: use the platform's ${instead} instead`);
   };
 }
 
@@ -356,8 +361,8 @@ export function lowerGuard(): void {
 }
 
 /**
- * Calls `onError` for every unhandled error and rejection until the result is disposed of. Deno and browsers report
- * these as global events; Node and Bun report them on `process`.
+ * Calls `onError` for every unhandled error and rejection, until the returned object is disposed of. Deno and browsers
+ * report unhandled errors and rejections as global events; Node and Bun report them on `process`.
  */
 function catchUnhandled(onError: (error: unknown) => void): Disposable {
   if (typeof Deno === "undefined" && process.versions.node !== undefined) {

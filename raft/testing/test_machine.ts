@@ -39,10 +39,11 @@ import type { SeededRandom } from "./seeded_random.ts";
 import { Simulation } from "./simulation.ts";
 
 /**
- * Calls `onApplied` after each command, with the command's number and a digest of the result and the whole state. If
- * two replicas report different digests for the same command, they have diverged. When only the leader executes
- * commands and the replicas apply its changes, `onApplied` is called after each batch of changes instead. It then
- * receives the number of the last command in the batch, and null as the command.
+ * Instruments `machine` so that it calls `onApplied` after each command, with the command's number and one digest that
+ * covers the result and the whole state. If two replicas report different digests for the same command, they have
+ * diverged. When only the leader executes commands and the replicas apply the leader's changes, `onApplied` is called
+ * after each batch of changes instead. It then receives the number of the last command in the batch, and null as the
+ * command.
  *
  * The digest of the state is computed from the bytes of a snapshot. The node also compares the digest from before a
  * snapshot with the digest after restoring that snapshot, which detects an incomplete restore immediately.
@@ -91,7 +92,7 @@ export type MachineCall<Commands> = {
 export interface MachineTestRuns {
   /** Number of runs, each with different faults; 20 by default. */
   readonly seeds?: number;
-  /** The first seed; 1 by default. To repeat one run, set this to its seed, and `seeds` to 1. */
+  /** The first seed; 1 by default. To repeat a single run, set `firstSeed` to that run's seed and `seeds` to 1. */
   readonly firstSeed?: number;
 }
 
@@ -100,7 +101,7 @@ export interface MachineTest<State extends object, Commands extends Record<strin
   extends MachineTestRuns {
   /** The state and its commands, as for `replicate()`. */
   readonly machine: { readonly state: () => State; readonly commands: Commands };
-  /** Returns the next call. Must use only `random` for its choices. */
+  /** Returns the next call. The function must take all its random choices from `random`. */
   readonly command: (random: SeededRandom) => MachineCall<Commands>;
   /** Returns false or throws if the state is invalid. Called after each command on each node. */
   readonly invariant?: (state: State) => boolean;
@@ -110,7 +111,7 @@ export interface MachineTest<State extends object, Commands extends Record<strin
 export interface ServedMachineTest<Command, Result, Query, Answer, Machine> extends MachineTestRuns {
   /** Returns a new machine, as for `Service`. Equal states must have equal snapshots. */
   readonly machine: () => Machine & ServedMachine<Command, Result, Query, Answer>;
-  /** Returns the next command. Must use only `random` for its choices. */
+  /** Returns the next command. The function must take all its random choices from `random`. */
   readonly command: (random: SeededRandom) => Command;
   /** Returns false or throws if the machine's state is invalid. Called after each command on each node. */
   readonly invariant?: (machine: Machine) => boolean;
@@ -216,8 +217,8 @@ export function servedNodes<Command, Result, Query, Answer, Machine>(
 }
 
 /**
- * Calls `run` with the global clocks and random number generators replaced by simulated versions. Commands may use
- * these globals, and the same seed must still give the same run.
+ * Calls `run` with the global clocks and random number generators replaced by simulated versions. This is needed
+ * because commands may use these globals, yet the same seed must still give the same run.
  */
 function withPlatform<Result>(platform: Platform, run: () => Result): Result {
   const { clock, random } = platform;
@@ -280,7 +281,10 @@ const calls = 240;
 const callers = 4;
 const maxRaftState = 4096;
 
-/** Timeout of a call, in virtual milliseconds. A call needs one because its node may be killed before it replies. */
+/**
+ * Timeout of a call, in virtual milliseconds. A timeout is needed because the called node may be killed before it
+ * replies.
+ */
 const callTimeoutMs = 1_000;
 
 /** Number of most recent faults listed in a failure report. */
@@ -339,7 +343,7 @@ class Run {
       const working = Promise.all(Array.from({ length: callers }, () => this.#call()));
       while (this.#callsLeft > 0 && this.#problem === null) await this.#fault();
       await working;
-      // Make every replica execute all commands, so that each is compared.
+      // Make every replica execute all commands, so that all replicas are compared.
       for (const node of this.#nodes.values()) if (this.#problem === null) await node.caughtUp();
     }).catch((error) => this.#problem ??= String(error));
     if (this.#problem === null) return;
@@ -368,7 +372,7 @@ class Run {
     this.#nodes.set(name, await this.#startNode(options, (applied) => this.#check(name, applied)));
   }
 
-  /** Runs one caller: calls random nodes until no call is left. */
+  /** Runs one caller, which sends calls to random nodes until the run has made all its calls. */
   async #call(): Promise<void> {
     while (this.#callsLeft-- > 0 && this.#problem === null) {
       const alive = names.filter((node) => this.#simulation.process(node).isAlive);

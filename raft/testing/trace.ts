@@ -39,7 +39,7 @@ export class Trace {
   line(timeMs: number, text: string): void {
     if (this.#lines === null) return;
     this.#lines.push(`${timeMs.toFixed(3).padStart(12)} ${text}`);
-    // Dropping half of the lines at a time keeps the cost per line constant.
+    // Dropping half of the lines at once keeps the amortized cost per line constant.
     if (this.#lines.length > 2 * this.#maxLines) this.#lines.splice(0, this.#lines.length - this.#maxLines);
   }
 

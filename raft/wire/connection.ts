@@ -6,7 +6,8 @@
  * side is in `listener.ts`.
  *
  * Time is counted in ticks of one coarse timer shared by all connections, instead of by reading the clock for every
- * chunk. This is cheaper, and a process that was suspended for a minute does not conclude that all its peers are dead.
+ * chunk. Counting ticks is cheaper. It also means that a process that was suspended for a minute does not conclude that
+ * all its peers are dead.
  *
  * @module
  */
@@ -45,7 +46,7 @@ export interface ConnectionTerms {
    * timeout.
    */
   readonly idleTimeoutMs: number;
-  /** Timeout for receiving one frame, in milliseconds. The connection is closed when it expires. */
+  /** Timeout for receiving one frame, in milliseconds. The connection is closed when this timeout expires. */
   readonly frameTimeoutMs: number;
   /**
    * Minimum transfer rate, in bytes per millisecond. A frame that arrives at this rate or faster may exceed
@@ -57,7 +58,7 @@ export interface ConnectionTerms {
 /** Number of timeout checks per keepalive interval. Timeouts are therefore accurate to a quarter of the interval. */
 const checksPerKeepalive = 4;
 
-/** One end of a connection. Its first handler does the handshake. */
+/** One end of a connection. The handler passed to the constructor performs the handshake; {@link open} replaces it. */
 export class Connection {
   readonly #socket: Socket;
   readonly #clock: Clock;
@@ -71,8 +72,8 @@ export class Connection {
   #receivedBytes = 0;
   #timer: Timer;
   /**
-   * The number of checks since bytes were last received, since bytes were last sent, and since the last frame other
-   * than a ping arrived.
+   * These three fields count the checks since bytes were last received, since bytes were last sent, and since the last
+   * frame other than a ping arrived.
    */
   #silentChecks = 0;
   #unsentChecks = 0;
@@ -121,7 +122,7 @@ export class Connection {
     return this.#receivedBytes;
   }
 
-  /** Bytes sent that the operating system has not accepted yet. */
+  /** Number of bytes that were passed to {@link send} but that the operating system has not accepted yet. */
   get queuedBytes(): number {
     return this.#socket.queuedBytes;
   }
@@ -147,7 +148,10 @@ export class Connection {
     this.#socket.unref?.();
   }
 
-  /** Sends a frame with its header. The caller must not change the bytes afterwards. Does nothing once closed. */
+  /**
+   * Sends a frame, which must include its header. The caller must not change the bytes afterwards. Does nothing if the
+   * connection is closed.
+   */
   send(frame: Uint8Array): void {
     if (!this.#isOpen) return;
     this.#unsentChecks = 0;
@@ -248,7 +252,7 @@ export type DialOutcome =
   /** The node refused the connection, or is not the intended node. `reply` is set if its reply could be decoded. */
   | { readonly kind: "refused"; readonly reason: string; readonly reply?: HelloReply };
 
-/** Returns the limits and timeouts for the dialling side, which never closes an idle connection. */
+/** Returns the limits and timeouts for the dialling side. That side never closes an idle connection. */
 export function diallerTerms(role: "peer" | "client", limits: WireLimits): ConnectionTerms {
   return role === "peer"
     ? {

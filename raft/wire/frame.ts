@@ -1,6 +1,6 @@
 /**
- * Frames delimit the items of a byte stream. This file and the following ones describe the whole protocol, byte by
- * byte: `hello.ts` (the handshake), `message_codec.ts` (messages between peers), `rpc.ts` (requests and replies),
+ * Frames delimit the items of a byte stream. The whole protocol is described, byte by byte, in this file and in these
+ * others: `hello.ts` (the handshake), `message_codec.ts` (messages between peers), `rpc.ts` (requests and replies),
  * `encoding/cbor.ts` (the encoding) and `encoding/entry_codec.ts` (log entries).
  *
  * ```text
@@ -24,13 +24,13 @@
  * replicated log.
  *
  * There are no error frames after the handshake. The receiver closes the connection if a frame is too large, takes too
- * long to arrive (30 s, plus 1 s per 50 kB), is outside the strict CBOR subset, or is not allowed for the sender's
- * role.
+ * long to arrive, is outside the strict CBOR subset, or is not allowed for the sender's role. A frame may take 3 s
+ * between peers. On other connections it may take 30 s, plus 1 s per 50 kB.
  *
  * The receiver checks the declared length against the limit first. It allocates memory only for the bytes that have
  * arrived, never for the declared length.
  *
- * Between peers, short messages overtake long ones. Long messages are sent in parts if the other side's hello has
+ * Between peers, short messages overtake long ones. Long messages are sent in parts if the other side's hello announces
  * version {@link partsVersion} or later:
  *
  * ```text
@@ -123,8 +123,8 @@ export class FrameAssembler {
   /** Number of header bytes received, from 0 to `frameHeaderBytes`. */
   #headerBytes = 0;
   /**
-   * Buffer for an item that spans several chunks. The first `#partBytes` bytes are filled. Its size never exceeds the
-   * larger of `#length` and `firstPartBytes`.
+   * Buffer for an item that spans several chunks. The first `#partBytes` bytes are filled. The buffer's size never
+   * exceeds the larger of `#length` and `firstPartBytes`.
    */
   #part: Uint8Array | null = null;
   #partBytes = 0;
@@ -229,7 +229,10 @@ export class FrameAssembler {
   }
 }
 
-/** Writes the last element of the item that starts at `start`: the checksum of all its preceding bytes. */
+/**
+ * Appends the checksum as the last element of the item that starts at `start`. The checksum covers all preceding bytes
+ * of the item.
+ */
 export function writeChecksum(writer: CborWriter, start: number): void {
   writer.integer(crc32(writer.view().subarray(start)));
 }
@@ -245,8 +248,8 @@ export function readChecksum(reader: CborReader, item: Uint8Array): void {
 const sharedWriter = new CborWriter(64 * 1024);
 
 /**
- * The first byte of a CBOR array with one element, and with four elements. Every Raft message has more than four
- * elements.
+ * The first byte of a CBOR array with one element, and of an array with four elements. No Raft message starts with
+ * either byte, because every message has more than four elements.
  */
 const arrayOfOne = 0x81;
 const arrayOfFour = 0x84;
@@ -260,8 +263,8 @@ export function encodeNumberedPing(number: number): Uint8Array {
 }
 
 /**
- * Returns the number in a numbered ping, or null if the item is not one. Throws {@link CborError} if the ping is
- * malformed.
+ * Returns the number in a numbered ping, or null if the item is not a numbered ping. Throws {@link CborError} if the
+ * ping is malformed.
  */
 export function numberOfPing(item: Uint8Array): number | null {
   if (item[0] !== arrayOfOne) return null;

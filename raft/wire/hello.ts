@@ -13,7 +13,7 @@
  *   clusterId    text, the id of the sender's cluster; "" for none
  *   run          unsigned, chosen at random when a process starts: distinguishes two processes with the same member id
  *   address      text, the sender's address; "" if not provided
- *   token        text, grants the sender's permissions (`service/tokens.ts`); omitted if there is none
+ *   token        text, grants the sender its permissions (`service/tokens.ts`); omitted if there is none
  *
  * helloReply = [magic, version, clusterName, nodeId, errorCode, message, clusterId, [address, …], origin]
  *   magic        text "balsa"
@@ -25,12 +25,13 @@
  *   clusterId    text, the id of the replying node's cluster; "" until the node has joined a cluster
  *   address      the addresses of the cluster's members. The list is empty unless the reply goes to a client
  *   origin       the predecessors of the cluster (`encoding/origin_codec.ts`); omitted if there are none. Nodes of the
- *                first release skip this field
+ *                first release (commit 88bbc65) skip this field
  * ```
  *
- * Both are frames of at most 4096 bytes. Later versions keep all fields in place and may append more, which older
- * versions skip. The newer side rejects a version that is too old for it. A first frame that does not begin with the
- * magic gets no reply, because its sender does not speak this protocol.
+ * The hello and the helloReply are frames of at most 4096 bytes. Later versions keep all fields in place and may append
+ * more fields, which older versions skip. If one side's version is too old for the other side, the newer side rejects
+ * the connection. A first frame that does not begin with the magic gets no reply, because its sender does not speak
+ * this protocol.
  *
  * @module
  */
@@ -87,7 +88,8 @@ export interface Caller {
   /** The token from the caller's hello, or "" if it sent none. */
   readonly token: string;
   /**
-   * Whether the caller is a node. Its certificate determines this. If certificates are not required, its hello does.
+   * Whether the caller is a node. This is determined from the caller's certificate, or from the caller's hello if
+   * certificates are not required.
    */
   readonly isNode: boolean;
 }
@@ -141,7 +143,7 @@ export interface HelloReply {
   readonly message: string;
   /** The id of the replying node's cluster; empty until it has joined one. */
   readonly clusterId: string;
-  /** For a client, the addresses of the cluster's members. */
+  /** The addresses of the cluster's members. The list is empty unless the reply goes to a client. */
   readonly addresses: readonly string[];
   /** The predecessors of the replying node's cluster; omitted if there are none. */
   readonly origin?: ClusterOrigin | undefined;

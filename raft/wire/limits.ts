@@ -15,8 +15,8 @@ export interface WireLimits {
   /** Maximum size of a frame from a client (protocol). It is greater than the largest value that the store accepts. */
   readonly maxClientFrameBytes: number;
   /**
-   * Maximum size of a reply to a client (protocol). It is at least `maxClientFrameBytes`, and must also fit one page of
-   * a range query, which can be as large as a peer frame.
+   * Maximum size of a reply to a client (protocol). It is at least `maxClientFrameBytes`, and must also be large enough
+   * for one page of a range query. Such a page can be as large as a peer frame.
    */
   readonly maxReplyFrameBytes: number;
   /** Maximum size of a handshake frame (protocol). It applies while the sender is still unknown. */
@@ -29,14 +29,14 @@ export interface WireLimits {
    */
   readonly frameTimeoutMs: number;
   /**
-   * Minimum transfer rate for frames from or to a client. A frame is allowed its transfer time at this rate, plus
-   * `frameTimeoutMs`.
+   * Minimum transfer rate for frames from or to a client. A frame may take as long as its transfer would take at this
+   * rate, plus `frameTimeoutMs`.
    */
   readonly minBytesPerMs: number;
   /**
    * The frame timeout between peers. It is short because a corrupted length makes the following frames look like the
-   * rest of one long frame, and the link then delivers nothing until the timeout. It is long enough to transfer the
-   * largest frame at 1.4 MB/s.
+   * rest of one long frame, and the link then delivers nothing until the timeout expires. The timeout is still long
+   * enough to transfer the largest frame at 1.4 MB/s.
    */
   readonly peerFrameTimeoutMs: number;
   /** Idle timeout. The server disconnects a client that has sent no request for this long. */
@@ -60,7 +60,7 @@ export interface WireLimits {
   readonly maxConnections: number;
   /** Maximum connections for each of the roles "peer" and "member". They do not count toward maxConnections. */
   readonly reservedConnections: number;
-  /** Maximum requests in flight on one connection. At the limit, the server stops reading from it. */
+  /** Maximum requests in flight on one connection. At the limit, the server stops reading from that connection. */
   readonly maxInflightRequests: number;
   /** Maximum total size of the requests in flight on one connection. At the limit, the server stops reading. */
   readonly maxInflightBytes: number;
@@ -76,7 +76,7 @@ export interface WireLimits {
   readonly stalledClientTimeoutMs: number;
   /** How often the server checks whether a slow client has caught up. */
   readonly drainPollMs: number;
-  /** Maximum messages queued while a peer is being dialled. Beyond that, the oldest is dropped. */
+  /** Maximum messages queued while a peer is being dialled. Beyond this limit, the oldest message is dropped. */
   readonly maxQueuedPeerMessages: number;
   /**
    * Maximum bytes queued for a peer. Above this limit, a connected link drops new messages, and a link that is still
@@ -85,7 +85,10 @@ export interface WireLimits {
   readonly maxQueuedPeerBytes: number;
   /** Timeout for dialling a peer. */
   readonly peerConnectTimeoutMs: number;
-  /** Backoff after the first failed dial. It doubles with each further failure, and half of it is random jitter. */
+  /**
+   * Backoff after the first failed dial. The backoff doubles with each further failure. Half of each backoff is random
+   * jitter.
+   */
   readonly minReconnectMs: number;
   /** Maximum backoff between dials. */
   readonly maxReconnectMs: number;

@@ -142,8 +142,9 @@ export class WireListener {
     if (role === "client") metrics?.instruments.displacedClients.add();
     tell?.(
       "connectionsFull",
-      `All connections ${role === "new" ? "without a handshake" : `for the role ${role}`} are taken: ` +
-        "a new one replaces the one that has been idle the longest; --max-connections allows more clients",
+      `All slots for connections ${role === "new" ? "without a handshake" : `with the role ${role}`} are taken: ` +
+        "a new connection replaces the one that has been idle the longest; " +
+        "raise --max-connections to allow more clients",
     );
   }
 
@@ -166,7 +167,7 @@ export class WireListener {
         if (connection.isOnlyClient === true && outcome.hello.nodeId !== "") {
           return this.#refuse(connection, {
             errorCode: "certificate",
-            message: "a node's certificate must name its hosts; this one names none, so it is a client's",
+            message: "a node's certificate must name its hosts; this certificate names none, so it is a client's",
           });
         }
         return this.#admit(slot, outcome.hello);
@@ -236,8 +237,8 @@ export class WireListener {
   }
 
   /**
-   * Reports a refused connection. The message omits the port, so that repeated attempts from one host are reported only
-   * once a minute.
+   * Reports a refused connection. The message omits the port, so that repeated attempts from one host produce the same
+   * message, which is reported only once a minute.
    */
   #reportRefusal(remoteAddress: string, problem: string): void {
     this.#options.tell?.("connectionRefused", `Refused a connection from ${hostOf(remoteAddress)}: ${problem}`);
@@ -260,7 +261,7 @@ function hostOf(remoteAddress: string): string {
 
 /** A connection after its handshake. Its new owner must call {@link start} in the same turn of the event loop. */
 export class AcceptedConnection {
-  /** The underlying connection, which the owner uses to send and to close. */
+  /** The underlying connection. The owner uses it to send frames and to close the connection. */
   readonly connection: Connection;
   /** The node or client that connected. */
   readonly caller: Caller;

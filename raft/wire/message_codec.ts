@@ -1,6 +1,6 @@
 /**
- * Encodes Raft messages as CBOR. After the handshake, these are the only frames other than pings on a connection with
- * the role "peer".
+ * Encodes Raft messages as CBOR. On a connection with the role "peer", these messages and pings are the only frames
+ * after the handshake.
  *
  * Every message is a positional array that begins with the same four fields and ends with a checksum,
  * `[type, from, to, term, …, checksum]`:
@@ -21,8 +21,9 @@
  * AcknowledgedIndex    [129, from, to, term, matchIndex, checksum]
  * ```
  *
- * Message types numbered 128 or above are optional. Raft works without them, and a node skips the types that it does
- * not know. Such types can therefore be added, or changed under a new number, without a new protocol version.
+ * Message types numbered 128 or above are optional. Raft works without them, and a node skips the optional types that
+ * it does not know. An optional type can therefore be added without a new protocol version. It can also be changed,
+ * provided that it gets a new number.
  *
  * - `from` and `to` are the member ids of the sender and receiver, as strings of 1 to 64 characters.
  * - `term`, `leaderCommit`, `matchIndex` and `index` are unsigned and at most 2^52.
@@ -36,10 +37,10 @@
  * documents the fields.
  *
  * Each connection carries messages in one direction: A sends on the connection that A opened, and receives from B on
- * the connection that B opened. The reverse direction carries only the helloReply and pings, plain or numbered
+ * the connection that B opened. The reverse direction carries only the helloReply, plain pings and numbered pings
  * (`frame.ts`). Any frame may be lost, delayed or duplicated without harm.
  *
- * A frame that violates any of these rules, or has an unknown type number below 128, closes the connection.
+ * The receiver closes the connection if a frame violates any of these rules, or has an unknown type number below 128.
  *
  * @module
  */
@@ -97,7 +98,7 @@ const headerFields = 4;
 /** One writer is shared by all calls. This is safe because encoding is synchronous. */
 const sharedWriter = new CborWriter(64 * 1024);
 
-/** Caches the encoding of {@link encodedEntries}, because a leader sends the same array to each follower. */
+/** Caches the encoding of {@link encodedEntries}, because a leader sends the same array of entries to each follower. */
 const entriesWriter = new CborWriter(64 * 1024);
 let encodedEntries: readonly Entry[] | null = null;
 
@@ -133,7 +134,7 @@ export function decodeMessage(item: Uint8Array): PeerMessage | null {
   return message;
 }
 
-/** Memory for the commands of entries. Pooling works because adjacent entries have similar lifetimes. */
+/** Memory for the command bytes of entries. Pooling works because adjacent entries have similar lifetimes. */
 const commandPool = new Pool();
 
 /**
@@ -217,8 +218,8 @@ function writeAppendEntries(writer: CborWriter, message: AppendEntries): void {
 }
 
 /**
- * Encodes entries as a CBOR array. The result is valid until the next call, and is reused if that call passes the same
- * array.
+ * Encodes entries as a CBOR array. The result is valid until the next call. If the next call passes the same array, the
+ * result is reused.
  */
 function encodeEntries(entries: readonly Entry[]): Uint8Array {
   if (entries !== encodedEntries) {
@@ -250,7 +251,7 @@ function writeInstallSnapshot(writer: CborWriter, message: InstallSnapshot): voi
 function readBody(reader: CborReader, code: number, header: MessageHeader, fields: number): PeerMessage {
   const { from, to, term } = header;
   const expectFields = (count: number): void => {
-    if (fields !== count) throw decodeError(`message ${code} has ${count} fields, found ${fields}`);
+    if (fields !== count) throw decodeError(`message type ${code} must have ${count} fields, found ${fields}`);
   };
   switch (code) {
     case codes.PreVote:
@@ -328,7 +329,9 @@ function readEntries(reader: CborReader, prevLog: EntryId, term: number): Entry[
   for (let at = 0; at < count; at++) {
     const entry = readEntry(reader);
     if (entry.index !== previous.index + 1) throw decodeError(`entry ${entry.index} follows entry ${previous.index}`);
-    if (entry.term < previous.term) throw decodeError(`entry ${entry.index}: its term falls from ${previous.term}`);
+    if (entry.term < previous.term) {
+      throw decodeError(`entry ${entry.index}: its term is below the previous term ${previous.term}`);
+    }
     previous = entry;
     entries.push(entry);
   }

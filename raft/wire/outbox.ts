@@ -1,9 +1,9 @@
 /**
  * The send queue for one peer. It keeps heartbeats, votes and replies from waiting behind entries and snapshots.
  *
- * A leader needs half a second to send a 1 MB value at 16 Mbit/s. Heartbeats queued behind it would arrive too late,
- * and the followers would start an election. Once the operating system or a router has buffered some bytes, nothing can
- * overtake them, and these buffers hold megabytes. The outbox therefore does two things:
+ * A leader needs half a second to send a 1 MB value at 16 Mbit/s. Heartbeats queued behind that value would arrive too
+ * late, and the followers would start an election. Once the operating system or a router has buffered some bytes,
+ * nothing can overtake those bytes, and such buffers hold megabytes. The outbox therefore does two things:
  *
  * - The bytes in flight are limited to a *window* that the link can deliver in about {@link delayMs}. The rest is
  *   queued here.
@@ -14,14 +14,14 @@
  * never shrinks below {@link minWindowBytes}, because a late reply may come from a busy process instead of a slow link.
  *
  * On a high-latency link most of the window is in transit, not queued. If the whole window were sent in one burst after
- * a pause, it would queue for a full round trip, which may exceed an election timeout. So such a link is paced, in
- * bursts of {@link burstMs} with heartbeats in between.
+ * a pause, the burst would fill the link's queue for a full round trip, which may exceed an election timeout. So on
+ * such a link the outbox paces its sending: it sends bursts of {@link burstMs}, with heartbeats in between.
  *
- * **A heartbeat has two purposes.** It asserts leadership, and it states how far the log has been sent. The first part
- * may overtake queued entries, but the second must not. If it did, a follower that lacks the preceding entries would
- * reject the heartbeat, and the leader would resend the entries. So while entries are queued, the outbox immediately
- * sends a copy of the heartbeat without a log position, like the heartbeats during a snapshot transfer. The original
- * heartbeat stays in the queue behind the entries.
+ * **A heartbeat has two purposes.** It asserts leadership, and it states how far the log has been sent. The assertion
+ * of leadership may overtake queued entries, but the log position must not. If the log position arrived first, a
+ * follower that lacks the preceding entries would reject the heartbeat, and the leader would resend the entries. So
+ * while entries are queued, the outbox immediately sends a copy of the heartbeat without a log position, like the
+ * heartbeats during a snapshot transfer. The original heartbeat stays in the queue behind the entries.
  *
  * @module
  */
@@ -40,15 +40,15 @@ const maxWindowBytes = 8 * 1024 * 1024;
 
 /**
  * Growth step of the window, in milliseconds of transfer time. While there is no queueing delay, each round trip grows
- * the window by the number of bytes that the link delivers in this time. The value is a third of the default election
+ * the window by the number of bytes that the link delivers in `growthMs`. The value is a third of the default election
  * timeout. One step grows or shrinks the window by at most a factor of {@link maxChange}.
  */
 const growthMs = 100;
 const maxChange = 4;
 
 /**
- * Maximum duration of a burst, in milliseconds. It applies only to links with a longer round-trip time. The value is
- * twice the default heartbeat interval.
+ * Maximum duration of a burst, in milliseconds. The limit applies only to links whose round-trip time exceeds this
+ * value. The value is twice the default heartbeat interval.
  */
 const burstMs = 100;
 /** The pacing rate as a multiple of the link's estimated rate. It is greater than 1 so that the window can grow. */
@@ -83,7 +83,7 @@ interface QueuedMessage {
 
 const heartbeatKey = "heartbeat";
 
-/** Sends messages on an open connection to a peer of version `partsVersion` or later. */
+/** Sends messages on an open connection. The peer must support version `partsVersion` or later. */
 export class Outbox {
   readonly #write: (frame: Uint8Array) => void;
   readonly #clock: Clock;
@@ -91,8 +91,8 @@ export class Outbox {
   /** Total size of the queued messages. */
   #waitingBytes = 0;
   /**
-   * The highest term of any message so far, or 0 before the first message. Frames that were queued while dialling have
-   * unknown terms, so the first message does not discard them.
+   * The highest term of any message so far, or 0 before the first message. The terms of frames that were queued while
+   * dialling are unknown, so those frames are not discarded when the first message is sent.
    */
   #term = 0;
   #windowBytes = minWindowBytes;
@@ -102,15 +102,17 @@ export class Outbox {
   readonly #pings: Ping[] = [];
   #lastPing = 0;
   /**
-   * Number of the latest ping at the time the window last shrank. Replies up to that ping still reflect the larger
-   * window.
+   * Number of the latest ping at the time the window last shrank. The replies to that ping and to earlier pings still
+   * reflect the larger window.
    */
   #lastPingBeforeShrink = 0;
   /** The value of `#sentBytes` when the last ping was sent. */
   #pingedBytes = 0;
   /** The minimum round-trip time: the link's latency without queueing delay. */
   #minRoundTripMs = Infinity;
-  /** Bytes of the current burst that pacing has not yet released, as of #pacedAtMs (a leaky bucket). */
+  /**
+   * The level of the leaky bucket that paces bursts, as of #pacedAtMs: bytes that were sent and have not yet drained.
+   */
   #burstBytes = 0;
   #pacedAtMs = 0;
 
@@ -213,7 +215,7 @@ export class Outbox {
       return Infinity;
     }
     const nowMs = this.#clock.monotonicMs();
-    // The window grows to at most what the link carries in this time.
+    // The window grows to at most what the link carries in one minimum round trip plus `growthMs`.
     const bytesPerMs = this.#windowBytes / (this.#minRoundTripMs + growthMs);
     this.#burstBytes = Math.max(0, this.#burstBytes - pacingGain * bytesPerMs * (nowMs - this.#pacedAtMs));
     this.#pacedAtMs = nowMs;

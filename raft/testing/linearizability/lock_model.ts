@@ -21,7 +21,9 @@ export interface LockState {
   readonly token: number;
   /** False while the holder's token is unknown because its `acquire` never returned; `token` is then a lower bound. */
   readonly isExact: boolean;
-  /** Tokens above `token` that are known not to be the holder's, in ascending order; empty if `isExact`. */
+  /**
+   * Tokens above `token` that are known not to be the holder's token, in ascending order; empty if `isExact` is true.
+   */
   readonly refused: readonly number[];
 }
 
@@ -32,7 +34,10 @@ export type LockInput =
 
 /** The result of a call on a lock. */
 export interface LockOutput {
-  /** Whether the call succeeded: it acquired or released the lock, or found it held under the token. */
+  /**
+   * Whether the call succeeded: it acquired the lock, released the lock, or (for `renew`) found the lock held under the
+   * given token.
+   */
   readonly isDone: boolean;
   /** The token that `acquire` returned; undefined for other calls. */
   readonly token?: number;
@@ -41,8 +46,8 @@ export interface LockOutput {
 /** Options of {@linkcode lockModel}. */
 export interface LockModelOptions {
   /**
-   * Whether a held lock may pass to another holder without a release, because its lease expires. The model then
-   * requires only that each new holder has a greater token. Default: false.
+   * Whether leases can expire, so that a held lock may pass to another holder without a release. The model then
+   * requires only that each new holder has a greater token than the previous holder. Default: false.
    */
   readonly leasesExpire?: boolean;
 }
@@ -118,7 +123,7 @@ function renewOrRelease(
   return leasesExpire ? [...others, { ...after, holder: undefined }] : others;
 }
 
-/** Returns the state after ruling out `token` as the holder's unknown token. */
+/** Returns the state after recording that the holder's token, which is unknown, is not `token`. */
 function withRefused(state: LockState, token: number): LockState {
   const refused = [...state.refused, token].sort((left, right) => left - right);
   let lowest = state.token;
@@ -139,7 +144,7 @@ function readInput(operation: Operation): LockInput {
     if (isToken(value)) return { kind: f, token: value };
     throw refusal(operation, `its argument must be a fencing token, a whole number: found ${JSON.stringify(value)}`);
   }
-  throw refusal(operation, "its functions are acquire, renew and release");
+  throw refusal(operation, "the model's functions are acquire, renew and release");
 }
 
 function readOutput(operation: Operation): LockOutput {

@@ -36,9 +36,9 @@ export interface Model<State, Input, Output> {
   /** Returns a key that is equal for two states if and only if no later call can distinguish them. */
   stateKey(state: State): string | number;
   /**
-   * Whether the call with this result leaves *every* state unchanged. The checker linearizes such a call as soon as it
-   * matches the state, without trying other positions, so an incorrect `true` causes wrong verdicts; `false` is always
-   * safe.
+   * Whether the call with this result leaves *every* state unchanged. The checker linearizes such a call as soon as the
+   * call's result matches the state, without trying other positions. So an incorrect `true` causes wrong verdicts,
+   * whereas `false` is always safe.
    */
   isReadOnly(input: Input, output: Output | undefined): boolean;
   /** Formats a call for display, such as `get() -> "blue"`. */
@@ -47,7 +47,10 @@ export interface Model<State, Input, Output> {
   describeState(state: State): string;
 }
 
-/** Thrown for a call that the model does not support, or an invalid argument or result. The history was not checked. */
+/**
+ * Thrown if the model does not support a call, or if a call has an invalid argument or result. The history is then not
+ * checked.
+ */
 export class ModelError extends Error {
   /** The class name, for logs. */
   override readonly name = "ModelError";
@@ -74,7 +77,7 @@ export function keyOf(operation: Operation): string {
 }
 
 // Helpers for key versions in model states. A negative version is "open": the actual version has not been observed yet,
-// and is at least the absolute value.
+// and is at least the absolute value of the negative version.
 
 /** Returns the version after one more write. Writing a missing key (version 0) gives an open version. */
 export function versionAfter(version: number): number {
@@ -86,7 +89,7 @@ export function canBe(version: number, answered: number): boolean {
   return version < 0 ? answered >= -version : answered === version;
 }
 
-/** A {@linkcode Model} with its type parameters erased, as the checker accepts it. */
+/** A {@linkcode Model} with its type parameters erased. This is the form that the checker accepts. */
 export interface Specification {
   /** The object's name, for messages. */
   readonly name: string;

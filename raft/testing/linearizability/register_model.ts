@@ -1,5 +1,5 @@
 /**
- * The model of one key of the store: a register with append (as in MIT 6.5840, 2024).
+ * The model of a single key in the store: a register with append (as in MIT 6.5840, 2024).
  *
  * | function | argument | result |
  * |---|---|---|
@@ -82,7 +82,7 @@ function readInput(operation: Operation): RegisterInput {
     case "append":
       return { kind: operation.f, value: text(operation, operation.value, "argument") };
     default:
-      throw new ModelError("register", operation, "its functions are get, put, append and delete");
+      throw new ModelError("register", operation, "the model's functions are get, put, append and delete");
   }
 }
 
@@ -101,7 +101,7 @@ function text(operation: Operation, value: JsonValue, what: string): string {
 
 /**
  * Reads the old value from the result of an append. A bare string is rejected as ambiguous: it could be the old value,
- * or the argument echoed back as Jepsen does.
+ * or it could be the argument, which Jepsen repeats in the result.
  */
 function old(operation: Operation, result: JsonValue): string {
   if (typeof result === "object" && result !== null && "old" in result && typeof result.old === "string") {

@@ -23,7 +23,10 @@ interface RegisterCall {
 /** The state of a value that no future read will observe. */
 const hidden = 0;
 
-/** A prefix of `length` characters. The observed values in [low, high) are exactly those that start with it. */
+/**
+ * A live state: a prefix of `length` characters. The observed values with indexes in [low, high) are exactly those that
+ * start with this prefix.
+ */
 interface LiveState {
   readonly low: number;
   readonly high: number;
@@ -97,8 +100,8 @@ export class RegisterSpace implements SearchSpace {
   }
 
   /**
-   * A write with an unknown outcome that always hides the value cannot affect any read, because another write must
-   * replace the value before the next read.
+   * If a write has an unknown outcome and always leads to the hidden state, it cannot affect any read, because another
+   * write must replace the value before the next read.
    */
   canMatter(operation: number): boolean {
     const call = this.#calls[operation];
@@ -128,7 +131,8 @@ export class RegisterSpace implements SearchSpace {
     const { low, high } = this.#state(after);
     const needed = this.#neededBy[operation] ?? -1;
     if (needed >= 0 && (needed < low || needed >= high) && this.#isStillToBeSeen(needed, operation)) return true;
-    // Every value that extended the old state must now extend the new state, or follow from another replacement.
+    // Every value that is still to be observed and starts with the old state must also start with the new state, or be
+    // reachable from another put or delete.
     if (this.#emptySources > (this.#isEmptySource(operation) ? 1 : 0)) return false;
     const left = this.#state(before);
     for (let value = left.low; value < left.high; value++) {
@@ -140,9 +144,9 @@ export class RegisterSpace implements SearchSpace {
 
   /**
    * Two kinds of move from the hidden state back to the hidden state are always safe. The first is an operation that
-   * always hides the value: it is harmless here, and could only do harm at another position. The second is a put or
-   * delete whose readers can all be taken immediately. In any other linearization, that write and its readers could be
-   * moved here, because the operations that followed them observed nothing until the next put or delete.
+   * always leads to the hidden state: it is harmless here, whereas at another position it might do harm. The second is
+   * a put or delete whose readers can all be taken immediately. In any other linearization, that write and its readers
+   * could be moved here, because the operations that followed them observed nothing until the next put or delete.
    */
   isSureMove(before: number, operation: number, after: number): boolean {
     if (before !== hidden || after !== hidden) return false;
@@ -234,7 +238,7 @@ interface ValueRange {
 class ObservedValues {
   /** The sorted values. */
   readonly values: readonly string[];
-  /** The values that are not a prefix of another value. Every substring of `values` occurs in one of these. */
+  /** The values that are not a prefix of another value. Every substring of any value occurs in one of these values. */
   readonly longest: readonly string[];
   readonly #indexes: ReadonlyMap<string, number>;
 
@@ -255,7 +259,10 @@ class ObservedValues {
     return this.narrow({ low: 0, high: this.values.length }, 0, prefix);
   }
 
-  /** Narrows a range of values that share their first `length` characters to those that continue with `text`. */
+  /**
+   * Takes a range of values that share their first `length` characters, and returns the subrange in which those
+   * characters are followed by `text`.
+   */
   narrow(range: ValueRange, length: number, text: string): ValueRange {
     const { low, high } = range;
     const end = length + text.length;
@@ -278,7 +285,7 @@ class ObservedValues {
 interface RegisterWrite {
   /** The number of the operation. */
   readonly operation: number;
-  /** True for an append; otherwise the write replaces the value, with "" for a delete. */
+  /** True for an append. Any other write replaces the value; a delete replaces it with "". */
   readonly isAppend: boolean;
   /** The string that the operation appends or puts. */
   readonly text: string;
@@ -287,8 +294,8 @@ interface RegisterWrite {
 /** The result of {@linkcode deriveValues}. */
 interface Derivation {
   /**
-   * For each operation, the index of the longest observed value that is known to require the operation, or -1. Taking
-   * the operation in a state that does not lead to that value makes the value unreachable.
+   * For each operation, the index of the longest observed value that is known to require the operation, or -1. If the
+   * operation is taken in a state that does not lead to that value, the value becomes unreachable.
    */
   readonly neededBy: Int32Array;
   /** Whether some observed value cannot be produced at all. */
@@ -308,7 +315,8 @@ function deriveValues(
   const table = new WriteTable(writes);
   const neededBy = new Int32Array(operationCount).fill(-1);
   let isImpossible = false;
-  // Prefix lengths already derived for the previous, longer value, which shares this value as a prefix.
+  // The prefix lengths that were already processed for the previous, longer value. They are kept only if the current
+  // value is a prefix of that value.
   let passed = new Set<number>();
   for (let index = observed.values.length - 1; index >= 0; index--) {
     const value = observed.values[index] ?? "";
@@ -320,7 +328,8 @@ function deriveValues(
       passed.add(length);
       const found = table.lastWrites(value, length);
       const only = found[0];
-      // The value is impossible if no operation wrote this prefix, or if the only candidate already wrote a later part.
+      // The value is impossible if no operation wrote this prefix, or if the only candidate is already needed for a
+      // later part of the value.
       if (only === undefined || (found.length === 1 && used.has(only))) isImpossible = true;
       if (only === undefined || found.length > 1) break;
       used.add(only);
@@ -352,7 +361,9 @@ class WriteTable {
     this.#putLengths = new Set([...this.#puts.keys()].map((text) => text.length));
   }
 
-  /** Returns the writes that could have completed the first `length` (> 0) characters of `value`. */
+  /**
+   * Returns the writes that could have been the last step in producing the first `length` (> 0) characters of `value`.
+   */
   lastWrites(value: string, length: number): readonly RegisterWrite[] {
     const found: RegisterWrite[] = [];
     if (this.#putLengths.has(length)) found.push(...this.#puts.get(value.slice(0, length)) ?? []);

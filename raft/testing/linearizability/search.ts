@@ -8,7 +8,8 @@
  *   remains valid with the read moved to the front, because a read changes nothing and all its predecessors are already
  *   taken.
  * - An operation with an unknown outcome has no return, and may be taken at any time or never. The search therefore
- *   succeeds once all completed operations are taken, and skips an unknown operation that would not change the state.
+ *   succeeds once all completed operations are taken. It skips an operation with an unknown outcome if that operation
+ *   would not change the state.
  *
  * @module
  */
@@ -18,9 +19,9 @@ import { OpenOperations, type Timing, VisitedConfigurations } from "./configurat
  * The search's view of one partition. States and operations are small integers, so they are cheap to compare and
  * memoize for any model. Operation `i` is the i-th operation that the space was created with.
  *
- * `canMatter` and the methods after it let a space use knowledge of its object to prune the search, as the register's
- * space does. The generic space of `specificationOf` prunes only reads and interchangeable operations. If any
- * linearization exists, pruning must leave at least one.
+ * `canMatter` and the methods after it let a space prune the search by using knowledge of the modeled object, as the
+ * register's space does. The generic space of `specificationOf` prunes only reads and interchangeable operations. If
+ * any linearization exists, pruning must leave at least one.
  */
 export interface SearchSpace {
   /** The state before the first operation. */
@@ -30,7 +31,10 @@ export interface SearchSpace {
   /** Returns the possible states after the operation; empty if it cannot come next. */
   next(state: number, operation: number): readonly number[];
 
-  /** Whether any result could reveal that this operation with an unknown outcome took effect. If not, it is skipped. */
+  /**
+   * For an operation with an unknown outcome: whether any result could reveal that the operation took effect. If not,
+   * the search skips the operation.
+   */
   canMatter(operation: number): boolean;
   /**
    * Returns the operation's group. Operations in the same group ("twins") are interchangeable: from every state, they
@@ -46,13 +50,13 @@ export interface SearchSpace {
   /** Whether some untaken operation becomes impossible once `operation` leads from `before` to `after`. */
   isHopeless(before: number, operation: number, after: number): boolean;
   /**
-   * Whether this move is at least as good as any other move from `before`. The move consists of taking `operation` and
-   * then every matching read, and it ends in the state `after`. If it is, the search skips the alternatives.
+   * Whether this move is at least as good as any other move from `before`. If so, the search skips the alternatives.
+   * The move consists of taking `operation` and then every matching read, and it ends in the state `after`.
    */
   isSureMove(before: number, operation: number, after: number): boolean;
 }
 
-/** Numbers the distinct keys from 0, and returns the number of each element's key. */
+/** Numbers the distinct keys, starting at 0. Returns the assigned number for each element of `keys`. */
 export function groupEqual(keys: readonly string[]): Int32Array {
   const groups = new Map<string, number>();
   return Int32Array.from(keys, (key) => {
@@ -187,7 +191,7 @@ class Search {
 
   /**
    * Takes all reads that match `state`. One pass is enough, because taking a read can only enable operations that were
-   * invoked later, and the pass has yet to reach those.
+   * invoked later, and the pass has not reached those operations yet.
    */
   #takeReads(state: number): void {
     const open = this.#open;
@@ -200,9 +204,9 @@ class Search {
   }
 
   /**
-   * Collects the candidates, which are tried from last to first. If the next operation to return is a read, the writes
-   * that satisfy it are tried first. The other completed operations follow in order of return. Operations with an
-   * unknown outcome are tried last.
+   * Collects the candidates. They are stored in reverse order, because they are tried from last to first. If the next
+   * operation to return is a read, the writes that satisfy that read are tried first. The other completed operations
+   * follow in order of return. Operations with an unknown outcome are tried last.
    *
    * Among twins that may come next, only the one that returns first is tried, because it can swap places with any of
    * the others.

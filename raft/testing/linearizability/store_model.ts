@@ -2,7 +2,8 @@
  * The model of a store with many keys, for calls that read or change several keys atomically: ranges, counts and
  * transactions. If every call is on a single key, the versioned register is equivalent and much faster to check.
  *
- * All calls with the same `key` in the history operate on one store; the store's own keys are in the arguments.
+ * All calls that have the same `key` field in the history operate on one store. The keys within that store appear in
+ * the calls' arguments.
  *
  * | function | argument | result |
  * |---|---|---|
@@ -24,7 +25,7 @@ export type StoreWrite =
   | { readonly kind: "put" | "append"; readonly key: string; readonly value: string }
   /** Returns 1 if the key existed, otherwise 0. */
   | { readonly kind: "delete"; readonly key: string }
-  /** Returns the sum. A missing key counts as 0. The write is refused if the value is not an integer. */
+  /** Returns the sum. A missing key counts as 0. The write is refused if the key's current value is not an integer. */
   | { readonly kind: "increment"; readonly key: string; readonly by: number }
   /** Returns the number of deleted keys. */
   | { readonly kind: "deletePrefix"; readonly prefix: string };
@@ -84,7 +85,7 @@ export const storeModel: Model<StoreState, StoreInput, StoreOutput> = {
     });
   },
   stateKey: (state) => JSON.stringify(state),
-  // A result that reveals an open version changes the state, so such reads are not read-only.
+  // A read whose result reveals an open version changes the state, so reads that return versions are not read-only.
   isReadOnly: ({ kind }, output) => kind === "count" || (output === undefined && (kind === "get" || kind === "range")),
   describe(input, output) {
     const answer = output === undefined ? "" : ` -> ${JSON.stringify(output.answer)}`;
@@ -253,7 +254,7 @@ function readInput(operation: Operation): StoreInput {
       };
     }
     default:
-      throw refusal(operation, "its functions are get (of a key), range, count, write and transaction");
+      throw refusal(operation, "the model's functions are get (of a key), range, count, write and transaction");
   }
 }
 
@@ -266,7 +267,7 @@ function readWrite(operation: Operation, json: JsonValue): StoreWrite {
     if (kind === "delete") return { kind, key };
     if (kind === "increment" && typeof by === "number") return { kind, key, by };
   }
-  throw refusal(operation, `it has no such write: ${JSON.stringify(json)}`);
+  throw refusal(operation, `the model has no such write: ${JSON.stringify(json)}`);
 }
 
 function readComparison(operation: Operation, json: JsonValue): StoreComparison {
@@ -274,7 +275,7 @@ function readComparison(operation: Operation, json: JsonValue): StoreComparison 
   const [key, version, value] = ["key", "version", "value"].map((name) => fields.get(name));
   if (typeof key === "string" && typeof version === "number") return { key, version };
   if (typeof key === "string" && typeof value === "string") return { key, value };
-  throw refusal(operation, `it has no such comparison: ${JSON.stringify(json)}`);
+  throw refusal(operation, `the model has no such comparison: ${JSON.stringify(json)}`);
 }
 
 function fieldsOf(json: JsonValue): ReadonlyMap<string, JsonValue> {

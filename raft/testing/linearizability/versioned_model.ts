@@ -1,5 +1,5 @@
 /**
- * The model of one key of the store with `putIfVersion`: a versioned register (as in MIT 6.5840, 2025).
+ * The model of a single key in a store that supports `putIfVersion`: a versioned register (as in MIT 6.5840, 2025).
  *
  * | function | argument | result |
  * |---|---|---|
@@ -166,7 +166,7 @@ function readInput(operation: Operation): VersionedInput {
     case "delete":
       return registerModel.input(operation);
     default:
-      throw refusal(operation, "its functions are getWithVersion, putIfVersion, get, put, append and delete");
+      throw refusal(operation, "the model's functions are getWithVersion, putIfVersion, get, put, append and delete");
   }
 }
 

@@ -122,8 +122,8 @@ Deno.test("message codec: entries that do not continue the log are refused", () 
   refuse(append([4, 3], noOp(4, 3)), "entry 4 follows entry 4");
   refuse(append([4, 3], noOp(5, 3), noOp(7, 3)), "entry 7 follows entry 5");
   refuse(append([4, 3], noOp(5, 3), noOp(5, 3)), "entry 5 follows entry 5");
-  refuse(append([4, 3], noOp(5, 2)), "its term falls from 3");
-  refuse(append([4, 3], noOp(5, 6), noOp(6, 5)), "its term falls from 6");
+  refuse(append([4, 3], noOp(5, 2)), "its term is below the previous term 3");
+  refuse(append([4, 3], noOp(5, 6), noOp(6, 5)), "its term is below the previous term 6");
   refuse(append([4, 3], noOp(5, 8)), "entries of term 8 in a message of term 7");
   refuse(append([4, 8]), "prevLog of term 8 in a message of term 7");
 });

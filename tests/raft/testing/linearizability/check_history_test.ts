@@ -45,7 +45,7 @@ Deno.test("check-history: exits with 3 and the reason for unreadable input", asy
     const [text, options, reason] of [
       [good.slice(0, -9), ["history.jsonl"], "line 4: the file ends in the middle of an event"],
       ["", ["history.jsonl"], "holds no events"],
-      [good.replaceAll('"put"', '"push"'), ["history.jsonl"], "its functions are get, put, append and delete"],
+      [good.replaceAll('"put"', '"push"'), ["history.jsonl"], "the model's functions are get, put, append and delete"],
       [good, [], "expected one file, found 0"],
       [good, ["history.jsonl", "--max-steps", "many"], "--max-steps must be a number above 0"],
       [good, ["history.jsonl", "--unknown"], "--unknown"],

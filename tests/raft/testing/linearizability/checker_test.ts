@@ -212,7 +212,7 @@ Deno.test("a non-linearizable key takes precedence over an undecided key", () =>
 const refused: Record<string, { sketch: Sketch; reason: string }> = {
   "an unknown function": {
     sketch: [["|-|", { f: "push", value: "a" }]],
-    reason: "its functions are get, put, append and delete",
+    reason: "the model's functions are get, put, append and delete",
   },
   "an argument that is not a string": {
     sketch: [["|-|", { f: "put", value: 5 }]],

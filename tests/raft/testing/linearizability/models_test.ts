@@ -217,6 +217,6 @@ Deno.test("refused: a lock and a register under one key", () => {
   assertThrows(
     () => checkLinearizability(sketch(["|-|", acquire("a", 1)], ["    |-|", put("a")])),
     ModelError,
-    "its functions are acquire, renew and release",
+    "the model's functions are acquire, renew and release",
   );
 });

@@ -131,9 +131,9 @@ Deno.test("store: unsupported calls are rejected with a reason", () => {
   assertThrows(
     check({ f: "fly" }),
     ModelError,
-    "its functions are get (of a key), range, count, write and transaction",
+    "the model's functions are get (of a key), range, count, write and transaction",
   );
-  assertThrows(check({ f: "write", value: { kind: "put", key: "a" } }), ModelError, "it has no such write");
+  assertThrows(check({ f: "write", value: { kind: "put", key: "a" } }), ModelError, "the model has no such write");
   assertThrows(check({ f: "transaction", value: { compare: [{ key: "a" }] } }), ModelError, "no such comparison");
   assertThrows(check({ f: "range", value: { from: 7 } }), ModelError, 'its "from" must be a string');
 });
