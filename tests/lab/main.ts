@@ -17,14 +17,19 @@ import { CommandLine, runProgram, UsageError } from "../support/command_line.ts"
 const usage = `Usage: deno task lab [--filter TEXT] [--seeds N] [--jobs N] [--shards N] [--real | --processes]
        deno task lab --filter SUITE/NAME --seed S [--trace FILE]
 
-  --filter TEXT  only tests whose SUITE/NAME contains it, or starts with it if it has a slash; may be repeated
-  --seeds N      runs of each test in virtual time, with the seeds 1 to N (100)
-  --jobs N       threads (one per core)
-  --seed S       one run with this seed
-  --trace FILE   writes the trace of that run
-  --real         on TCP, files and the real clock, sequentially, once each unless --seeds is given
-  --processes    like --real, with each server in its own process, crashed with SIGKILL
-  --shards N     shards in the tests of the sharded store, in place of the course's 10 and 12
+  --filter TEXT  run only the tests whose SUITE/NAME contains TEXT. If TEXT has
+                 a slash, SUITE/NAME must start with TEXT. May be repeated.
+  --seeds N      run each test N times, with the seeds 1 to N (default: 100 runs
+                 in virtual time)
+  --jobs N       number of threads (default: one per core)
+  --seed S       run each test once, with seed S
+  --trace FILE   write the trace of the --seed run to FILE
+  --real         use TCP, files and the real clock. The tests run sequentially,
+                 once each unless --seeds is given.
+  --processes    like --real, but each server runs in its own process and is
+                 crashed with SIGKILL
+  --shards N     number of shards in the tests of the sharded store (default, as
+                 in the course: 10 in the 2024 suite, 12 in the 2025 suite)
 
 The MapReduce suite and the memory tests always run once, as processes and in real time.`;
 
@@ -121,7 +126,9 @@ function reportFailures(test: LabCase, runs: readonly LabRun[], isReal: boolean)
     const more = shards === undefined ? "" : ` --shards ${shards}`;
     console.log(`  replay: deno task lab --filter ${caseName(test)} --seed ${seed} --trace trace.txt${more}`);
   }
-  if (failures.length > 3) console.log(`  … seeds ${failures.slice(3).map(({ seed }) => seed).join(", ")}, too`);
+  if (failures.length > 3) {
+    console.log(`  … also failed with seeds ${failures.slice(3).map(({ seed }) => seed).join(", ")}`);
+  }
 }
 
 /** Runs a test with one seed, and writes its trace if `traceFile` is set. */

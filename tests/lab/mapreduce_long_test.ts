@@ -1,5 +1,5 @@
 /**
- * Runs each scenario of the course's MapReduce suite once, and checks that it meets its official time limit.
+ * Runs each scenario of the course's MapReduce suite once, and checks that the scenario meets its official time limit.
  */
 import { assertLess } from "@std/assert";
 import { mapReduceCases } from "./scenarios/mapreduce.ts";

@@ -181,7 +181,7 @@ labTest("TestKilled", async (lab, client) => {
   simulation.process("server").kill();
   assertEquals(await call, null);
   assertLess(endedMs - killedMs, 100);
-}, () => {/* Never responds: the course's handler takes 20 seconds and is killed first. */});
+}, () => {/* Never responds: the course's handler takes 20 seconds and is killed before it replies. */});
 
 labTest("TestShutdownServer", async (lab, client) => {
   assertEquals(await lab.call(client, 1), "handler2-1");
@@ -193,8 +193,8 @@ labTest("TestShutdownServer", async (lab, client) => {
 });
 
 labTest("TestLongDelayRace", async (lab) => {
-  // Replies that are delayed for seconds race with the server's crash and restart. A call may only get a reply from the
-  // instance that handled it, and every call completes exactly once.
+  // Replies that are delayed for seconds race with the server's crash and restart. A call may get a reply only from the
+  // server instance that handled the call, and every call completes exactly once.
   const { simulation } = lab;
   simulation.network.setFaults(mergeFaults(courseUnreliable, courseLongReordering));
   let completed = 0, successes = 0;

@@ -1,6 +1,7 @@
 /**
- * Runs a few course tests in real time, either on TCP and files or on processes that are killed. `deno task lab --real`
- * and `deno task lab --processes` run all course tests that way.
+ * Runs a few course tests in real time, with TCP and files. The servers run either in this process or in separate
+ * processes, which are crashed with SIGKILL. `deno task lab --real` and `deno task lab --processes` run all course
+ * tests in these two modes.
  *
  * @module
  */

@@ -68,7 +68,7 @@ export async function runReal(test: LabCase, seed: number, usesProcesses: boolea
   const limit = new AbortController();
   try {
     const timeout = sleep(realClock, courseTimeLimitMs, limit.signal).then(() => {
-      throw new LabFailure(`it took more than ${courseTimeLimitMs / 1000} s`);
+      throw new LabFailure(`the test took more than ${courseTimeLimitMs / 1000} s`);
     });
     timeout.catch(() => {});
     ({ operations } = await Promise.race([test.run(world), world.failed, timeout]));

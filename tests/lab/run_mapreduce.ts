@@ -26,7 +26,7 @@ export async function runMapReduceCases(cases: readonly MapReduceCase[]): Promis
     let result: string;
     try {
       result = String((await run()).operations);
-      if (performance.now() - startedAtMs > limitMs) throw new Error("it took longer than its limit");
+      if (performance.now() - startedAtMs > limitMs) throw new Error("the test exceeded its time limit");
     } catch (error) {
       failed++;
       result = `FAILED: ${error instanceof Error ? error.stack ?? error.message : String(error)}`;

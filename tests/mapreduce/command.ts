@@ -18,7 +18,7 @@ export function mapreduce(...words: string[]): Promise<Ended> {
   return run(Deno.execPath(), ["task", "--quiet", "mapreduce", ...words]);
 }
 
-/** Like {@link mapreduce}, with `directory` as a mount point in a private mount namespace. */
+/** Like {@link mapreduce}, but runs in a private mount namespace in which `directory` is a mount point. */
 export function mapreduceWithMount(directory: string, ...words: string[]): Promise<Ended> {
   const script = 'mount -t tmpfs none "$0" && exec "$@"';
   const command = [Deno.execPath(), "task", "--quiet", "mapreduce", ...words];

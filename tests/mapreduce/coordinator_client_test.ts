@@ -4,7 +4,7 @@ import { CoordinatorServer } from "../../mapreduce/coordinator.ts";
 import { CoordinatorClient } from "../../mapreduce/coordinator_client.ts";
 import { Simulation } from "../../raft/testing/mod.ts";
 
-Deno.test("mapreduce: a claim is retried when its session has expired and its outcome is unknown", async () => {
+Deno.test("mapreduce: a claim with an unknown outcome is retried even after the client's session has expired", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
     const listen = "10.0.0.1:7001";

@@ -136,7 +136,7 @@ Deno.test("coordinator: the task of a worker that has exited is released immedia
   assertEquals([losses, problem], [1, "map task 0, attempt 1 by w1: it ran out of memory"]);
 });
 
-Deno.test("coordinator: a task's counters count once, however often the task is executed", () => {
+Deno.test("coordinator: a task's counters are added to the totals only once, however often the task is executed", () => {
   const world = started({ maps: 1, reduces: 1 });
   const first = world.task("w1");
   world.nowMs += leaseMs;
@@ -159,12 +159,12 @@ Deno.test("coordinator: a job fails if its tasks together have too many counters
   assertStringIncludes(world.status().message, "more than 64 counters together (0-0, 0-1, 0-2, …)");
 });
 
-Deno.test("coordinator: only the first complete attempt counts", () => {
+Deno.test("coordinator: only the first attempt to complete counts", () => {
   const world = started({ maps: 1, reduces: 1 });
   const first = world.task("w1");
   world.nowMs += leaseMs;
   const second = world.task("w2");
-  assert(world.complete(first), "the late attempt comes in first");
+  assert(world.complete(first), "the attempt whose lease has expired completes first");
   assert(!world.complete(second));
   assert(world.complete(first), "reported again, because the answer was lost");
   assertEquals(world.do({ kind: "renew", id: second, isStuck: false }), { kind: "noted", isWanted: false });
@@ -251,7 +251,7 @@ Deno.test("coordinator: reports about unknown jobs and tasks are harmless", () =
   assertEquals(world.status().attempts, 0);
 });
 
-Deno.test("coordinator: a snapshot at any moment restores the whole state", () => {
+Deno.test("coordinator: a snapshot taken at any moment restores the whole state", () => {
   const world = started();
   world.submit({ job: "j2" });
   for (let step = 0; step < 8; step++) {
@@ -288,7 +288,7 @@ function assertEncodable({ machine }: World): void {
   assertEquals(copy.query({ job: null }), status);
 }
 
-Deno.test("coordinator: a message of emoji is truncated between code points, whatever its alignment", () => {
+Deno.test("coordinator: a long message of emoji is never truncated within a surrogate pair, whether the emoji start at an odd or an even offset", () => {
   const message = "😀".repeat(maxMessageCharacters / 2);
   for (const worker of ["w", "ww"]) {
     for (const kind of ["fail", "gone"] as const) {

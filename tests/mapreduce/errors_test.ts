@@ -27,12 +27,12 @@ Deno.test("errors: stack frames of a sample job are kept like those of a user's 
   assertEquals(errorText(withStack(job, `runMapTask (${own}map_task.ts:38:33)`)), withStack(job).stack);
 });
 
-Deno.test("errors: an error of Balsa itself keeps its stack", () => {
+Deno.test("errors: an error in Balsa's own code keeps its whole stack trace", () => {
   const error = withStack("Object.openSync (ext:deno_fs/30_fs.js:1:1)", `runMapTask (${own}map_task.ts:38:33)`);
   assertEquals(errorText(error), error.stack);
 });
 
-Deno.test("errors: a JobError, and a value that is not an error, are shown unchanged", () => {
+Deno.test("errors: JobErrors and thrown values that are not errors are shown unchanged", () => {
   assertEquals(errorText(new JobError("Cannot use what map returned")), "Cannot use what map returned");
   assertEquals(errorText("thrown text"), "thrown text");
 });

@@ -43,7 +43,7 @@ Deno.test("input: a UTF-32 file fails the job with a message that names the enco
   });
 });
 
-Deno.test("samples: words keep their marks and joiners", async () => {
+Deno.test("samples: words keep their combining marks and zero-width joiner characters", async () => {
   const words = ["हिन्दी", "भाषा", "cafe\u0301", "می\u200cخواهم"];
   await withFile(new TextEncoder().encode(words.join(" - ")), async (path) => {
     for (const job of [wordCount, invertedIndex]) {

@@ -11,7 +11,7 @@ import { processesWith } from "../support/processes.ts";
 const main = new URL("../../shell/main.ts", import.meta.url).href;
 const root = new URL("../../", import.meta.url);
 
-/** Starts a run with this map function, and sends the signal once its tasks are running. */
+/** Starts a run whose map function has this body, and sends the signal once a map task is running. */
 async function interrupted(directory: JobDirectory, body: string, signal: Deno.Signal) {
   await directory.writeBooks(2, 10);
   const job = `${directory.path}/job.ts`;
@@ -69,7 +69,7 @@ Deno.test("interrupt: killing a run also ends its child processes, and leaves no
   await using directory = await JobDirectory.create();
   await interrupted(directory, "await new Promise(() => {});", "SIGKILL");
   if (Deno.build.os === "linux") {
-    await until("the end of its processes", () => processesWith(directory.path).length === 0);
+    await until("the end of the run's child processes", () => processesWith(directory.path).length === 0);
   }
   const left = [...Deno.readDirSync(directory.path)].map(({ name }) => name).sort();
   assertEquals(left, ["books", "job.ts", "out.working"]);

@@ -1,5 +1,5 @@
 /**
- * A job whose map tasks each emit 16 MiB of values that cannot be combined, under a thousand keys.
+ * A job whose map tasks each emit 16 MiB of values, spread over a thousand keys. The values cannot be combined.
  *
  * @module
  */
@@ -15,7 +15,7 @@ export function* map(filename: string): Iterable<KeyValue> {
   }
 }
 
-/** Returns the number of characters. */
+/** Returns the total number of characters in the values. */
 export function reduce(_key: string, values: Iterable<string>): string {
   let characters = 0;
   for (const value of values) characters += value.length;

@@ -15,7 +15,7 @@ import { LocalJob } from "../../shell/mapreduce/local_job.ts";
 import { JobDirectory, moduleOf, sequentialLines } from "./job_runs.ts";
 
 const bookCount = 12;
-/** Number of map tasks for two workers. */
+/** The number of map tasks that the job has when it runs with two workers. */
 const mapCount = 8;
 /** Approximate duration of the job without a failure, in milliseconds. The leader is killed within this time. */
 const usualMs = 1500;
@@ -42,7 +42,7 @@ async function leaderOf(addresses: readonly string[]): Promise<string> {
   return members.find(({ isLeader }) => isLeader)?.address ?? "";
 }
 
-/** When to kill the leader: this long after the submission, or when this many map tasks are done. */
+/** When to kill the leader: `afterMs` after the job is submitted, or when `mapsDone` map tasks are done. */
 export type KillMoment = { readonly afterMs: number } | { readonly mapsDone: number };
 
 /** Runs word count with 3 coordinators, and kills the leader. */

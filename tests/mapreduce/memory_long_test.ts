@@ -16,7 +16,7 @@ Deno.test("memory: a worker stays below its memory limit while a reduce task rea
   assertLess(workerBytes, workerMemoryLimitBytes);
 });
 
-Deno.test("memory: the heap fits the largest input at two bytes per character, plus the buffer", () => {
+Deno.test("memory: the heap has room for the largest input at two bytes per character, plus the buffer", () => {
   const usual = heapMebibytesFor({ largestTextBytes: 8 * mebibyte, bufferBytes: 32 * mebibyte });
   assertEquals(usual, 136);
   // Even with code and stacks (about 80 MiB) and three V8 semi-spaces of 8 MiB each, the total stays below the limit.
@@ -29,7 +29,7 @@ Deno.test("memory: a buffer reuses its allocation, but does not keep a huge allo
   const buffer = new ByteBuffer();
   const first = buffer.take(1000);
   assertEquals(first.length, 1000);
-  assert(buffer.take(30_000).buffer === first.buffer, "it fits into the first allocation");
+  assert(buffer.take(30_000).buffer === first.buffer, "the second request fits into the first allocation");
   const larger = buffer.take(100_000);
   assertEquals(larger.length, 100_000);
   const huge = buffer.take(10 * mebibyte);

@@ -17,7 +17,7 @@ async function failureOf(body: string): Promise<string> {
   return status?.message ?? "";
 }
 
-Deno.test("an error message of 2,500 emoji fails the job, whatever its alignment", async () => {
+Deno.test("an error message of 2,500 emoji fails the job, whether the emoji start at an odd or an even offset", async () => {
   for (const start of ["cannot parse: ", "cannot parse:  "]) {
     assertStringIncludes(await failureOf(`throw new Error("${start}" + "😀".repeat(2500))`), `${start}😀😀`);
   }

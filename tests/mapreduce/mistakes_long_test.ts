@@ -12,7 +12,9 @@ import { JobDirectory } from "./job_runs.ts";
 const root = new URL("../../", import.meta.url);
 const count = "export const reduce = (_key, values) => String([...values].length);";
 
-/** Writes a job from `source` and a reduce function that counts values, and returns its path. */
+/**
+ * Writes a job module that consists of `source` and a reduce function that counts values. Returns the module's path.
+ */
 async function writeJob(directory: JobDirectory, source: string): Promise<string> {
   const path = `${directory.path}/job.ts`;
   await Deno.writeTextFile(path, `${source}\n${count}`);
@@ -146,7 +148,7 @@ Deno.test("mistakes: a comma in an input file's name is accepted, but a comma in
   assertStringIncludes(refused.stderr, `c,d.working: there is a comma in its name`);
 });
 
-Deno.test("mistakes: a job without workers is reported", async () => {
+Deno.test("mistakes: a run reports when its job has no workers", async () => {
   await using directory = await JobDirectory.create();
   const [port = 0] = freePorts(1);
   const servers = `127.0.0.1:${port}`;
@@ -184,7 +186,7 @@ Deno.test("mistakes: a job without workers is reported", async () => {
   await run.status;
 });
 
-Deno.test("mistakes: a job's console output is prefixed with its task, its counters are shown, and invalid UTF-8 is reported", async () => {
+Deno.test("mistakes: a job's console output is prefixed with the task's name, the job's counters are shown, and invalid UTF-8 is reported", async () => {
   await using directory = await JobDirectory.create();
   await Deno.writeFile(`${directory.path}/in.txt`, new Uint8Array([0x61, 0x0a, 0xff, 0x0a]));
   const job = await writeJob(

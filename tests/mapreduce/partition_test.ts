@@ -17,7 +17,7 @@ import {
   minLeaseMs,
 } from "../../mapreduce/limits.ts";
 
-Deno.test("partition: a key always has the same reduce task, and keys are spread evenly", () => {
+Deno.test("partition: a key is always assigned to the same reduce task, and keys are spread evenly", () => {
   const counts = new Array<number>(10).fill(0);
   for (let index = 0; index < 10_000; index++) {
     const place = hashPartition(`word${index}`, 10);
@@ -26,7 +26,7 @@ Deno.test("partition: a key always has the same reduce task, and keys are spread
   }
   for (const count of counts) assert(count > 800 && count < 1200, `${counts}`);
   assertEquals(hashPartition("anything", 1), 0);
-  // FNV-1a of the bytes 61 00, computed independently. A change would move keys during a running job.
+  // FNV-1a of the bytes 61 00, computed independently. Changing the hash would reassign keys while a job is running.
   assertEquals(hashPartition("a", 2 ** 32), 0x2b24d044);
 });
 

@@ -10,7 +10,7 @@ import { PeakMemory } from "./worker_memory.ts";
 
 /** The outcome of a run. */
 export interface ReduceMemoryRun {
-  /** Bytes of keys and values that the reduce task has read. */
+  /** Bytes of values that the reduce task has read. */
   readonly reduceBytes: number;
   /** The largest resident memory of a worker, in bytes. */
   readonly workerBytes: number;
@@ -18,7 +18,7 @@ export interface ReduceMemoryRun {
   readonly seconds: number;
 }
 
-/** Runs a job with two workers whose only reduce task reads `mebibytes` MiB. */
+/** Runs a job with two workers and a single reduce task, which reads `mebibytes` MiB. */
 export async function runLargeReduce(mebibytes: number): Promise<ReduceMemoryRun> {
   await using directory = await JobDirectory.create();
   await directory.writeBooks(Math.ceil(mebibytes / mebibytesPerMap), 1);

@@ -4,11 +4,11 @@
  * @module
  */
 
-/** The limit of a worker's resident memory, for any job: a quarter of a GiB. */
+/** The limit on a worker's resident memory, for any job: a quarter of a GiB. */
 export const workerMemoryLimitBytes = 256 * 1024 * 1024;
 
 export class PeakMemory {
-  /** The largest resident memory of a process so far, in bytes; 0 if the system does not provide it. */
+  /** The largest resident memory of a process so far, in bytes; 0 if the system does not report memory use. */
   bytes = 0;
 
   /**

@@ -89,7 +89,7 @@ Deno.test("worker: Deno.exit or an unhandled rejection in the job fails the atte
   assert(events.some((text) => text.includes("Error: loose")), events.join("\n"));
 });
 
-Deno.test("worker: a job whose code changes while it runs fails, instead of mixing old and new code", async () => {
+Deno.test("worker: if a job's code changes after submission, the job fails instead of mixing old and new code", async () => {
   await using cluster = await InProcessCluster.open();
   await cluster.submit(countingJob);
   await Deno.writeTextFile(`${cluster.directory.path}/job.ts`, countingJob.replace("length", "length + 1"));
@@ -99,7 +99,7 @@ Deno.test("worker: a job whose code changes while it runs fails, instead of mixi
   assertStringIncludes(status?.message ?? "", "it has changed since it was submitted; run it again");
 });
 
-Deno.test("worker: an unreachable cluster stops the worker, with the addresses in the message", async () => {
+Deno.test("worker: a worker that cannot reach the cluster stops with a message that lists the addresses", async () => {
   const servers = freePorts(2).map((port) => `127.0.0.1:${port}`);
   const fastClock: Clock = {
     ...realClock,
@@ -110,7 +110,7 @@ Deno.test("worker: an unreachable cluster stops the worker, with the addresses i
   const run = () => runWorker({ servers, worker: "w1", clock: fastClock, onEvent: (text) => events.push(text) });
   const { message } = await assertRejects(run, CoordinatorUnreachableError);
   for (const address of servers) assertStringIncludes(message, address);
-  assertEquals(events.length, 1, "it reports once that no coordinator has answered yet");
+  assertEquals(events.length, 1, "the worker reports once that no coordinator has answered yet");
   assertStringIncludes(
     events[0] ?? "",
     "connection refused: nothing listens there); retrying for 30 s in total",

@@ -11,7 +11,7 @@ import type { MsRange, SeededRandom } from "../../../raft/testing/mod.ts";
 
 /** The traffic since the start of the run. */
 export interface Traffic {
-  /** The number of requests between peers plus the number of client calls, including those that were lost. */
+  /** The number of requests between peers plus the number of client calls. Lost requests and calls are counted too. */
   readonly rpcs: number;
   /** Bytes in both directions. */
   readonly bytes: number;
@@ -36,7 +36,7 @@ export interface ServerHost {
   boot(name: string): Platform;
   /**
    * Crashes a machine without warning. In virtual time this is an immediate kill or power failure. A real server that
-   * shares this process cannot be killed, so `stop` is called to close its resources.
+   * runs in the test's own process cannot be killed, so `stop` is called to close its resources.
    */
   crash(name: string, stop: () => Promise<void>): Promise<void>;
   /** Returns a server's listening address. */
@@ -60,8 +60,8 @@ export interface LabWorld extends ServerHost {
   sleep(delayMs: number): Promise<void>;
 
   /**
-   * Registers a cleanup that runs after the run, pass or fail. Ignored in virtual time, where nothing needs cleaning
-   * up.
+   * Registers a cleanup action to call when the run ends, whether it passes or fails. Ignored in virtual time, where
+   * nothing needs cleaning up.
    */
   atEnd(action: () => Promise<void>): void;
 
@@ -73,13 +73,16 @@ export interface LabWorld extends ServerHost {
   /** Reverts {@link disconnect}. */
   connect(server: string): void;
   /**
-   * Partitions the servers into groups that cannot reach each other. Clients reach all of them. An empty list heals the
-   * partition.
+   * Partitions the servers into groups that cannot reach each other. Clients can still reach every server. An empty
+   * list heals the partition.
    */
   partition(groups: readonly (readonly string[])[]): void;
   /** Lets a client reach these servers only. */
   confine(client: string, servers: readonly string[]): void;
-  /** The course's `Reliable(false)`: requests are delayed by 0 to 26 ms, and 10% of requests and of replies are lost. */
+  /**
+   * The course's `Reliable`. If `isReliable` is false, requests are delayed by 0 to 26 ms, and 10% of requests and of
+   * replies are lost.
+   */
   setReliable(isReliable: boolean): void;
   /** The course's `LongReordering(true)`: two thirds of the replies are 200 to 2200 ms late. */
   setLongReordering(isOn: boolean): void;

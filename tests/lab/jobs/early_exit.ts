@@ -1,4 +1,4 @@
-/** Word count with some slow reduce tasks. An idle worker must not exit before they complete. */
+/** Word count with some slow reduce tasks. An idle worker must not exit before those tasks complete. */
 import { mapLine as mapWords, reduce as sum } from "../../../mapreduce/samples/word_count.ts";
 
 export const mapLine: typeof mapWords = mapWords;

@@ -10,7 +10,7 @@ import type { SuiteName } from "../harness/lab_test_case.ts";
 export interface MemoryBench {
   /** The number of clients in the many-clients tests. */
   readonly clients: number;
-  /** Creates a client of the single server, with its own connection. */
+  /** Creates a client of the single server. Each client has its own connection. */
   clerk(options?: ClerkOptions): Clerk;
 }
 

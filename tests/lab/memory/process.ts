@@ -33,14 +33,15 @@ const settleMs = 10_000;
 
 /**
  * Returns the reachable bytes once in-flight work has completed. Such work includes connections that are closing and a
- * snapshot in progress, which retains the state that it writes. Polls until the result is at most `enoughBytes`, or
+ * snapshot in progress, which retains the state that it is writing. Polls until the result is at most `enoughBytes`, or
  * until the timeout.
  */
 async function settledBytes(server: KvServer, enoughBytes: number): Promise<number> {
   const endMs = performance.now() + settleMs;
   for (;;) {
     await new Promise((resolve) => setTimeout(resolve, 100));
-    // `status()` makes the server count its connections, which releases up to a few hundred closed connections.
+    // `status()` makes the server count its connections. Counting also frees the memory of up to a few hundred closed
+    // connections.
     server.status();
     const bytes = reachableBytes();
     if (bytes <= enoughBytes || performance.now() >= endMs) return bytes;

@@ -47,7 +47,7 @@ export async function runMemoryCase(test: MemoryCase, clients: number, isReal: b
   const { success, stdout, stderr } = await child.output();
   clearTimeout(timer);
   if (!success) {
-    const reason = new TextDecoder().decode(stderr).trim() || `it took more than ${courseTimeLimitMs / 1000} s`;
+    const reason = new TextDecoder().decode(stderr).trim() || `the test took more than ${courseTimeLimitMs / 1000} s`;
     return { growthBytes: NaN, operations: 0, seconds: NaN, failure: reason };
   }
   const report: MemoryReport = JSON.parse(new TextDecoder().decode(stdout));
@@ -55,7 +55,7 @@ export async function runMemoryCase(test: MemoryCase, clients: number, isReal: b
   const isWithin = report.growthBytes <= limitBytes;
   return {
     ...report,
-    failure: isWithin ? null : `memory grew by ${report.growthBytes} bytes, more than ${limitBytes}`,
+    failure: isWithin ? null : `memory grew by ${report.growthBytes} bytes, more than the limit of ${limitBytes}`,
   };
 }
 

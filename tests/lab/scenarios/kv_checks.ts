@@ -12,7 +12,10 @@ const maxMsPerCall = 100 / 3;
 /** Fails if sequential calls took too long on average. */
 export function checkSpeed(tookMs: number, calls: number): void {
   const meanMs = tookMs / calls;
-  demand(meanMs <= maxMsPerCall, `a call took ${meanMs.toFixed(1)} ms, more than ${maxMsPerCall.toFixed(1)} ms`);
+  demand(
+    meanMs <= maxMsPerCall,
+    `a call took ${meanMs.toFixed(1)} ms on average, more than ${maxMsPerCall.toFixed(1)} ms`,
+  );
 }
 
 /**

@@ -23,7 +23,7 @@ export interface GenericOptions {
   readonly partitions?: boolean;
   /** The Raft state size in bytes that triggers a snapshot. Defaults to -1, for no snapshots. */
   readonly maxRaftState?: number;
-  /** Whether clients use shared random keys. In the 2024 suite they then also put values. */
+  /** Whether clients use shared random keys. In the 2024 suite, such clients make puts as well as appends and gets. */
   readonly randomKeys?: boolean;
   /** The number of seeds in `deno task test`. Defaults to 2. */
   readonly seeds?: number;
@@ -56,7 +56,7 @@ async function partitioner(cluster: KvCluster, stop: Stop): Promise<void> {
   }
 }
 
-/** With these latencies, clients that call as fast as they can make about as many calls as in the course. */
+/** With these latencies, clients that never pause make about as many calls as in the course. */
 const oneClientLatency = { minMs: 1.5, maxMs: 5 };
 const manyClientsLatency = { minMs: 5, maxMs: 15 };
 

@@ -57,7 +57,11 @@ const onePartition = kvCase("kvraft", "TestOnePartition4A", { peers: 5 }, async 
   cluster.partition();
   for (const client of [inMajority, writer, reader]) cluster.confine(client.name, cluster.everyone);
   await world.sleep(electionTimeoutMs);
-  await cluster.until("the calls of the minority to be answered after the partition", () => done.size === 2, 3_000);
+  await cluster.until(
+    "the calls to the minority to be answered after the partition healed",
+    () => done.size === 2,
+    3_000,
+  );
   await main.check("1", "15");
 });
 

@@ -78,7 +78,11 @@ const onePartition = kvCase("kvraft1", "TestOnePartition4B", onePartitionOptions
   cluster.partition();
   for (const client of [inMajority, writer, reader]) cluster.confine(client.name, cluster.everyone);
   await world.sleep(electionTimeoutMs);
-  await cluster.until("the calls of the minority to be answered after the partition", () => done.size === 2, 3_000);
+  await cluster.until(
+    "the calls to the minority to be answered after the partition healed",
+    () => done.size === 2,
+    3_000,
+  );
   demand(done.has("versionMismatch"), () => `the late put did not return versionMismatch: ${[...done].join(", ")}`);
   await check(main, "1", "16", 3);
 });

@@ -49,7 +49,10 @@ async function racer(
     const got = await client.getWithVersion(key);
     demand(got.version >= version, `the version of ${key} went back from ${version} to ${got.version}`);
     if (kind === "ok") {
-      demand(got.version > version, `${key} has version ${got.version} after a put that made ${version + 1}`);
+      demand(
+        got.version > version,
+        `${key} has version ${got.version} after a put that created version ${version + 1}`,
+      );
       demand(
         got.version > version + 1 || got.value === value,
         `${key} does not have the value of the put that created its version`,
@@ -60,8 +63,8 @@ async function racer(
 }
 
 /**
- * Fails unless each key's version is at least its number of successful puts, and exceeds that by at most its number of
- * `maybe` puts.
+ * Fails unless each key's version lies between `ok` and `ok + maybe`, where `ok` is the number of successful puts to
+ * the key and `maybe` is the number of puts with an unknown outcome.
  */
 async function checkVersions(main: KvClient, tallies: Tallies): Promise<void> {
   await Promise.all(
@@ -94,6 +97,9 @@ export function versionedCase(name: string, options: GenericOptions, suite: "kvs
     }
     const maybes = [...tallies.values()].reduce((sum, { maybe }) => sum + maybe, 0);
     const mayBeAmbiguous = !sessions && (isUnreliable || crashes || partitions);
-    demand(mayBeAmbiguous || maybes === 0, `${maybes} puts returned maybe although every outcome could be known`);
+    demand(
+      mayBeAmbiguous || maybes === 0,
+      `${maybes} puts returned maybe although no outcome should be ambiguous in this test`,
+    );
   });
 }

@@ -48,10 +48,10 @@ async function randomKeysClient(cluster: KvCluster, client: KvClient, number: nu
   return 0;
 }
 
-/** Fails unless the value holds each word that the client appended exactly once and in order, and nothing else. */
+/** Fails unless the value consists of exactly the words that the client appended, each once and in order. */
 function checkAppends(value: string, number: number, count: number): void {
   const expected = Array.from({ length: count }, (_, at) => `x ${number} ${at} y`).join("");
-  demand(value === expected, `the ${count} appends of client ${number} left ${JSON.stringify(value)}`);
+  demand(value === expected, `the ${count} appends of client ${number} resulted in the value ${JSON.stringify(value)}`);
 }
 
 async function iterate(cluster: KvCluster, options: GenericOptions, main: KvClient): Promise<void> {

@@ -1,8 +1,8 @@
 /**
  * Lab 2 of 2024: the key/value store on a single server. Balsa's single server is a cluster of one.
  *
- * In the course an append returns the previous value. Here it returns nothing, so its effect is verified by the reads
- * between appends, each of which must match the value that the client expects. The memory tests are in `memory.ts`.
+ * In the course an append returns the previous value. Here an append returns nothing, so its effect is verified by the
+ * reads between appends. Each read must return the value that the client expects. The memory tests are in `memory.ts`.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import type { LabCase } from "../harness/lab_test_case.ts";
 import { genericCase } from "./kvraft_generic.ts";
 import { unreliableOneKeyCase } from "./one_key.ts";
 
-/** These latencies allow many calls per second, but fewer than the 10,000 of a Go program without a network. */
+/** These latencies allow many calls per second, but fewer than the 10,000 that a Go program makes without a network. */
 const oneClient = { peers: 1, clientsMs: 1_000, latency: { minMs: 0.1, maxMs: 0.6 } };
 const fiveClients = { ...oneClient, clients: 5, latency: { minMs: 0.5, maxMs: 3 } };
 

@@ -70,7 +70,7 @@ const mapParallelism: MapReduceCase = {
     withBooks(async (directory) => {
       const status = await runJob(directory.options(moduleOf(`${jobs}/map_parallel.ts`), scratch(directory)));
       const lines = await directory.outputLines();
-      assertEquals(lines.filter((line) => line.startsWith("times-")).length, 2, "workers that took part");
+      assertEquals(lines.filter((line) => line.startsWith("times-")).length, 2, "number of workers that took part");
       assert(
         lines.some((line) => /^parallel-.*\b2\b/.test(line.replace("\t", " "))),
         "no two map tasks ran concurrently",
@@ -90,7 +90,7 @@ const reduceParallelism: MapReduceCase = {
       assertGreaterOrEqual(
         lines.filter((line) => line.endsWith("\t2")).length,
         2,
-        "reduce tasks that ran concurrently",
+        "number of reduce tasks that ran concurrently",
       );
       return { operations: status.attempts };
     }),

@@ -126,7 +126,7 @@ export const memoryCases: readonly MemoryCase[] = [
       await using clerk = bench.clerk();
       const count = 1000;
       for (let call = 0; call < count; call++) await clerk.append("k", text(1000));
-      demand((await clerk.get("k")).length === 1000 * count, "the value lacks an append, or has one twice");
+      demand((await clerk.get("k")).length === 1000 * count, "an append was lost or applied twice");
       return count + 1;
     },
   },
@@ -142,7 +142,7 @@ export const memoryCases: readonly MemoryCase[] = [
       for (; version < bench.clients; version++) {
         await using clerk = bench.clerk({ sessions: false });
         const { kind } = await clerk.putIfVersion("k", text(1000), version);
-        demand(kind === "ok", `put of version ${version} returned ${kind}`);
+        demand(kind === "ok", `put at version ${version} returned ${kind}`);
       }
       return version;
     },

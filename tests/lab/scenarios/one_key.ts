@@ -17,7 +17,7 @@ function checkConcurrentAppends(value: string, counts: readonly number[]): void 
   for (const [number, count] of counts.entries()) {
     const own = words.filter((word) => word.startsWith(`x ${number} `));
     const expected = Array.from({ length: count }, (_, at) => `x ${number} ${at} y`);
-    demand(own.join() === expected.join(), `the ${count} appends of client ${number} left ${own.join(", ")}`);
+    demand(own.join() === expected.join(), `the ${count} appends of client ${number} resulted in ${own.join(", ")}`);
   }
 }
 

@@ -16,7 +16,7 @@ export const raft3A: readonly LabCase[] = [
     await world.sleep(50);
     const term = cluster.checkTerms();
     demand(term >= 1, `the term is ${term}, but should be at least 1`);
-    // If the term changes without a failure, the course only warns. Here the test fails.
+    // If the term changes although no server or link has failed, the course only warns. Here the test fails.
     await world.sleep(2 * electionTimeoutMs);
     demand(cluster.checkTerms() === term, "the term changed although there were no failures");
     await cluster.checkOneLeader();

@@ -133,7 +133,7 @@ const backup = raftCase("TestBackup3B", 5, async (cluster) => {
 export const raft3B: readonly LabCase[] = [
   raftCase("TestBasicAgree3B", 3, async (cluster) => {
     for (let index = 1; index <= 3; index++) {
-      demand(cluster.committed(index).count === 0, "some servers have committed before anything was started");
+      demand(cluster.committed(index).count === 0, "some servers have committed a command before any was proposed");
       const got = await cluster.one(cluster.command(), 3, false);
       demand(got === index, `got index ${got}, expected ${index}`);
     }

@@ -50,7 +50,7 @@ const concurrentStarts = raftCase("TestConcurrentStarts3B", 3, async (cluster) =
       applied.add(command);
     }
     const missing = commands.filter((command) => !applied.has(command));
-    demand(missing.length === 0, `commands ${missing.join(", ")} were started and are missing`);
+    demand(missing.length === 0, `commands ${missing.join(", ")} were proposed but not applied`);
     return true;
   });
 });
@@ -58,7 +58,10 @@ const concurrentStarts = raftCase("TestConcurrentStarts3B", 3, async (cluster) =
 /** The RPC budget for agreeing on 10 commands. Each of the three servers gets one RPC per command, plus a few extra. */
 const maxAgreementRpcs = (10 + 1 + 3) * 3;
 
-/** Starts 12 commands in one term, waits for 10, and checks the RPC count. Returns false if the term changed. */
+/**
+ * Proposes 12 commands in one term, waits until 10 of them are applied, and checks the RPC count. Returns false if the
+ * term changed.
+ */
 async function countAgreement(cluster: RaftCluster, leader: number): Promise<boolean> {
   const { world } = cluster;
   const before = world.traffic().rpcs;

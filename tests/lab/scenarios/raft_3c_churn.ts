@@ -51,7 +51,8 @@ async function churn(cluster: RaftCluster): Promise<void> {
       cluster.connect(server);
     }
     if (random.chance(0.2)) await cluster.crash(random.pick(cluster.everyone));
-    // This is long enough for some commands to commit, but short enough that the next fault interrupts other commands.
+    // This pause is long enough for some commands to commit, but short enough that the next fault interrupts other
+    // commands.
     await world.sleep(0.7 * electionTimeoutMs);
   }
 }
@@ -76,7 +77,10 @@ async function scenario(cluster: RaftCluster): Promise<void> {
   const log = new Set<string | null>();
   for (let index = 1; index <= last; index++) log.add(await cluster.wait(index, 5, null));
   const missing = seen.filter((command) => !log.has(command));
-  demand(missing.length === 0, `${missing.length} of ${seen.length} commands were seen committed and are missing`);
+  demand(
+    missing.length === 0,
+    `${missing.length} of the ${seen.length} commands that clients saw committed are missing from the log`,
+  );
   demand(seen.length > 0, "no client saw any command committed");
 }
 

@@ -28,7 +28,7 @@ class CounterCluster extends LabCluster<CounterInstance> {
 
   /**
    * Tries `servers` in turn, for at most 10 s, until one executes the command. Fails on an unknown outcome, because a
-   * retry could execute it twice.
+   * retry could execute the command twice.
    */
   async submit(command: CounterCommand, servers: readonly number[] = this.everyone): Promise<number> {
     this.operations++;
@@ -38,14 +38,14 @@ class CounterCluster extends LabCluster<CounterInstance> {
         if (!this.isConnected(server) || !this.isUp(server)) continue;
         const outcome = await this.instance(server).submit(command);
         if (outcome.kind === "done") return outcome.result;
-        demand(outcome.kind === "notDone", `the outcome of a ${command} is unknown: ${JSON.stringify(outcome)}`);
+        demand(outcome.kind === "notDone", `the outcome of command ${command} is unknown: ${JSON.stringify(outcome)}`);
       }
       await this.world.sleep(50);
     }
-    throw new LabFailure(`no server has executed a ${command} within 10 s`);
+    throw new LabFailure(`no server has executed command ${command} within 10 s`);
   }
 
-  /** Increments the counter `times` times in sequence, expecting it to start at `from`. */
+  /** Increments the counter `times` times in sequence. Expects the counter to start at `from`. */
   async count(times: number, from: number): Promise<void> {
     for (let total = from + 1; total <= from + times; total++) {
       const got = await this.submit("inc");
@@ -112,7 +112,7 @@ const leaderPartition = rsmCase("TestLeaderPartition4A", async (cluster) => {
   await world.sleep(1_000);
   const answered = outcomes.length;
   demand(answered >= 100, `only ${answered} of 100 commands were answered within 1 s after the partition was healed`);
-  demand(outcomes.every(({ kind }) => kind === "notDone"), "a command of a deposed leader was not refused");
+  demand(outcomes.every(({ kind }) => kind === "notDone"), "a command submitted to a deposed leader was not refused");
   await cluster.checkTotal(2);
 });
 
@@ -180,7 +180,10 @@ export const rsmCases: readonly LabCase[] = [
     await cluster.checkTotal(100);
     await cluster.refresh();
     const bytes = cluster.raftStateBytes;
-    demand(bytes <= 2_000, `the Raft state is too large: ${bytes} bytes, with a limit of 1000`);
+    demand(
+      bytes <= 2_000,
+      `the Raft state is too large: ${bytes} bytes, more than twice the snapshot threshold of 1000`,
+    );
     await cluster.restartAll();
     await cluster.refresh();
     demand(

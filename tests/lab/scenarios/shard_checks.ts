@@ -29,7 +29,7 @@ export function checkEven(placement: Placement): void {
   }
   if (groupsOf(placement).length === 0) return;
   const [max, min] = [Math.max(...counts.values()), Math.min(...counts.values())];
-  demand(max - min <= 1, () => `a group has ${max} shards, another one ${min}`);
+  demand(max - min <= 1, () => `one group has ${max} shards, but another has only ${min}`);
 }
 
 /** Returns the new configuration. Fails unless the change was applied. */

@@ -139,7 +139,7 @@ async function historicalQueries(
   history: readonly ShardConfiguration[],
 ): Promise<void> {
   const { cluster } = controllers;
-  // The store's name is left out of the comparison, because it is only assigned when the first group joins.
+  // The store's id is left out of the comparison, because the id is assigned only when the first group joins.
   const textOf = ({ shards, groups }: ShardConfiguration): string => JSON.stringify({ shards, groups });
   for (const server of cluster.everyone) {
     await cluster.crash(server);
@@ -161,14 +161,20 @@ async function moves(controllers: Controllers, client: ShardController): Promise
     const change = await client.move(shard, ownerOf(shard));
     const after = await controllers.query(client);
     const wasOwner = before.shards[shard] === ownerOf(shard);
-    demand(change.kind === (wasOwner ? "unchanged" : "changed"), () => `the move of shard ${shard}: ${change.kind}`);
+    demand(
+      change.kind === (wasOwner ? "unchanged" : "changed"),
+      () => `the move of shard ${shard} returned ${change.kind}`,
+    );
     demand(
       after.number === before.number + (wasOwner ? 0 : 1),
-      "a move must make one configuration, unless it moves nothing",
+      "a move must create exactly one configuration, unless it moves nothing",
     );
   }
   const { shards } = await controllers.query(client);
-  demand(shards.every((group, shard) => group === ownerOf(shard)), () => `after the moves: ${shards.join(", ")}`);
+  demand(
+    shards.every((group, shard) => group === ownerOf(shard)),
+    () => `wrong owners after the moves: ${shards.join(", ")}`,
+  );
   await controllers.leave(client, 503, 504);
 }
 
@@ -247,7 +253,10 @@ async function agree(controllers: Controllers, client: ShardController): Promise
     () => cluster.everyone.some((server) => cluster.isUp(server) && cluster.instance(server).state().isLeader),
   );
   const after = await controllers.query(client);
-  demand(JSON.stringify(before) === JSON.stringify(after), "the configuration differs on the new leader");
+  demand(
+    JSON.stringify(before) === JSON.stringify(after),
+    "the new leader returned a different configuration than the old leader",
+  );
   await cluster.boot(leader);
   cluster.connect(leader);
 }

@@ -53,8 +53,8 @@ const staticShards = case2024("TestStaticShards5A", {}, async (lab) => {
 });
 
 /**
- * A group rejects calls for shards that it does not own. The calls come from clients whose configuration the groups
- * have never seen.
+ * A group rejects calls for shards that it does not own. The calls come from clients that use a configuration that the
+ * groups have never seen.
  */
 const rejection = case2024("TestRejection5A", { falseControllers: 1 }, async (lab) => {
   const controller = lab.controller();
@@ -141,7 +141,10 @@ const missChange = case2024("TestMissChange5B", { maxRaftState: 1_000 }, async (
   await checkAndAppend(lab, client, expected, 20);
 });
 
-/** Runs one appending client per key during `changes`. Afterwards each key must hold every append exactly once. */
+/**
+ * Runs one appending client per key while `changes` runs. Afterwards each key must hold each of its appends exactly
+ * once.
+ */
 async function appendersDuring(
   lab: ShardLab,
   keys: readonly string[],

@@ -1,8 +1,8 @@
 /**
  * Lab 5A of 2025: groups join, leave and go down while clients race to write keys.
  *
- * In the course the controller moves the shards itself, and its calls return once they have moved. Here the groups move
- * shards in the background, so a test that depends on the move waits for it explicitly.
+ * In the course the controller moves the shards itself, and its calls return once the shards have moved. Here the
+ * groups move shards in the background, so a test that depends on a move waits for it explicitly.
  *
  * @module
  */
@@ -23,7 +23,7 @@ const betweenChangesMs = 200;
 /** How long to wait for calls while a group is down, in milliseconds. */
 const waitMs = 2_000;
 
-/** With this latency, clients that call as fast as they can make about as many calls as in the course. */
+/** With this latency, clients that never pause make about as many calls as in the course. */
 const racingLatency = { minMs: 3, maxMs: 10 };
 
 /** A test of the suite. */
@@ -46,7 +46,7 @@ export async function writeAll(client: KvClient, length = 0): Promise<Expected> 
   for (let number = 0; number < keyCount; number++) {
     const value = String(number).padEnd(length, "x");
     const { kind } = await client.putIfVersion(String(number), value, 0);
-    demand(kind === "ok", `the first put of ${number} returned ${kind}`);
+    demand(kind === "ok", `the first put of key ${number} returned ${kind}`);
     expected.set(String(number), value);
   }
   return expected;
@@ -59,7 +59,7 @@ export async function checkKeys(client: KvClient, expected: Expected, version = 
     const isRight = got.value === value && got.version === version;
     demand(
       isRight,
-      () => `get of ${key}: ${JSON.stringify(got)}, expected ${value.slice(0, 20)} of version ${version}`,
+      () => `get of ${key}: ${JSON.stringify(got)}, expected ${value.slice(0, 20)} at version ${version}`,
     );
   }
 }
@@ -105,7 +105,7 @@ const joinBasic = case2025("TestJoinBasic5A", { groups: [1, 2] }, async (lab) =>
   const client = lab.client();
   const expected = await writeAll(client);
   const after = await controller.joinAndSettle(2);
-  demand(after.number === before.number + 1, `the join has made ${after.number - before.number} configurations`);
+  demand(after.number === before.number + 1, `the join created ${after.number - before.number} configurations`);
   checkEven(after);
   await checkKeys(client, expected);
   await checkSomeHang(lab, expected, 1);
@@ -128,7 +128,7 @@ const deleteBasic = case2025("TestDeleteBasic5A", { groups: [1, 2], maxRaftState
   const [old, young] = [largest(1), largest(2)];
   demand(
     old + young <= before + deleteCap,
-    `the groups keep ${old} + ${young} bytes; it was ${before} before the move`,
+    `the groups' snapshots take ${old} + ${young} bytes, but group 1's took ${before} bytes before the move`,
   );
 });
 
@@ -196,7 +196,7 @@ const progressShutdown = case2025("TestProgressShutdown5A", { groups: numbered(4
   await lab.shutdown(...down);
   const live = await keysOfGroups(lab, expected, (group) => !down.includes(group));
   const { done } = await readWithin(lab, live, waitMs);
-  demand(done.size === live.size, () => `${done.size} of ${live.size} keys on groups that are up could be read`);
+  demand(done.size === live.size, () => `only ${done.size} of the ${live.size} keys in running groups could be read`);
 });
 
 async function keysOfGroups(
@@ -251,7 +251,7 @@ const progressJoin = case2025("TestProgressJoin5A", { groups: numbered(4), laten
   isDone = true;
   await Promise.all([changing, reading]);
   demand([...unmoved.values()].some((isUnmoved) => isUnmoved), "every shard has moved");
-  demand(gets >= 100, `only ${gets} gets of shards that did not move were answered in 4 s`);
+  demand(gets >= 100, `the shards that did not move answered only ${gets} gets in 4 s`);
 });
 
 /** For twenty seconds, `clients` clients race to put the next version of a few keys while groups join and leave. */
@@ -283,7 +283,7 @@ function concurrentClerks(name: string, clients: number, isReliable: boolean): L
   });
 }
 
-/** Runs a client that repeatedly reads a random key and tries to put its next version. */
+/** Runs a client that repeatedly reads a random key and tries to put the key's next version. */
 export async function race(lab: ShardLab, isDone: () => boolean): Promise<void> {
   const client = lab.client();
   for (let turn = 0; !isDone(); turn++) {

@@ -1,6 +1,6 @@
 /**
  * Labs 5B and 5C of 2025: controllers wait for crashed groups, get disconnected in the middle of a change, and race
- * with each other.
+ * with each other. As in the course, a controller here is a client that changes the configuration.
  *
  * @module
  */
@@ -126,7 +126,7 @@ const partitionJoin = case2025("TestPartitionControllerJoin5C", { groups: [1, 2,
   old.setConnected(true);
   await lab.controllers.until("the old controller to come back", () => waiting.isDone, 10_000);
   const after = await successor.query();
-  demand(after.number === number, `the old controller has made configuration ${after.number}`);
+  demand(after.number === number, `the old controller created configuration ${after.number}`);
   demand(Object.keys(after.groups).join() === Object.keys(groups).join(), "the groups have changed");
   await checkKeys(client, expected);
 });

@@ -85,7 +85,7 @@ export async function checkAll(client: KvClient, expected: Expected): Promise<vo
   for (const [key, value] of expected) await client.check(key, value);
 }
 
-/** Checks each key, and appends a random string of `length` characters. */
+/** Checks each key's value, and then appends a random string of `length` characters to the value. */
 export async function checkAndAppend(
   lab: ShardLab,
   client: KvClient,
@@ -107,7 +107,10 @@ export function randomString({ world }: ShardLab, length: number): string {
   return text.slice(0, length);
 }
 
-/** Reads each key with a separate client, and returns the keys read within `waitMs`. The other calls stay in flight. */
+/**
+ * Reads each key with a separate client, and returns the keys that were read within `waitMs`. The other calls stay in
+ * flight.
+ */
 export async function readWithin(
   lab: ShardLab,
   expected: Expected,
