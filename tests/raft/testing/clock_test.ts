@@ -77,7 +77,7 @@ Deno.test("when a process is resumed, its deferred timers fire in order unless t
   assertEquals(fired, [["first", 100], ["third", 100]]);
 });
 
-Deno.test("if a process is paused again while its deferred events are delivered, the rest stay in order", async () => {
+Deno.test("if a process is paused again while its deferred events are delivered, the remaining events stay in order", async () => {
   using simulation = new Simulation({ seed: 1 });
   const process = simulation.process("n1");
   const { clock } = process.start();

@@ -9,7 +9,7 @@ import { Simulation } from "../../../raft/testing/mod.ts";
 import { runCluster } from "./cluster_scenario.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
 
-Deno.test("a cluster loses and duplicates nothing under leader kills, partitions and an unreliable network", async () => {
+Deno.test("a cluster neither loses nor duplicates a write under leader kills, partitions and an unreliable network", async () => {
   for (let seed = 1; seed <= 5; seed++) {
     const { values, expected, simulation } = await runCluster(seed);
     for (const value of values) assertEquals(value, expected, `seed ${seed}`);
@@ -45,7 +45,7 @@ Deno.test("five idle nodes simulate much faster than real time", async () => {
   const startedMs = performance.now();
   await simulation.runFor(60_000);
   const ratio = 60_000 / (performance.now() - startedMs);
-  // The ratio exceeds 500 on an idle machine; the bound allows for a busy one.
+  // The ratio exceeds 500 on an idle machine. The asserted bound is much lower, to allow for a busy machine.
   assert(ratio > 20, `only ${ratio.toFixed(0)} times real time`);
   assert(cluster.leader() !== null);
 });

@@ -11,7 +11,7 @@ import { KvCluster } from "../../support/simulated_cluster.ts";
 const appends = 12;
 
 interface CrashRun {
-  /** Appends acknowledged before the crash. */
+  /** Number of appends that were acknowledged before the crash. */
   readonly acknowledged: number;
   /** Number of disk operations up to the crash, or in the whole run if the node did not crash. */
   readonly operations: number;
@@ -28,7 +28,7 @@ async function crashAndRestart(
 ): Promise<CrashRun> {
   using simulation = new Simulation({ seed, disk: instantDiskProfile });
   const process = simulation.process("n1");
-  // The log limit is small enough for one or two snapshots.
+  // The log size limit is so small that the run takes one or two snapshots.
   const cluster = new KvCluster(simulation, { size: 1, maxRaftState: 600 });
   const clerk = cluster.client("client", { attemptTimeoutMs: 200, timeoutMs: Infinity });
   let acknowledged = 0;
@@ -74,7 +74,7 @@ for (const disk of ["none", "all", "prefix", "random", "kept"] as const) {
         assertEquals(
           run.found,
           expected,
-          `killed ${phase} operation ${killAt} with ${run.acknowledged} acknowledged`,
+          `killed ${phase} operation ${killAt} with ${run.acknowledged} appends acknowledged`,
         );
       }
     }

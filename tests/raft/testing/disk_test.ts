@@ -13,7 +13,7 @@ function bytesOf(length: number, value: number): Uint8Array {
   return new Uint8Array(length).fill(value);
 }
 
-/** Returns a simulation with one machine. `files` starts its process and opens the data directory. */
+/** Returns a simulation with one machine. Calling `files` starts the machine's process and opens the data directory. */
 function world(seed: number | string, hasLatency = false): {
   simulation: Simulation;
   process: SimulatedProcess;
@@ -191,7 +191,7 @@ Deno.test("synced directory changes always survive", async () => {
   }
 });
 
-Deno.test("a sync covers the writes before it, but not those made while it is in flight", async () => {
+Deno.test("a sync covers earlier writes, but not writes that are made while the sync is in flight", async () => {
   const { simulation, process, files } = world(1, true);
   await simulation.run(async () => {
     const fileSystem = files();
@@ -238,7 +238,7 @@ Deno.test("writes covered by a failed sync are lost in the next power failure, e
     await file.write(0, bytesOf(10, 1));
     process.disk.inject({ operation: "sync", effect: "error", name: /^log$/ });
     await assertRejects(() => file.sync(), Error, "os error 5");
-    assertEquals(await file.read(0, 20), bytesOf(10, 1), "the page cache still has it");
+    assertEquals(await file.read(0, 20), bytesOf(10, 1), "the page cache still has the data");
     await file.sync();
   });
   process.kill({ kind: "power", disk: "all" });
@@ -310,7 +310,7 @@ Deno.test("injected short writes, lost writes, misdirected writes and bit flips 
   });
 });
 
-Deno.test("a process killed by an observer before or after an operation never sees it complete", async () => {
+Deno.test("if an observer kills a process just before or after an operation, the process never sees the operation complete", async () => {
   for (const operation of ["write", "sync"] as const) {
     for (const phase of ["before", "after"] as const) {
       const { simulation, process, files } = world(1, true);

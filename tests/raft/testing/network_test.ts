@@ -45,7 +45,7 @@ class End {
   /** All bytes that arrived. */
   readonly raw: number[] = [];
   closed: string | null = null;
-  /** Whether the connection was reported as closed gracefully by the other side. */
+  /** Whether the socket reported that the other side closed the connection gracefully. */
   isFinished = false;
   readonly socket: Socket;
 
@@ -85,7 +85,7 @@ interface Pair {
   readonly b: Network;
 }
 
-/** Returns a client connection from machine `a` to machine `b` that has completed its handshake. */
+/** Opens a client connection from machine `a` to machine `b`, completes the handshake, and returns both ends. */
 async function connected(seed: number | string, profile: Partial<NetworkProfile> = {}): Promise<Pair> {
   const simulation = new Simulation({ seed, network: profile });
   const a = simulation.process("a").start().network;
@@ -350,7 +350,7 @@ Deno.test("a killed process closes its connections, and a machine without power 
     simulation.process("b").start();
     near.socket.write(callFrame(2));
     await simulation.runFor(100);
-    assert(near.closed !== null, "the machine is back and does not know the connection");
+    assert(near.closed !== null, "the restarted machine does not know the connection");
   }
 });
 

@@ -56,7 +56,7 @@ Deno.test("the event heap behaves like a sorted list, even with cancellations an
   }
 });
 
-Deno.test("a mass cancellation removes the events, and the rest keep their order", () => {
+Deno.test("cancelling many events removes them from the queue, and the remaining events keep their order", () => {
   const queue = new EventQueue();
   const events = Array.from({ length: 3_000 }, (_, index) => queue.push((index * 7919) % 1_000, () => {}));
   events.forEach((event, index) => index % 3 !== 0 && event.cancel());
@@ -79,7 +79,7 @@ Deno.test("all microtasks of an event run before the next event, at the same vir
   assertEquals(order, ["hops done at 1", "next"]);
 });
 
-Deno.test("a run stops at its condition or its time limit, and time advances to the limit", async () => {
+Deno.test("a run stops when its condition holds, or else advances time to its time limit and stops there", async () => {
   const scheduler = new Scheduler();
   let count = 0;
   const again = (): void => {
@@ -123,7 +123,7 @@ Deno.test("an exception in an event or microtask, or an unhandled rejection, fai
   await simulation.runFor(10);
 });
 
-Deno.test("a nested run and an endless loop at one instant are reported", async () => {
+Deno.test("a nested run and an endless loop that does not advance time are reported", async () => {
   const scheduler = new Scheduler();
   const run = scheduler.run(never, 10);
   assertThrows(() => scheduler.run(never, 10), SchedulerError, "already running");
@@ -135,7 +135,7 @@ Deno.test("a nested run and an endless loop at one instant are reported", async 
   await assertRejects(() => scheduler.run(never, Infinity), SchedulerError, "endless loop");
 });
 
-Deno.test("a run that cannot finish fails with the reason and its seed", async () => {
+Deno.test("a run that cannot finish fails with an error that gives the reason and the seed", async () => {
   using simulation = new Simulation({ seed: 4711 });
   await assertRejects(() => simulation.run(() => new Promise(() => {})), SimulationError, "no event is left");
   const error = await assertRejects(

@@ -97,7 +97,7 @@ async function floodWith(raw: Deno.TcpConn, bytes: Uint8Array): Promise<void> {
   }
 }
 
-Deno.test("backpressure: a client that never reads uses little memory, and is eventually disconnected", async () => {
+Deno.test("backpressure: a client that never reads costs the server little memory, and is eventually disconnected", async () => {
   const clock = new ManualClock();
   const { server: running, served } = await serverOfLargeReplies(clock);
   await using server = running;
@@ -116,8 +116,8 @@ Deno.test("backpressure: a client that never reads uses little memory, and is ev
     previous = served();
     return steadyPolls >= 50;
   });
-  // The client has requested 5 GB of replies. The kernel buffers a few megabytes and the server buffers one more
-  // megabyte. Then the server stops reading.
+  // The client has requested 5 GB of replies. The kernel buffers a few megabytes of them, and the server buffers
+  // another megabyte. Then the server stops reading.
   assertLess(served(), 1_000);
   const after = Deno.memoryUsage();
   assertLess(after.rss - before.rss, 200 * 2 ** 20);

@@ -15,7 +15,7 @@ const terms = {
   minBytesPerMs: 50,
 };
 
-/** A connection with a scripted other side. */
+/** A connection whose other side is controlled by the test. */
 class Fixture {
   readonly clock: ManualClock;
   readonly socket = new ScriptedSocket();
@@ -76,7 +76,7 @@ Deno.test("connection: a frame goes to the handler that is current when it arriv
   assertEquals(fixture.items, ["hello 42", "open 42"]);
 });
 
-Deno.test("connection: a ping is sent after 20 s without sending, and never while other frames are sent", () => {
+Deno.test("connection: a ping is sent when nothing has been sent for 20 s, and never while other frames are being sent", () => {
   const { clock, socket, connection } = new Fixture().open();
   for (let second = 0; second < 60; second++) {
     clock.advanceNow(1_000);
@@ -99,7 +99,7 @@ Deno.test("connection: no ping is sent while the send queue is not empty", () =>
   assertEquals(socket.written, []);
 });
 
-Deno.test("connection: closes after 40 s of silence, and pings keep it open without reaching the handler", async () => {
+Deno.test("connection: closes after 40 s of silence; pings keep it open, but are not passed to the handler", async () => {
   const fixture = new Fixture().open();
   const { clock, socket } = fixture;
   for (let ping = 0; ping < 20; ping++) {
@@ -212,7 +212,7 @@ Deno.test("connection: a close between the handshake and open() is reported to t
   assertEquals(fixture.clock.pendingTimers, 0);
 });
 
-Deno.test("connection: all connections share one timer, and each tracks its own timeouts", () => {
+Deno.test("connection: all connections share one timer, and each connection tracks its own timeouts", () => {
   const clock = new ManualClock();
   const [first, second] = [new Fixture(clock).open(), new Fixture(clock)];
   clock.advanceNow(4_000);

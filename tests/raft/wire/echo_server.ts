@@ -35,7 +35,7 @@ export class EchoServer implements AsyncDisposable {
   readonly listener: WireListener;
   /** The well-behaved client. */
   readonly client: RpcClient;
-  /** Why connections were refused. */
+  /** The reasons why the server refused connections. */
   readonly problems: string[];
   readonly #transport: TcpTransport;
 

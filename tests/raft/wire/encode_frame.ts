@@ -1,6 +1,6 @@
 /**
- * Wraps an encoded item, which may be invalid, in a frame. It does not use `frame.ts`, so that tests can compare the
- * two encodings.
+ * Wraps an encoded item in a frame. The item may be invalid. This function does not use `frame.ts`, so that tests can
+ * compare the two implementations.
  */
 export function encodeFrame(item: Uint8Array): Uint8Array {
   const frame = new Uint8Array(4 + item.length);

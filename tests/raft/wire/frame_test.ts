@@ -47,7 +47,7 @@ Deno.test("frame: a frame consists of a four-byte big-endian length and the item
   }
 });
 
-Deno.test("frame: a ping is a frame with an empty array", () => {
+Deno.test("frame: a ping is a frame that contains an empty array", () => {
   assertEquals(pingFrame.toHex(), "0000000180");
   assert(isPing(Uint8Array.of(0x80)));
   assert(!isPing(Uint8Array.of(0x81, 0x00)));

@@ -1,6 +1,6 @@
 /**
- * Tests hostile clients on real sockets. The server disconnects each of them, and sends a reason where that is useful.
- * Meanwhile it continues to serve a well-behaved client.
+ * Tests hostile clients on real sockets. The server disconnects each hostile client, and tells it the reason if that is
+ * useful. Meanwhile the server continues to serve a well-behaved client.
  */
 import { assertEquals, assertLess } from "@std/assert";
 import { type CborValue, encodeCbor } from "../../../raft/encoding/cbor.ts";
@@ -28,7 +28,7 @@ function frameOf(value: CborValue): Uint8Array {
   return encodeFrame(encodeCbor(value));
 }
 
-/** Sends bytes, reads until the server hangs up, and returns its response. */
+/** Sends bytes, reads until the server hangs up, and returns the server's response. */
 async function attack(server: EchoServer, bytes: Uint8Array): Promise<Uint8Array> {
   const raw = await server.connectRaw();
   try {
@@ -49,17 +49,17 @@ function errorCodeIn(response: Uint8Array): string {
 const firstFrames: Record<string, [frame: Uint8Array, errorCode: string]> = {
   "another protocol": [new TextEncoder().encode("GET / HTTP/1.1\r\nHost: balsa\r\n\r\n"), "none"],
   "wrong magic": [frameOf(["salsa", 2, "balsa", "client", "", "", "", 0, ""]), "none"],
-  "no array": [frameOf("balsa"), "none"],
-  "too old a version": [frameOf(["balsa", 2, "balsa", "client", "", "", "", 0, ""]), "version"],
+  "not an array": [frameOf("balsa"), "none"],
+  "a version that is too old": [frameOf(["balsa", 2, "balsa", "client", "", "", "", 0, ""]), "version"],
   "wrong cluster": [encodeHello({ ...client, clusterName: "other" }), "wrongCluster"],
-  "wrong cluster of a peer": [encodeHello({ ...peer, clusterName: "other" }), "wrongCluster"],
+  "a peer from the wrong cluster": [encodeHello({ ...peer, clusterName: "other" }), "wrongCluster"],
   "wrong node": [encodeHello({ ...peer, targetNodeId: "n3" }), "wrongNode"],
   "malformed hello": [frameOf(["balsa", 3, "balsa", "admin", "", "", "", 0, ""]), "malformed"],
   "hostile CBOR in the hello": [encodeFrame(Uint8Array.fromHex("9affffffff")), "none"],
   "deep CBOR in the hello": [encodeFrame(new Uint8Array(4_000).fill(0x81)), "none"],
   "a request before the handshake": [encodeCall(1, ["get", "x"]), "none"],
   "length 0": [Uint8Array.fromHex("00000000"), "none"],
-  "length of the limit + 1": [Uint8Array.fromHex("00001001"), "none"],
+  "length one byte above the limit": [Uint8Array.fromHex("00001001"), "none"],
   "length 2^31": [Uint8Array.fromHex("80000000"), "none"],
   "length 2^32 - 1": [Uint8Array.fromHex("ffffffff"), "none"],
 };
@@ -80,14 +80,14 @@ const laterFrames: Record<string, Uint8Array> = {
   "an oversized message": concatenate(peerHello, Uint8Array.fromHex("00400001")),
   "a huge length": concatenate(clientHello, Uint8Array.fromHex("ffffffff"), new Uint8Array(1_000)),
   "length 0": concatenate(clientHello, Uint8Array.fromHex("00000000")),
-  "no CBOR": concatenate(clientHello, encodeFrame(Uint8Array.fromHex("ff"))),
+  "not CBOR": concatenate(clientHello, encodeFrame(Uint8Array.fromHex("ff"))),
   "bytes after the item": concatenate(clientHello, encodeFrame(concatenate(encodeCall(1, 1).subarray(4), tail))),
   "several items in one frame": concatenate(
     clientHello,
     encodeFrame(concatenate(encodeCall(1, 1).subarray(4), encodeCall(2, 2).subarray(4))),
   ),
   "an array bomb": concatenate(clientHello, encodeFrame(Uint8Array.fromHex("8301" + "9a00ffffff".repeat(8)))),
-  "nesting": concatenate(clientHello, encodeFrame(Uint8Array.fromHex("8301" + "81".repeat(100_000) + "00"))),
+  "excessive nesting": concatenate(clientHello, encodeFrame(Uint8Array.fromHex("8301" + "81".repeat(100_000) + "00"))),
   "an indefinite length": concatenate(clientHello, encodeFrame(Uint8Array.fromHex("8301" + "9f" + "ff" + "00"))),
   "a map with a duplicate key": concatenate(clientHello, encodeFrame(Uint8Array.fromHex("8301a26161016161020000"))),
   "bad UTF-8": concatenate(clientHello, encodeFrame(Uint8Array.fromHex("830162c0af00"))),
@@ -107,7 +107,7 @@ const laterFrames: Record<string, Uint8Array> = {
     peerHello,
     encodeMessageFrame({ type: "TimeoutNow", from: "n2", to: "n3", term: 7 }),
   ),
-  "an exhausted term": concatenate(peerHello, frameOf([9, "n2", "n1", 2 ** 53 - 1, 0])),
+  "a term above the limit": concatenate(peerHello, frameOf([9, "n2", "n1", 2 ** 53 - 1, 0])),
 };
 
 for (const [title, bytes] of Object.entries(laterFrames)) {

@@ -11,7 +11,8 @@ Deno.test("limits: frames are large enough for their payloads", () => {
   assertLess(limits.maxHelloFrameBytes, limits.maxClientFrameBytes);
   assertLess(limits.maxClientFrameBytes, limits.maxPeerFrameBytes);
   assertLessOrEqual(limits.maxClientFrameBytes, limits.maxReplyFrameBytes);
-  // A request becomes a command, and a command must fit into an AppendEntries with its overhead.
+  // A request becomes a command, and an AppendEntries frame must have room for that command plus the message's
+  // overhead.
   assertLess(limits.maxClientFrameBytes + 64 * 1024, limits.maxPeerFrameBytes);
   assertLess(chunkBytes + 64 * 1024, limits.maxPeerFrameBytes);
   // A range query with a result of 4 MiB must fit into one reply.

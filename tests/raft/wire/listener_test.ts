@@ -50,7 +50,7 @@ async function listenScripted(options: Partial<WireListenerOptions> = {}): Promi
   return { listener, connectFrom: (from) => network.dial(from), greet };
 }
 
-/** The reason with which the listener closes a replaced connection. */
+/** The reason that the listener gives when it closes a connection to make room for a new one. */
 const displaced = "it was idle, and a new connection needed its slot";
 
 Deno.test("listener: at the limit, a new client replaces the longest-idle client that has no request in flight", async () => {
@@ -76,7 +76,7 @@ Deno.test("listener: at the limit, a new client replaces the longest-idle client
   assertEquals(metrics.instruments.displacedClients.value, 3);
 });
 
-Deno.test("listener: if all clients have requests in flight, a new one is refused with a reason", async () => {
+Deno.test("listener: if all clients have requests in flight, a new client is refused with a reason", async () => {
   const { greet } = await listenScripted({
     limits: { maxConnections: 2 },
     onClient: (accepted) => accepted.start(ignoreAll, () => true),

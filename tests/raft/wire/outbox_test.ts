@@ -1,4 +1,6 @@
-/** Tests which messages overtake others and which stay queued, on simulated links of various speeds. */
+/**
+ * Tests which messages overtake other messages and which messages stay queued, on simulated links of various speeds.
+ */
 import { assert, assertEquals, assertLess, assertThrows } from "@std/assert";
 import type { AppendEntries, InstallSnapshot, PeerMessage } from "../../../raft/core/message.ts";
 import { CborError } from "../../../raft/encoding/cbor.ts";
@@ -167,7 +169,7 @@ Deno.test("parts: a message with a missing, duplicate or damaged part is dropped
   assert(isPart(parts[0] ?? item) && !isPart(item));
 });
 
-Deno.test("outbox: on a high-latency link, a heartbeat during a snapshot releases the next burst", () => {
+Deno.test("outbox: on a high-latency link, a heartbeat during a snapshot transfer releases the next burst of parts", () => {
   const roundTripMs = 400;
   const clock = new ManualClock();
   let lastPing = 0;
@@ -192,5 +194,5 @@ Deno.test("outbox: on a high-latency link, a heartbeat during a snapshot release
     released += parts - before;
     outbox.answered(ping);
   }
-  assert(released > 0, "parts were sent only with a new chunk or an answer");
+  assert(released > 0, "no heartbeat released any parts; only new chunks and ping replies did");
 });

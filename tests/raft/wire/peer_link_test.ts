@@ -38,9 +38,9 @@ class Fixture {
   readonly clock = new ManualClock();
   readonly network = new ScriptedNetwork();
   readonly problems: string[] = [];
-  /** The hello replies from nodes that were not `n2` or that refused `n1`. */
+  /** The hello replies in which a node refused `n1`, or identified itself as a node other than `n2`. */
   readonly refusals: HelloReply[] = [];
-  /** The addresses reported as closed ports. */
+  /** The addresses whose port the link reported as closed. */
   readonly closedPorts: (string | null)[] = [];
   random = 1;
   readonly link: PeerLink;
@@ -70,7 +70,7 @@ class Fixture {
     return await this.answer(welcome);
   }
 
-  /** Completes the latest dial as a node that answers the hello with `reply`. */
+  /** Completes the latest dial, and answers the link's hello with `reply`. */
   async answer(reply: HelloReply): Promise<ScriptedSocket> {
     const socket = this.network.dials.at(-1)?.succeed();
     assert(socket !== undefined);
@@ -149,7 +149,7 @@ Deno.test("peer link: an oversized message is dropped and reported", async () =>
   fixture.link.stop();
 });
 
-Deno.test("peer link: the backoff doubles up to a second, and messages sent meanwhile are dropped", async () => {
+Deno.test("peer link: the backoff doubles up to a second, and messages sent during the backoff are dropped", async () => {
   const fixture = new Fixture();
   for (const [at, pauseMs] of [50, 100, 200, 400, 800, 1_000, 1_000].entries()) {
     fixture.send(at);
@@ -215,11 +215,11 @@ Deno.test("peer link: each restart doubles the staleness threshold, so a slow di
   socket.hangUp();
   await microtasks();
   fixture.link.noteAlive();
-  assertEquals(await restartAfterMs(), 300, "a connection resets the threshold");
+  assertEquals(await restartAfterMs(), 300, "a successful connection resets the threshold");
   fixture.link.stop();
 });
 
-Deno.test("peer link: a dial restarted during its handshake is closed without a report", async () => {
+Deno.test("peer link: if a dial is restarted during its handshake, the old connection is closed and no problem is reported", async () => {
   const fixture = new Fixture();
   fixture.send(1);
   const silent = fixture.network.dials[0]?.succeed();
@@ -250,7 +250,7 @@ Deno.test("peer link: a peer that connects to us is dialled immediately", async 
   assertEquals(fixture.clock.pendingTimers, 0);
 });
 
-Deno.test("peer link: while the peer's messages arrive, the backoff stays short", async () => {
+Deno.test("peer link: while messages from the peer keep arriving, the backoff stays short", async () => {
   const fixture = new Fixture();
   fixture.send(1);
   for (let dials = 1; dials <= 6; dials++) {
@@ -303,7 +303,7 @@ Deno.test("peer link: failures at two addresses are reported once per address", 
   fixture.link.stop();
 });
 
-Deno.test("peer link: a peer that accepts and hangs up is not dialled in a tight loop", async () => {
+Deno.test("peer link: a peer that accepts connections and hangs up at once is not dialled in a tight loop", async () => {
   const fixture = new Fixture();
   for (let attempt = 1; attempt <= 4; attempt++) {
     fixture.send(attempt);
@@ -357,7 +357,7 @@ Deno.test("peer link: a dial that is reset is retried, and a refused dial is rep
   assertEquals(fixture.link.closedPort, null);
   fixture.send(2);
   await fixture.fail();
-  assertEquals(fixture.closedPorts, ["b:2"], "an unanswered dial is not a closed port");
+  assertEquals(fixture.closedPorts, ["b:2"], "an unanswered dial is not reported as a closed port");
   fixture.link.stop();
 });
 

@@ -18,7 +18,10 @@ const terms = {
   minBytesPerMs: 50,
 };
 
-/** Starts a server with one client. Each request stays unanswered until the test calls its function in `answers`. */
+/**
+ * Starts a server with one client. Each request adds a function to `answers`, and stays unanswered until the test calls
+ * that function.
+ */
 function serve(
   isHeld = false,
 ): { clock: ManualClock; socket: ScriptedSocket; answers: ((reply: CborValue) => void)[] } {
@@ -62,7 +65,7 @@ Deno.test("rpc server: while the send queue is full, replies wait and reading is
   assert(!socket.isPaused);
 });
 
-Deno.test("rpc server: a slow reader stays connected, and a stalled one is disconnected", async () => {
+Deno.test("rpc server: a slow reader stays connected, and a stalled reader is disconnected", async () => {
   const { clock, socket, answers } = serve();
   socket.receive(encodeCall(1, null));
   socket.queuedBytes = 100 * 2 ** 20;
@@ -99,7 +102,7 @@ Deno.test("rpc server: a duplicate request is neither executed nor answered", ()
   assertEquals(answers.length, 5_000, "a duplicate of an earlier request is dropped");
 });
 
-Deno.test("rpc server: duplicates of the last 256 request ids are dropped, even if the ids arrived out of order", () => {
+Deno.test("rpc server: a request that repeats one of the last 256 request ids is dropped, even if the ids arrived out of order", () => {
   const { socket, answers } = serve();
   const ids = Array.from({ length: 300 }, (_, at) => at * 7 % 300);
   for (const id of ids) socket.receive(encodeCall(id, null));

@@ -54,7 +54,10 @@ export class ScriptedSocket implements Socket {
     queueMicrotask(() => this.#handler?.closed(reason));
   }
 
-  /** Delivers bytes from the other side. They are overwritten afterwards, like a reused read buffer. */
+  /**
+   * Delivers bytes from the other side. The delivered buffer is overwritten afterwards, as a reused read buffer would
+   * be.
+   */
   receive(bytes: Uint8Array): void {
     const view = bytes.slice();
     this.#handler?.data(view);
@@ -81,7 +84,7 @@ export interface ScriptedDial {
   refuse(): void;
 }
 
-/** A network on which the test decides the outcome of outgoing dials, and creates incoming connections. */
+/** A network on which the test creates the incoming connections and decides the outcome of each outgoing dial. */
 export class ScriptedNetwork implements Network {
   /** One entry for each call of {@link connect}, in order. */
   readonly dials: ScriptedDial[] = [];

@@ -1,6 +1,6 @@
 /**
- * A brute-force linearizability checker that follows the definition: it tries every subset of the unknown calls, in
- * every order. It shares no code or models with the real checker.
+ * A brute-force linearizability checker that follows the definition: it tries every subset of the calls with an unknown
+ * outcome, and every order of the calls. It shares no code or models with the real checker.
  *
  * @module
  */
@@ -13,8 +13,8 @@ import type { JsonValue, Operation } from "../../../../raft/testing/linearizabil
 export type Replay<State> = (state: State, operation: Operation) => readonly State[];
 
 /**
- * Returns whether the calls have an order that respects real time and gives the recorded results when it is replayed
- * from `initial`. Calls with an unknown outcome may be left out.
+ * Returns whether the calls can be put in an order that respects real time and that gives the recorded results when
+ * replayed from `initial`. Calls with an unknown outcome may be left out.
  */
 export function isLinearizableByDefinition<State>(
   operations: readonly Operation[],
@@ -25,7 +25,7 @@ export function isLinearizableByDefinition<State>(
   const go = (remaining: readonly Operation[], placed: readonly Operation[], state: State): boolean => {
     if (remaining.every((operation) => operation.status === "unknown")) return true;
     return remaining.some((operation) => {
-      // If one call returned before another was invoked, it must not be placed after that other call.
+      // If call A returned before call B was invoked, A must not be placed after B.
       if (placed.some((earlier) => operation.returnLine < earlier.invokeLine)) return false;
       const others = remaining.filter((other) => other !== operation);
       return replay(state, operation).some((after) => go(others, [...placed, operation], after));

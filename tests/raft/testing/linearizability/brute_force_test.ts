@@ -26,13 +26,16 @@ import { locks } from "./objects.ts";
 import { below, pick } from "./random.ts";
 import { simulateClients } from "./simulate_clients.ts";
 
-/** Number of checked histories that the brute-force checker accepted and rejected. */
+/** The number of histories that the brute-force checker accepted (`good`) and the number that it rejected (`bad`). */
 interface Counts {
   good: number;
   bad: number;
 }
 
-/** Checks one small history by brute force and with every specification. If the verdicts differ, the failure shows the history. */
+/**
+ * Checks one small history by brute force and with every specification. If the verdicts differ, the failure message
+ * includes the history.
+ */
 function crossCheck(
   events: readonly HistoryEvent[],
   initial: string,
@@ -78,8 +81,8 @@ const functionSets = [
 ] as const;
 
 /**
- * Sets of values to write. The values of a set are unique, or repeated, or prefixes, suffixes and concatenations of
- * each other.
+ * Sets of values to write. Depending on the set, the written values are all unique, or repeat, or are prefixes,
+ * suffixes and concatenations of each other.
  */
 const textSets = [undefined, ["a", "b"], ["a", "aa", "b", "ab"], ["a", "", "ba", "a"], ["<1>", "<2>", "<3>"]];
 
@@ -126,7 +129,8 @@ Deno.test("the versioned register: the checker agrees with the definition on 3,0
 
 const lockKinds = [
   ["lock", replayLock, false, 4000],
-  // This case uses fewer histories, because the brute-force checker must try twice as many states before each call.
+  // This case uses fewer histories than the plain lock, because the brute-force checker must try twice as many states
+  // before each call.
   ["lock with leases", replayLease, true, 1000],
 ] as const;
 

@@ -33,14 +33,14 @@ Deno.test("check-history: exits with 0 for a linearizable history", async () => 
   assertStringIncludes(out, "Linearizable: 2 calls on 1 keys.");
 });
 
-Deno.test("check-history: exits with 1 for a non-linearizable history, and draws it", async () => {
+Deno.test("check-history: exits with 1 for a non-linearizable history, and draws the history", async () => {
   const { code, out, page } = await run(bad, "history.jsonl", "--html", "out.html");
   assertEquals(code, 1);
   assertStringIncludes(out, 'no order of its calls explains get() -> "b" by process 1 (lines 3 to 4)');
   assertStringIncludes(page, "<!DOCTYPE html>");
 });
 
-Deno.test("check-history: exits with 3 and the reason for unreadable input", async () => {
+Deno.test("check-history: exits with 3 for unreadable input, and prints the reason", async () => {
   for (
     const [text, options, reason] of [
       [good.slice(0, -9), ["history.jsonl"], "line 4: the file ends in the middle of an event"],

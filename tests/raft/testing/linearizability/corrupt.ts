@@ -27,8 +27,8 @@ export const corruptions: Readonly<Record<string, Corruption>> = {
     const { returnLine } = pick(random, calls);
     return events.with(returnLine - 1, { ...eventAt(events, returnLine), type: "fail", value: null });
   },
-  // Moves a call's return to just after its invocation. The call must then take effect before the calls that were
-  // invoked while it was open.
+  // Moves a call's return to just after its invocation. The call must then take effect before all calls that were
+  // invoked between its invocation and its original return.
   "return-too-early": (events, random) => {
     const calls = answered(events);
     if (calls.length === 0) return [...events];
@@ -49,7 +49,7 @@ function answered(events: readonly HistoryEvent[]): readonly Operation[] {
 
 function eventAt(events: readonly HistoryEvent[], line: number): HistoryEvent {
   const event = events[line - 1];
-  if (event === undefined) throw new RangeError(`Cannot find line ${line}: there are ${events.length}`);
+  if (event === undefined) throw new RangeError(`Cannot find line ${line}: there are only ${events.length} lines`);
   return event;
 }
 

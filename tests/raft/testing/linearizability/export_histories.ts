@@ -12,12 +12,13 @@
  * | `lock` | the table in `lock_model.ts`; leases do not expire |
  *
  * Events are in order, and their timestamps agree with that order. Every key is a separate object. A call that
- * completes with `fail` had no effect. A call that completes with `info`, or never completes, has no result and takes
- * effect at any time after its invocation, or never. If such a call is an `acquire`, it issues a token that no client learned.
+ * completes with `fail` had no effect. A call that completes with `info`, or never completes, has no result. It may
+ * take effect at any time after its invocation, or not at all. If such a call is an `acquire`, it may issue a token
+ * that no client learned.
  *
  * `made` records how the history was generated. "correct" means that the clients used an atomic object, so the verdict
- * must be "linearizable". Any other value names a fault in the object (`fault-…`) or a corruption of the history, which
- * may or may not be observable. The verdict is "linearizable", "notLinearizable" or "undecided".
+ * must be "linearizable". Any other value names a fault in the object (`fault-…`) or a corruption of the history. Such
+ * a fault or corruption is not always observable. The verdict is "linearizable", "notLinearizable" or "undecided".
  *
  * These files were used to compare the checker with Porcupine (github.com/anishathalye/porcupine). Porcupine's models
  * of the three objects were written from the tables listed above. Open calls were completed after all other calls. An
@@ -77,7 +78,9 @@ async function main(): Promise<void> {
     allowPositionals: true,
   });
   const [directory, ...others] = positionals;
-  if (directory === undefined || others.length > 0) throw new TypeError("Cannot export: name one directory");
+  if (directory === undefined || others.length > 0) {
+    throw new TypeError("Cannot export: specify exactly one output directory");
+  }
   const lines = await exportHistories(
     directory,
     positiveInteger("count", values.count),

@@ -35,6 +35,6 @@ Deno.test("export: correct histories are linearizable, and every kind of fault i
   assert(right > 500, `${right}`);
   const missing = objectNames.flatMap((object) => waysToBeWrong.map((made) => `${object} ${made}`))
     .filter((name) => !wrong.has(name));
-  // The one fault that cannot be detected is applying a lock call twice in a row, because lock calls are idempotent.
+  // The only undetectable fault is a lock call that is applied twice in a row, because lock calls are idempotent.
   assertEquals(missing, ["lock fault-twice"]);
 });

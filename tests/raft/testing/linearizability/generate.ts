@@ -1,5 +1,5 @@
 /**
- * Histories of registers whose verdict is known.
+ * Generates register histories that are known to be linearizable.
  *
  * @module
  */
@@ -7,7 +7,7 @@ import type { HistoryEvent } from "../../../../raft/testing/linearizability/mod.
 import { below, pick } from "./random.ts";
 import { type Call, type SequentialObject, simulateClients } from "./simulate_clients.ts";
 
-/** Options that select the calls. */
+/** Options that determine which calls are generated. */
 export interface RegisterOptions {
   readonly random: () => number;
   readonly keys: number;
@@ -26,7 +26,7 @@ export interface GenerateOptions extends RegisterOptions {
   readonly operations: number;
   /** Number of concurrent clients. */
   readonly clients: number;
-  /** Fraction of calls with an unknown outcome; half of them take effect. Default: 0. */
+  /** Fraction of calls with an unknown outcome. Half of these calls take effect. Default: 0. */
   readonly infoShare?: number;
   /** Fraction of calls that fail without effect. Default: 0. */
   readonly failShare?: number;

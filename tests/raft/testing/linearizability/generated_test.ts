@@ -47,8 +47,8 @@ interface Read {
 }
 
 /**
- * A way to make a history non-linearizable for certain. `corrupt` returns a wrong result for a read, or undefined if
- * the mutation does not apply to that read.
+ * A mutation that is guaranteed to make a history non-linearizable. `corrupt` returns a wrong result for a read, or
+ * undefined if the mutation does not apply to that read.
  */
 interface Mutation {
   readonly functions: readonly ("get" | "put" | "append")[];

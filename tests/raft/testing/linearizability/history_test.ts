@@ -25,7 +25,7 @@ function replaced(lineNumber: number, ...lines: string[]): string {
   return good.toSpliced(lineNumber - 1, 1, ...lines).join("\n") + "\n";
 }
 
-Deno.test("parsing pairs invocations with completions, and open calls are unknown", () => {
+Deno.test("the parser matches invocations with completions, and open calls have an unknown outcome", () => {
   const { events, operations } = parseHistory(good.join("\n") + "\n");
   assertEquals(events.length, 9);
   assertEquals(operations.map(({ f, status }) => `${f} ${status}`), [
@@ -136,7 +136,7 @@ const badHistories: readonly { name: string; text: string; line: number; reason:
     reason: 'process 0 invokes "get" while its "put" call on line 1 is still open',
   },
   {
-    name: "a process calls after info",
+    name: "a process makes a call after its info event",
     text: replaced(9, '{"process":1,"type":"invoke","f":"get","key":"x","value":null,"time":14}'),
     line: 9,
     reason: 'after its "info" event on line 8',
@@ -166,7 +166,7 @@ for (const { name, text, line, reason } of badHistories) {
   });
 }
 
-Deno.test("events in memory are validated by the same rules", () => {
+Deno.test("events in memory are validated by the same rules as parsed events", () => {
   const event: HistoryEvent = { process: 0, type: "ok", f: "put", key: "x", value: null, time: 1 };
   assertThrows(() => historyOf([event]), HistoryError);
 });

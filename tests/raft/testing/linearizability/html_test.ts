@@ -40,7 +40,7 @@ Deno.test("a correct history is drawn with a lane per process, a bar per call, a
   assertBalanced(page);
 });
 
-Deno.test("in an incorrect history, the offending call is marked and its key comes first", () => {
+Deno.test("in an incorrect history, the offending call is marked and its key is drawn first", () => {
   const page = draw(sketch(
     ["|-|", { ...put("1"), key: "fine" }],
     ["|-|", put("a")],

@@ -213,7 +213,7 @@ for (const [call, reason] of refused) {
   });
 }
 
-Deno.test("refused: a lock and a register under one key", () => {
+Deno.test("refused: one key is used both as a lock and as a register", () => {
   assertThrows(
     () => checkLinearizability(sketch(["|-|", acquire("a", 1)], ["    |-|", put("a")])),
     ModelError,

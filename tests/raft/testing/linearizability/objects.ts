@@ -1,6 +1,6 @@
 /**
- * Sequential objects other than the register of `generate.ts`. They were written solely from the tables in the
- * documentation of their models, so that the expected results do not come from the code under test.
+ * Sequential objects other than the register of `generate.ts`. Each object was written solely from the table in the
+ * documentation of its model, so that the expected results do not come from the code under test.
  *
  * @module
  */
@@ -16,7 +16,7 @@ export interface ObjectOptions {
 
 interface Versioned {
   readonly value: string;
-  /** 0 while there is no value. */
+  /** The version, which is 0 while the key has no value. */
   readonly version: number;
 }
 

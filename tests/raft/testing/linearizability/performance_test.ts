@@ -36,7 +36,7 @@ for (const [size, [operations, clients, keys]] of Object.entries(sizes)) {
   }
 }
 
-/** Gives a late read the result of a much earlier read of the same key. */
+/** Replaces the result of a read near the end of the history with the result of a much earlier read of the same key. */
 function withStaleRead(events: readonly HistoryEvent[]): HistoryEvent[] {
   const reads = events.map((event, index) => ({ event, index })).filter(({ event }) =>
     event.type === "ok" && event.f === "get" && event.value !== ""

@@ -1,6 +1,6 @@
 /**
- * Correct and faulty histories of three objects, generated from a seed and labelled with how they were made. They are
- * used to compare the checker with other checkers.
+ * Correct and faulty histories of three kinds of object. Each history is generated from a seed and labelled with how it
+ * was made. The histories are used to compare Balsa's checker with other checkers.
  *
  * @module
  */
@@ -35,7 +35,7 @@ export interface ProvenHistory {
   readonly events: readonly HistoryEvent[];
 }
 
-/** The values that writes choose from; undefined means that every write has a unique value. */
+/** The sets of values that writes choose from. `undefined` means that every write has a unique value. */
 const textSets = [undefined, undefined, ["a", "b"], ["a", "aa", "b", "ab"], ["a", "", "ba"]];
 
 const registerFunctions = [
@@ -92,8 +92,8 @@ function textsOf(random: () => number): { readonly texts?: readonly string[] } {
 }
 
 /**
- * The random number generator for the histories. Do not replace it: that would change all the numbered histories that
- * docs/proof.md compares with Porcupine.
+ * The random number generator for the histories. Do not replace it: that would change all the numbered histories on
+ * which docs/proof.md compares the checker with Porcupine.
  */
 function mulberry32(seed: number): () => number {
   let state = seed | 0;

@@ -14,7 +14,7 @@ Deno.test("concurrent calls each get the lowest free process number", () => {
   assertEquals(again, [0, 1, 2, 3]);
 });
 
-Deno.test("the process number of an unknown call is never reused", () => {
+Deno.test("the process number of a call with an unknown outcome is never reused", () => {
   const recorder = new HistoryRecorder(() => 0);
   recorder.begin({ f: "put", key: "x", value: "a" }).info();
   assertEquals(recorder.begin({ f: "get", key: "x" }).process, 1);

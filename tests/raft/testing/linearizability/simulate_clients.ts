@@ -15,7 +15,7 @@ export interface Call {
   readonly value: JsonValue;
 }
 
-/** A sequential object, one for each key. */
+/** The behaviour of a sequential object. Each key has its own instance of the object. */
 export interface SequentialObject<State, ObjectCall extends Call> {
   /** The initial state of every key. */
   readonly initial: State;
@@ -46,7 +46,7 @@ export interface ClientsOptions<State, ObjectCall extends Call> {
   readonly operations: number;
   /** Number of concurrent clients. */
   readonly clients: number;
-  /** Fraction of calls with an unknown outcome; half of them take effect. Default: 0. */
+  /** Fraction of calls with an unknown outcome. Half of these calls take effect. Default: 0. */
   readonly infoShare?: number;
   /** Fraction of calls that fail without effect. Default: 0. */
   readonly failShare?: number;

@@ -6,8 +6,8 @@
  *      |---| get -> a
  * ```
  *
- * Columns are instants. `|` starts and ends a call. A final `?` makes its outcome unknown, and a final `!` makes it
- * fail.
+ * Each column is an instant. `|` marks the start and the end of a call. A call that ends with `?` instead has an
+ * unknown outcome, and a call that ends with `!` has failed.
  *
  * @module
  */

@@ -93,7 +93,7 @@ const histories: readonly (readonly [name: string, kind: Verdict["kind"], sketch
     ["                |-|", write({ kind: "append", key: "a", value: "2" })],
     ["                    |-|", range(all, [["a", "2", 1]])],
   ]],
-  ["a new key may have any version, and each later write increments it", "linearizable", [
+  ["a new key may have any version, and each later write increments the version", "linearizable", [
     ["|-|", put("a", "1")],
     ["    |-|", range(all, [["a", "1", 7]])],
     [

@@ -10,7 +10,7 @@ import { below } from "./random.ts";
 const requiredCount = 100;
 const optionalCount = 70;
 
-/** Operations that all overlap: any of them may come next at any time. */
+/** Returns operations that all overlap, so any of them may come next at any time. */
 function overlapping(): OpenOperations {
   const count = requiredCount + optionalCount;
   return new OpenOperations({
@@ -22,7 +22,9 @@ function overlapping(): OpenOperations {
   });
 }
 
-/** Returns the set with a constant hash, so that only its words distinguish it from other sets. */
+/**
+ * Returns the set of taken operations with a constant hash, so that only its `words` distinguish it from other sets.
+ */
 function colliding(open: OpenOperations): TakenSet {
   const { frontier, words, optionalWord } = open;
   return { hash: 0, frontier, words, optionalWord, lastRequiredWord: () => open.lastRequiredWord() };
