@@ -7,8 +7,8 @@ import { assert, assertEquals } from "@std/assert";
 const root = new URL("../", import.meta.url);
 
 /**
- * The types that are exported only by the low-level entry points. The test does not follow the types that these
- * mention.
+ * The types that are exported only by the low-level entry points. The test does not check the types that these
+ * low-level types refer to.
  */
 const lowLevel = new Set([
   // Ports, which only tests and custom platforms implement.

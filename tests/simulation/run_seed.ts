@@ -44,7 +44,7 @@ class Run {
   readonly features: Features;
   readonly operator: ClumsyOperator;
   readonly nemesis: Nemesis;
-  /** Null in runs in which all nodes run the same release. */
+  /** Null if all nodes run the same release. */
   readonly newestCalls: NewestCalls | null;
   violation: Violation | null = null;
   healing: Healing | null = null;

@@ -21,7 +21,7 @@ export interface Scenario {
   live(): Promise<void>;
 }
 
-/** Time limit for a scenario that hangs, in milliseconds of virtual time. */
+/** Time after which a scenario is considered hung, in milliseconds of virtual time. */
 const scenarioTimeoutMs = 3_600_000;
 
 /** Runs a scenario and disposes of its simulation. Failures of the system under test are returned, never thrown. */

@@ -39,7 +39,7 @@ export interface SeedReport {
   readonly events: number;
   /** Number of client calls that were answered. */
   readonly answered: number;
-  /** Time from the heal to the first write, in election timeouts; null if the run did not get that far. */
+  /** Time from healing to the first successful write, in election timeouts; null if the run did not get that far. */
   readonly recoveryTimeouts: number | null;
   /** See `counters.ts`. */
   readonly counts: Readonly<Record<string, number>>;

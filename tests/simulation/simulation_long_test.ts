@@ -140,7 +140,11 @@ Deno.test("the ledger detects lost, duplicated and foreign writes", () => {
   assertEquals(ledger.problemOf("k", `${b}`, ledger.ended), `k lacks append ${first}, which was acknowledged`);
   assertEquals(ledger.problemOf("k", `${a}${b}${a}`, ledger.ended), `k holds append ${first} 2 times`);
   assertEquals(ledger.problemOf("other", `${a}`, ledger.ended), `other holds ${first}, which was never written there`);
-  assertEquals(ledger.problemOf("k", `${b}`, 0), null, "it was acknowledged while the read was in flight");
+  assertEquals(
+    ledger.problemOf("k", `${b}`, 0),
+    null,
+    "the missing append was acknowledged while the read was in flight",
+  );
   ledger.end(third, "notDone");
   assertEquals(
     ledger.problemOf("k", `${a}${c}`, ledger.ended),

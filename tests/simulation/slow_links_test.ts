@@ -45,7 +45,10 @@ Deno.test("distant nodes elect a leader, keep it, and replace it when it fails",
       const killedMs = simulation.nowMs;
       await clerk.put("k", "v");
       const tookMs = simulation.nowMs - killedMs;
-      assert(foundMs < 20_000 && tookMs < 20_000, `${latencyMs} ms: ${foundMs} ms and ${tookMs} ms`);
+      assert(
+        foundMs < 20_000 && tookMs < 20_000,
+        `${latencyMs} ms: startup took ${foundMs} ms, failover took ${tookMs} ms`,
+      );
     });
   }
 });
@@ -83,7 +86,7 @@ Deno.test("an empty node catches up over a slow link without a leader change", a
     await cluster.start("n3", { dataDir: "new" });
     await cluster.until("n3 to catch up", () => cluster.server("n3").status().lastApplied >= 30, 60_000);
     const tookMs = simulation.nowMs - startMs;
-    assert(tookMs < 20_000, `${tookMs} ms, of which the link needs 12,000`);
+    assert(tookMs < 20_000, `took ${tookMs} ms; the transfer alone needs 12,000 ms`);
     assertEquals(cluster.term, term);
   });
 });

@@ -21,7 +21,7 @@ const returnTimeouts = 4;
 /** Number of elections allowed after healing. A fault that was still in progress may cause an election. */
 const electionsAfterHeal = 1;
 
-/** Fraction of the runs in which some links stay cut for longer. */
+/** Fraction of the runs in which {@link checkLastingCuts} cuts some links. */
 const lastingShare = 0.6;
 
 interface Damage {
@@ -37,8 +37,8 @@ export async function checkStability(context: HealingContext): Promise<void> {
 }
 
 /**
- * Cuts a few links that the cluster can do without, with no other faults and with all nodes reachable by clients. A
- * quorum must keep its leader (or elect one other leader) and serve writes. Restoring the links must not cause an
+ * Cuts a few links that the cluster can do without. There are no other faults, and clients can reach all nodes. A
+ * quorum must keep its leader (or replace the leader once) and serve writes. Restoring the links must not cause an
  * election.
  */
 export async function checkLastingCuts(context: HealingContext): Promise<void> {
@@ -55,7 +55,7 @@ export async function checkLastingCuts(context: HealingContext): Promise<void> {
   await probe(context, new Set(), name);
   await simulation.sleep(electionTimeoutMs(context.plan.timing));
   nemesis.heal(new Set());
-  await expectElections(context, returnTimeouts, 0, `links were back after ${name}`);
+  await expectElections(context, returnTimeouts, 0, `the links were restored (${name})`);
 }
 
 function damage(name: string, cut: readonly Link[], elections = 0): Damage {
@@ -78,11 +78,11 @@ function drawDamage({ cluster, monitor }: HealingContext, random: SeededRandom):
   const into = (node: NodeId): Link[] => cluster.ids.filter((id) => id !== node).map((id) => [id, node]);
   switch (random.pick(["link", "link", "deaf leader", "deaf leader", "deaf follower", "away"] as const)) {
     case "link":
-      return damage(`${leader} and ${follower} lost each other`, [[leader, follower], [follower, leader]]);
+      return damage(`${leader} and ${follower} were cut off from each other`, [[leader, follower], [follower, leader]]);
     case "deaf leader":
-      return damage(`leader ${leader} went deaf`, into(leader), 1);
+      return damage(`leader ${leader} stopped receiving messages`, into(leader), 1);
     case "deaf follower":
-      return damage(`follower ${follower} went deaf`, into(follower));
+      return damage(`follower ${follower} stopped receiving messages`, into(follower));
     case "away":
       return damage(
         `follower ${follower} was cut off`,

@@ -7,7 +7,7 @@ import type { SeededRandom } from "../../raft/testing/mod.ts";
 import type { NodeView } from "./node_view.ts";
 import type { CoreEvent } from "./observation.ts";
 
-/** Whether a step is of the awaited kind. */
+/** Returns whether a step is the moment at which to crash. */
 export type Moment = (node: NodeView, event: CoreEvent) => boolean;
 
 const isMessage = (event: CoreEvent, type: string): boolean => event.type === "message" && event.message.type === type;

@@ -43,7 +43,7 @@ export class StormGuard {
       this.#eventsAtSecond = scheduler.eventsRun;
     } else if (events > maxEventsPerSecond) {
       this.#onViolation(
-        new Violation("liveness", `more than ${maxEventsPerSecond} events at second ${second}: a storm`),
+        new Violation("liveness", `event storm: more than ${maxEventsPerSecond} events in second ${second}`),
       );
     }
   }

@@ -29,7 +29,7 @@ export class SwarmSummary {
   readonly failed: FailedSeed[] = [];
   /** Number of completed seeds. */
   seeds = 0;
-  /** Seeds run twice. */
+  /** Number of seeds that were run twice. */
   repeated = 0;
   #simulatedMs = 0;
   #realMs = 0;
@@ -98,7 +98,7 @@ export class SwarmSummary {
       `${this.seeds} seeds, ${this.repeated} of them twice, in ${(realMs / 1000).toFixed(1)} s: ` +
       `${hours.toFixed(1)} simulated cluster-hours, ${this.#events} events, ${this.#answered} calls answered`,
       `Speed: ${Math.round(this.#simulatedMs / this.#realMs)} times real time on one core${five}, ` +
-      `${Math.round(this.#simulatedMs / realMs)} times on all`,
+      `${Math.round(this.#simulatedMs / realMs)} times on all cores`,
       ...this.#recoveryText(),
     ].join("\n");
   }
@@ -114,5 +114,9 @@ export class SwarmSummary {
 function failureOf({ seed, violation, secondHash, traceHash }: SeedAnswer): FailedSeed | null {
   if (violation !== null) return { seed, ...violation };
   if (secondHash === null || secondHash === traceHash) return null;
-  return { seed, check: "determinism", message: `two runs have the trace hashes ${traceHash} and ${secondHash}` };
+  return {
+    seed,
+    check: "determinism",
+    message: `two runs of the seed have different trace hashes: ${traceHash} and ${secondHash}`,
+  };
 }

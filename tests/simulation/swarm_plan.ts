@@ -1,7 +1,7 @@
 /**
  * The plan of a seed. Each seed draws its own cluster, workload and mix of faults (swarm testing, Groce et al. 2012). A
  * run with all faults enabled rarely gets far enough to be interesting, and a run with few faults finds bugs that the
- * remaining faults would hide.
+ * omitted faults would hide.
  *
  * @module
  */
@@ -118,7 +118,7 @@ export interface FaultPlan {
   readonly failedElections: number;
   /** Changes of the configuration on the side of a partition that has no quorum. */
   readonly strandedChanges: number;
-  /** Simultaneous restarts of all nodes that the leader still hears. */
+  /** Simultaneous restarts of all nodes that can still reach the leader. */
   readonly forgetfulRestarts: number;
   /** Leaders whose outbound messages are lost, but that still hear their peers for a while. */
   readonly mutedLeaders: number;
@@ -128,7 +128,10 @@ export interface FaultPlan {
   readonly staleTails: number;
   /** Series of brief outages of the leader's links. */
   readonly flaps: number;
-  /** Restarts with the newer release. If above 0, all nodes start with the older one. See `upgrades.ts`. */
+  /**
+   * Restarts with the newer release. If this rate is above 0, all nodes start with the older release. See
+   * `upgrades.ts`.
+   */
   readonly upgrades: number;
   /** Restarts with the older release. */
   readonly downgrades: number;
@@ -188,10 +191,10 @@ export interface SwarmPlan {
   readonly bytesPerSecond: number;
   readonly workload: WorkloadPlan;
   /**
-   * Fraction of the reads that are lease reads, in [0, 1]. If above 0, no two clock rates differ by more than
-   * `timing.clockDriftBound`, which leases rely on. Otherwise they differ by more; see {@link clockRatio}. Monotonic
-   * clocks never jump. Unfocused runs with leases always pause processes too, and a paused process's clock keeps
-   * running.
+   * Fraction of the reads that are lease reads, in [0, 1]. If it is above 0, no two clock rates differ by a factor of
+   * more than `timing.clockDriftBound`, because leases rely on this bound. If it is 0, the rates may differ by more;
+   * see {@link clockRatio}. Monotonic clocks never jump. Unfocused runs with leases always pause processes too, and a
+   * paused process's clock keeps running.
    */
   readonly leaseReads: number;
   readonly features: FeaturesPlan;
@@ -349,7 +352,7 @@ export const noMistakes: MistakePlan = {
   atBootstrap: 0,
 };
 
-/** A third of all runs have mistakes, of a few kinds each. */
+/** Draws an operator's mistakes. A third of all runs have mistakes, and each of those runs has only a few kinds. */
 function drawMistakes(random: SeededRandom): MistakePlan {
   if (!random.chance(1 / 3)) return noMistakes;
   const rate = (max: number): number => random.chance(0.5) ? max * random.next() ** 2 : 0;

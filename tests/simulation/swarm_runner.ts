@@ -22,7 +22,7 @@ export interface SwarmSettings {
   readonly seeds: number;
   /** Number of worker processes; 0 runs everything in this process. */
   readonly workers: number;
-  /** Whether standard output has only one JSON line for each failing seed. */
+  /** Whether to print nothing but one JSON line per failing seed on standard output. */
   readonly json: boolean;
   /** Whether the first failing seed stops the swarm. */
   readonly stopOnFirst: boolean;
@@ -42,8 +42,8 @@ export interface SwarmSettings {
 const twiceEvery = 100;
 
 /**
- * The position, within each group of seeds, of the seed that runs twice. It is early, so that even a small swarm
- * includes such a seed.
+ * The position, within each block of `twiceEvery` seeds, of the seed that runs twice. The position is early, so that
+ * even a small swarm includes such a seed.
  */
 const twiceAt = 5;
 
@@ -135,7 +135,7 @@ function verdict(summary: SwarmSummary, given: SwarmSettings): number {
   const isWhole = given.only === null && given.focus === null && !given.shards;
   const tooRare = given.seeds >= 100 && isWhole ? summary.tooRare() : [];
   if (tooRare.length > 0) {
-    console.log(`No violation, but these happened too rarely to prove anything: ${tooRare.join(", ")}`);
+    console.log(`No violation, but these events happened too rarely to prove anything: ${tooRare.join(", ")}`);
     return 1;
   }
   console.log("No violation");

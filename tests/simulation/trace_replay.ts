@@ -18,7 +18,7 @@ import { traceReplayPage } from "../../tools/site.ts";
 
 /** Length of the replay, in milliseconds of virtual time. */
 const keptMs = 20_000;
-/** Older records are dropped once per this many messages. */
+/** Old records are dropped each time this many messages have been sent. */
 const forgetEvery = 5_000;
 
 /** Runs a seed with the given options and writes its trace replay. */

@@ -1,7 +1,7 @@
 /**
  * Two releases in one cluster. In some runs all nodes start with the older release, which does not know the newest
- * operations. They are restarted with the newer release during the run, and some are downgraded again. A client calls
- * the newest operations throughout.
+ * operations. The nodes are restarted with the newer release during the run, and some are downgraded again. A client
+ * calls the newest operations throughout.
  *
  * @module
  */
@@ -88,7 +88,9 @@ export class NewestCalls {
   async audit(): Promise<void> {
     this.#isStopped = true;
     const refusal = await this.#call();
-    if (refusal !== null) throw new Violation("versions", `all nodes run the newer release, and yet: ${refusal}`);
+    if (refusal !== null) {
+      throw new Violation("versions", `an operation was refused although all nodes run the newer release: ${refusal}`);
+    }
   }
 
   /** Returns the error message if the call was rejected as invalid, otherwise null. */

@@ -5,7 +5,7 @@
  */
 import { SimulationError } from "../../raft/testing/mod.ts";
 
-/** Names of the checks that are not per-step invariants; see `invariants/` for those. */
+/** Names of the checks other than the per-step invariants, which are in `invariants/`. */
 export type EndCheckName =
   | "node-failure"
   | "node-start"
@@ -38,7 +38,7 @@ export class Violation extends Error {
   }
 }
 
-/** Converts the error that ended a run to a violation, including an unhandled rejection or a run that hangs. */
+/** Converts the error that ended a run to a violation. The error may also report an unhandled rejection or a hang. */
 export function violationOf(error: unknown): Violation {
   if (error instanceof Violation) return error;
   const text = error instanceof Error ? error.stack ?? error.message : String(error);

@@ -27,7 +27,7 @@ export class Workload {
   readonly ledger = new Ledger();
   /** Names of the client processes. */
   readonly clients: readonly string[];
-  /** Calls that were answered. */
+  /** The number of calls that were answered. */
   answered = 0;
   readonly #simulation: Simulation;
   readonly #plan: SwarmPlan;
@@ -55,7 +55,7 @@ export class Workload {
     this.clients = Array.from({ length: plan.workload.clients }, (_, position) => `c${position + 1}`);
   }
 
-  /** Starts a client that is dead. */
+  /** Starts a client unless it is already running. */
   start(name: string): void {
     const process = this.#simulation.process(name);
     if (process.isAlive || this.#isStopped) return;

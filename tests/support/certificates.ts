@@ -66,7 +66,7 @@ export class TestCertificates {
     const process = new Deno.Command("openssl", { args: [...args], ...options }).spawn();
     const writer = process.stdin.getWriter();
     await writer.write(new TextEncoder().encode(input));
-    // s_client exits at the end of its input, possibly before it has printed the server's response.
+    // Keep stdin open for s_client: it exits at the end of its input, possibly before it has printed the response.
     if (args[0] !== "s_client") await writer.close();
     const { success, stdout, stderr } = await process.output();
     const text = new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr);

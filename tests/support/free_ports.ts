@@ -12,8 +12,8 @@ import { tryListen } from "../../shell/process/local_cluster.ts";
 const firstPort = 10_000;
 const blocks = 100;
 /**
- * Number of ports in a block, and number of those that are handed out. The rest are spare, because a program may also
- * bind the few ports that follow the port it was given.
+ * Number of ports in a block, and how many of them are handed out. The rest are spare, because a program may also bind
+ * the few ports that follow the port it was given.
  */
 const blockPorts = 120;
 const usedPorts = 110;

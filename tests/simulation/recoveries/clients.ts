@@ -1,6 +1,6 @@
 /**
  * Clients of the disaster recovery scenario: Clerks that have the addresses of all nodes and keep running while the
- * operator works. Each records which cluster serves it.
+ * operator works. Each client records which cluster serves it.
  *
  * @module
  */
@@ -48,7 +48,7 @@ export interface ClientsOptions {
 }
 
 export class Clients {
-  /** Calls that were answered. */
+  /** The number of calls that were answered. */
   answered = 0;
   readonly #options: ClientsOptions;
   readonly #random: SeededRandom;
@@ -63,7 +63,9 @@ export class Clients {
     this.#random = options.simulation.random.stream("clients");
   }
 
-  /** The number of completed writes. Identifies the current moment for {@link Clusters.add}. */
+  /**
+   * The number of completed writes. It serves as a logical timestamp, for example for `keeps` in {@link Clusters.add}.
+   */
   get ended(): number {
     return this.#ended;
   }
@@ -141,7 +143,7 @@ export class Clients {
         return `${key} holds ${write.token}, which was reported as not done`;
       } else if (!has && write.outcome === "done") {
         if (!this.#options.clusters.mustHave(clusterId, write.clusterId, write.endedAt)) continue;
-        return `${key} lacks ${write.token}, which cluster ${write.clusterId} has acknowledged, and ${clusterId} must have`;
+        return `${key} lacks ${write.token}, which cluster ${write.clusterId} acknowledged and cluster ${clusterId} must contain`;
       }
     }
     return null;

@@ -1,7 +1,7 @@
 /**
  * Tracks the clusters of the disaster recovery scenario: their lineage, which ones serve clients, and which writes each
- * must contain. A client must never be served by a cluster and then by its predecessor, and no cluster may appear that
- * the operator did not create.
+ * cluster must contain. A client must never be served by a cluster and then by that cluster's predecessor, and every
+ * cluster that appears must have been created by the operator.
  *
  * @module
  */
@@ -55,7 +55,8 @@ export class Clusters {
   }
 
   /**
-   * Records which clusters have a leader. Throws a {@link Violation} if one of them was not created by the operator.
+   * Records which clusters have a leader. Throws a {@link Violation} if one of these clusters was not created by the
+   * operator.
    */
   led(ids: ReadonlySet<string>): void {
     for (const id of ids) this.#get(id);
@@ -67,8 +68,8 @@ export class Clusters {
 
   /**
    * Records that cluster `id` served a client that was last served by `formerId` ("" for none). Throws a
-   * {@link Violation} if `id` is neither `formerId` nor a successor of it, or if a successor of `id` has had a leader
-   * for too long.
+   * {@link Violation} if `id` is neither `formerId` nor a successor of `formerId`, or if a successor of `id` has
+   * already had a leader for `maxOverlapMs`.
    */
   served(client: string, id: string, formerId: string): void {
     const cluster = this.#get(id);
@@ -89,8 +90,8 @@ export class Clusters {
   }
 
   /**
-   * Returns whether cluster `last` must contain the write that cluster `id` acknowledged at position `endedAt`. It
-   * must, unless the operator was warned that the write may be lost.
+   * Returns whether cluster `last` must contain the write that cluster `id` acknowledged at position `endedAt`. The
+   * write is required unless the operator was warned that it may be lost.
    */
   mustHave(last: string, id: string, endedAt: number): boolean {
     for (let cluster: Cluster | null = this.#get(last); cluster !== null; cluster = cluster.former) {
@@ -103,7 +104,7 @@ export class Clusters {
   #get(id: string): Cluster {
     const cluster = this.#known.get(id);
     if (cluster !== undefined) return cluster;
-    throw new Violation("clusters", `no operator has created the cluster ${id || "without an id"}`);
+    throw new Violation("clusters", `the operator did not create the cluster ${id || "without an id"}`);
   }
 }
 

@@ -1,6 +1,6 @@
 /**
- * The machines of the disaster recovery scenario, and the operator's commands. Both run production code on simulated
- * disks.
+ * The machines of the disaster recovery scenario, and the operator's commands. Both the nodes and the commands run
+ * production code on simulated disks.
  *
  * @module
  */
@@ -25,7 +25,7 @@ export class Machines {
   readonly names: readonly string[];
   /** The original `--peers` value, which every systemd unit file still contains. */
   readonly peers: Readonly<Record<string, string>>;
-  /** The version that nodes support after their next start. */
+  /** The cluster version that nodes support from their next start onwards. */
   version: number = currentVersion;
   readonly #simulation: Simulation;
   readonly #options: { readonly timing: Timing; readonly maxRaftState: number };
@@ -105,7 +105,7 @@ export class Machines {
     this.#simulation.process(name).kill();
   }
 
-  /** Assigns a stopped node an unused address for its next start. */
+  /** Assigns an unused address to a stopped node. The node uses that address when it next starts. */
   move(name: string): void {
     this.#addresses.set(name, `127.0.0.1:${7101 + this.#moves++}`);
   }

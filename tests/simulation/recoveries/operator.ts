@@ -75,7 +75,7 @@ export class RecoveryOperator {
       if (simulation.nowMs > deadlineMs) {
         throw new Violation(
           "convergence",
-          `the operator cannot bring all nodes together: ${machines.describe()}; ${answers}`,
+          `the operator cannot get all nodes into one cluster: ${machines.describe()}; ${answers}`,
         );
       }
       for (const name of machines.names) answers = await this.#followAdvice(name) || answers;
@@ -97,7 +97,10 @@ export class RecoveryOperator {
     return isPart ? clusterId : null;
   }
 
-  /** Starts a node if it is down, or follows the advice in its status. Returns the outcome of any member command. */
+  /**
+   * Starts a node if it is down, and otherwise follows the advice in its status. Returns the outcome of the `balsa
+   * member` command that it ran, or "" if it ran none.
+   */
   async #followAdvice(name: string): Promise<string> {
     const { machines, simulation } = this.#context;
     if (!simulation.process(name).isAlive) {
@@ -170,7 +173,7 @@ export class RecoveryOperator {
   async #recover(): Promise<void> {
     const { machines, counters } = this.#context;
     const { names } = machines;
-    // In a quarter of the cases a majority may still be alive without the operator knowing.
+    // In a quarter of the cases only some nodes stop, so a majority may still be alive without the operator knowing.
     const silent = this.#random.chance(0.75) ? names : names.filter(() => this.#random.chance(0.6));
     await this.#stop(silent);
     const available = silent.filter(() => this.#random.chance(0.6));
@@ -193,8 +196,8 @@ export class RecoveryOperator {
       counters.add("cluster recovered twice");
       await this.#recoverFrom(other, formerId, this.#fullyReplicated);
     }
-    // Two recovered nodes that cannot reach each other both become active, and stay separate clusters
-    // (docs/members.md).
+    // Do not partition after two recoveries. Two recovered nodes that cannot reach each other both become active, and
+    // stay separate clusters (docs/members.md).
     await this.#comeBack(names.filter((name) => name !== chosen), chosen, !recoversTwice);
   }
 
@@ -243,8 +246,8 @@ export class RecoveryOperator {
       if (this.#random.chance(0.6)) forgotten.add(name);
       else this.#empty(name);
     }
-    // A network switch may have failed too, so that clients reach the old nodes before the new cluster's nodes reach
-    // them.
+    // A network switch may have failed too. Clients can then reach the old nodes before the new cluster can contact
+    // those nodes.
     if (this.#random.chance(0.3) && mayPartition) this.#keepApart(chosen, others);
     const order = this.#random.chance(0.7) ? [chosen, ...others] : this.#random.shuffle([chosen, ...others]);
     for (const name of order) {

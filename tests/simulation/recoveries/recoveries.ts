@@ -1,10 +1,11 @@
 /**
  * The disaster recovery scenario: a series of disasters, handled by an operator who makes some mistakes. At the end,
- * all nodes must be in one cluster that contains every acknowledged write, except those that the operator was warned
- * about. No client may alternate between two clusters, and no cluster may be bootstrapped needlessly.
+ * all nodes must be in one cluster. That cluster must contain every acknowledged write, unless the operator was warned
+ * that the write may be lost. No client may alternate between two clusters, and no cluster may be bootstrapped
+ * needlessly.
  *
  * There is no nemesis. Sometimes two clusters are partitioned from each other and both serve clients, but no client may
- * return to the older one.
+ * return to the older cluster.
  *
  * @module
  */

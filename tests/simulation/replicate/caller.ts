@@ -1,6 +1,6 @@
 /**
- * Calls the public methods of a node or a `connect()` client, and makes all checks of an outcome that are possible
- * right away.
+ * Calls the public methods of a node or a `connect()` client, and checks each outcome as far as is possible before the
+ * final state is known.
  *
  * @module
  */
@@ -102,7 +102,7 @@ export class Caller {
   async read(limits: Limits, consistency: Consistency = "linearizable"): Promise<void> {
     const { simulation, history } = this.#context;
     const [min, startMs] = [consistency === "stale" ? this.#seen : history.committed, simulation.nowMs];
-    const what = `a ${consistency} read of ${this.name}`;
+    const what = `a ${consistency} read by ${this.name}`;
     const sighting = await this.#app.read(sightingOf, { ...limits, consistency })
       .catch((error) => {
         // A node that has just started refuses stale reads.
@@ -126,8 +126,8 @@ export class Caller {
   }
 
   /**
-   * Follows the state until `isDone` accepts a position. Returns false if `follow()` reports first that the cluster is
-   * unreachable.
+   * Follows the state until `isDone` accepts a position. Returns false if, before that, `follow()` reports that the
+   * cluster is unreachable.
    */
   followUntil(isDone: (position: number) => boolean): Promise<boolean> {
     return this.#consume(this.#app.follow(sightingOf), isDone);
@@ -141,7 +141,7 @@ export class Caller {
     let min = history.committed;
     try {
       for await (const sighting of values) {
-        history.saw(`a follower of ${this.name}`, sighting, min);
+        history.saw(`follow() of ${this.name}`, sighting, min);
         min = sighting.last + 1;
         if (isDone(sighting.last)) break;
       }
@@ -149,7 +149,7 @@ export class Caller {
     } catch (error) {
       if (error instanceof Violation) throw error;
       if (["timeout", "tooManyWaiting"].includes(reasonOf(error))) return false;
-      throw new Violation("connect", `a follower of ${this.name} failed: ${error}`, { cause: error });
+      throw new Violation("connect", `follow() of ${this.name} failed: ${error}`, { cause: error });
     }
   }
 
@@ -158,7 +158,7 @@ export class Caller {
     const tookMs = this.#context.simulation.nowMs - startMs;
     const reason = reasonOf(error);
     if (signal?.aborted && (reason === "aborted" || error === signal.reason)) return;
-    // A node's read fails with the last reason for which it was refused.
+    // When a read on a node times out, it fails with the reason for its last refusal instead of "timeout".
     const isTimeout = reason === "timeout" || error instanceof NotDoneError;
     if (isTimeout && tookMs >= timeoutMs - 1 && timeoutMs < patientMs) return;
     const check = isTimeout && tookMs >= patientMs - 1 ? "liveness" : "connect";

@@ -1,6 +1,7 @@
 /**
  * Checks the size limits of every answer that a node gives to `connect()` clients. With the production values of these
- * limits, a missing limit would show only after tens of thousands of calls or with a state of many megabytes.
+ * limits, a limit that is not enforced would be noticed only after tens of thousands of calls or with a state of many
+ * megabytes.
  *
  * @module
  */
@@ -63,13 +64,15 @@ export class FeedMonitor implements Disposable {
     const { thresholds } = this;
     if (answer.kind === "chunk") {
       const maxBytes = thresholds["transfers.chunkBytes"] + thresholds["stateSlices.bytes"] + entryBytes;
-      return answer.bytes.length > maxBytes ? `a chunk has ${answer.bytes.length} bytes, over ${maxBytes}` : null;
+      return answer.bytes.length > maxBytes
+        ? `a chunk has ${answer.bytes.length} bytes; the limit is ${maxBytes}`
+        : null;
     }
     if (answer.kind !== "changes" || query.kind !== "since") return null;
     const { length } = answer.changes;
-    if (length > thresholds["feed.answerItems"]) return `an answer has ${length} changes`;
+    if (length > thresholds["feed.answerItems"]) return `an answer has too many changes: ${length}`;
     const ids = this.#ids.get(feed) ?? [];
     const kept = ids.length - 1 - ids.lastIndexOf(query.id);
-    return kept > thresholds["feed.historyItems"] ? `a history has ${kept} changes` : null;
+    return kept > thresholds["feed.historyItems"] ? `a history has too many changes: ${kept}` : null;
   }
 }

@@ -35,7 +35,9 @@ export class History {
   /** Records a value that was read or followed. Throws if it is older than the position `min`. */
   saw(reader: string, sighting: Sighting, min: number): void {
     const { last, fingerprint } = sighting;
-    if (last < min) throw new Violation("linearizability", `${reader} saw position ${last} after ${min} was known`);
+    if (last < min) {
+      throw new Violation("linearizability", `${reader} saw position ${last} after position ${min} was already known`);
+    }
     this.answered++;
     this.committed = Math.max(this.committed, last);
     const key = `${last} ${fingerprint}`;
@@ -52,7 +54,7 @@ export class History {
         : found.length <= (outcome === "unknown" && addition.error === null ? 1 : 0);
       if (!isRight) {
         const positions = found.map(([position]) => position).join(" and ") || "no position";
-        throw new Violation("acknowledged-writes", `call ${name} was answered ${outcome}, and ran at ${positions}`);
+        throw new Violation("acknowledged-writes", `call ${name} has the outcome ${outcome}, but ran at ${positions}`);
       }
       for (const [position, tag] of found) order[position - 1] = [addition, tag];
     }
@@ -67,7 +69,7 @@ export class History {
       if (fingerprint === states[last]) continue;
       throw new Violation(
         "linearizability",
-        `${reader} saw a state that never existed: ${fingerprint} at position ${last}, which was ${states[last]}`,
+        `${reader} saw a state that never existed: ${fingerprint} at position ${last}, expected ${states[last]}`,
       );
     }
   }

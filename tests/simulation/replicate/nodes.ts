@@ -12,7 +12,7 @@ import { Violation } from "../violation.ts";
 import type { Plan } from "./plan.ts";
 import { type App, type Commands, commandsOf, initialState, type State } from "./program.ts";
 
-/** Events that no injected fault explains, with the check that each violates. */
+/** Events that no injected fault can explain. Each event maps to the check that it violates. */
 const forbiddenEvents: Readonly<Record<string, string>> = {
   stateDiffers: "divergence",
   callRanTwice: "acknowledged-writes",

@@ -24,16 +24,18 @@ export interface Plan {
    * faster.
    */
   readonly isLarge: boolean;
-  /** The probability with which each threshold is tiny. */
+  /** The probability that a threshold is set to its tiny value. */
   readonly shrinking: number;
   readonly thresholds: KnownThresholds & Readonly<Record<string, number>>;
-  /** The maximum length of the string that a call writes, and the length of the padding string, which never changes. */
+  /**
+   * The maximum length of the string that a call writes, and the length of the constant padding string in the state.
+   */
   readonly maxTextLength: number;
   readonly paddingLength: number;
   readonly maxRaftState: number;
   /** Whether syncs stall, so that snapshots are slow and the log runs out of space. */
   readonly stalls: boolean;
-  /** Whether a leader refuses new entries while a few entries are uncommitted. */
+  /** Whether a leader refuses new entries as soon as a few entries are uncommitted. */
   readonly refusesEntries: boolean;
   /** Whether the run begins with more calls than slow disks and a short log can handle. */
   readonly isOverloaded: boolean;
@@ -61,7 +63,7 @@ function drawOrdinaryPlan(random: SeededRandom): Plan {
   const isLarge = random.chance(0.2);
   const shrinking = isLarge ? 0 : random.pick([0, 0, 0.3, 0.7]);
   const maxTextLength = isLarge ? 150_000 : 1_500;
-  // A node whose disk stalls might not finish its snapshot before its program is edited.
+  // No stalls with the first version: a stalled node might not finish its snapshot before its program is edited.
   const stalls = firstRelease > firstVersion && random.chance(0.7);
   return {
     nodes: random.pick([1, 3, 3, 3]),

@@ -43,7 +43,9 @@ export type Commands = { add(state: State, addition: Addition): number };
 /** A node of the program. */
 export type App = Replicated<State, Commands>;
 
-/** Parts of strings: empty, ASCII, three bytes in UTF-8, non-BMP, misaligned non-BMP, and ill-formed. */
+/**
+ * Building blocks for strings: empty, ASCII, three bytes in UTF-8, non-BMP, non-BMP at an odd offset, and ill-formed.
+ */
 export const oddStrings: readonly string[] = ["", "a", "€", "📁", "a📁", "\ud83d", "\udc01x"];
 
 /** Returns the initial state. */
@@ -51,7 +53,7 @@ export function initialState({ paddingLength }: Plan): State {
   return { last: 0, calls: new ReplicatedMap(), recent: [], places: {}, text: "", padding: "p".repeat(paddingLength) };
 }
 
-/** Executes a call. The reference model uses this, too, on ordinary objects. */
+/** Executes a call. The reference model also calls this function, with a state that is not replicated. */
 export function execute(state: State, { name, isLarge }: Addition, tag: string, { maxTextLength }: Plan): number {
   const position = ++state.last;
   state.calls.set(name, [...state.calls.get(name) ?? [], [position, tag]]);

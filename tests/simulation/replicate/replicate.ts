@@ -8,7 +8,7 @@
  * | each value that was read or followed is a state that existed, and is stale only in a stale read | `history.ts` |
  * | a call or read fails only because of its own signal or timeout | `caller.ts` |
  * | no node stops unexpectedly, no request fails in a node, and each node restarts from its disk | `nodes.ts` |
- * | answers and the history are bounded | `feed_monitor.ts` |
+ * | answers and the feed's history are bounded in size | `feed_monitor.ts` |
  * | after healing, all loads finish, no client reloads, and `follow()` reports an outage in time | this file |
  *
  * @module
@@ -160,7 +160,7 @@ class ReplicateScenario implements Scenario {
       this.#spawn(this.#repeat(this.plan.isLarge ? 3_000 : 600, async () => {
         await using caller = this.#connect();
         if (this.#random.chance(0.5)) this.#slowLinkTo(caller, 30);
-        // These reads join the first load at different chunks, and some of them abandon it.
+        // These reads join the first load at different chunks, and some of them abandon the load.
         const later = (): Promise<void> => this.simulation.sleep(this.#random.between(0, 60));
         const reads = [0, 1, 2].map(() => later().then(() => caller.readRandomly()));
         await Promise.all([caller.readRandomly(), caller.followBriefly(), ...reads]);
@@ -169,7 +169,9 @@ class ReplicateScenario implements Scenario {
     return [...busy, idle];
   }
 
-  /** Calls faster than slow disks can keep up, so that requests are queued, split, refused and retried. */
+  /**
+   * Makes calls faster than the slow disks can handle them, so that requests are queued, split, refused and retried.
+   */
   async #overload(callers: readonly Caller[]): Promise<void> {
     const [{ simulation }, nodes, random] = [this, this.#nodes, this.#random];
     await Promise.all(callers.map((caller) => caller.call(patient)));
@@ -181,7 +183,7 @@ class ReplicateScenario implements Scenario {
       impatient = new AbortController();
       simulation.scheduler.after(5, () => former.abort());
     });
-    // With few entries in flight, a request and its retry wait for the same entry.
+    // With few entries in flight, a request and its retry wait to go into the same entry.
     const resets = this.plan.thresholds["leaderRuns.maxEntries"] === 2 ? 0.5 : 0;
     for (let round = 80; round > 0; round--) {
       const caller = random.pick(callers);
@@ -204,7 +206,7 @@ class ReplicateScenario implements Scenario {
     nodes.setStalls(false);
   }
 
-  /** Completes the upgrade. A program can be edited only after its old entries are in a snapshot. */
+  /** Completes the upgrade. The program can be edited only after the old log entries are covered by a snapshot. */
   async #upgrade(): Promise<void> {
     const nodes = this.#nodes;
     await nodes.upgradeAll();
@@ -212,7 +214,7 @@ class ReplicateScenario implements Scenario {
     await using caller = this.#connect();
     const deadlineMs = this.simulation.nowMs + patientMs;
     while (nodes.running.some(({ app }) => app.status().clusterVersion < changesVersion)) {
-      if (this.simulation.nowMs > deadlineMs) throw new Violation("liveness", "the cluster's version does not rise");
+      if (this.simulation.nowMs > deadlineMs) throw new Violation("liveness", "the cluster version was not raised");
       await caller.call(patient);
       await this.simulation.sleep(100);
     }
@@ -251,7 +253,7 @@ class ReplicateScenario implements Scenario {
     }
     for (let calls = 0; pending > 0; calls++) {
       await writer.call(patient);
-      // The first queries arrive during the first calls.
+      // The clients' first queries arrive during the first calls, so do not pause between those calls.
       if (calls > 20) await this.simulation.sleep(150);
     }
     await Promise.all(loads);
@@ -277,10 +279,12 @@ class ReplicateScenario implements Scenario {
     const end = history.committed + rounds * callers.length;
     await this.#within(
       patientMs,
-      "followers do not see the last call",
+      "follow() did not see the last call",
       Promise.all(callers.flatMap((caller) => [
         caller.followUntil((position) => position >= end).then((isDone) => {
-          if (!isDone) throw new Violation("connect", `a follower of ${caller.name} lost a healthy cluster`);
+          if (!isDone) {
+            throw new Violation("connect", `follow() of ${caller.name} reported an outage of a healthy cluster`);
+          }
         }),
         (async () => {
           for (let round = 0; round < rounds; round++) {
@@ -290,9 +294,12 @@ class ReplicateScenario implements Scenario {
         })(),
       ])),
     );
-    // A new leader may lack the history.
+    // A new leader may lack the feed's history, so reloads count only if there was no election.
     if (monitor.loads > loads && terms() === termsBefore) {
-      throw new Violation("connect", `clients loaded the state again ${monitor.loads - loads} times, without a fault`);
+      throw new Violation(
+        "connect",
+        `clients reloaded the state ${monitor.loads - loads} times, although there was no fault`,
+      );
     }
   }
 
@@ -307,10 +314,10 @@ class ReplicateScenario implements Scenario {
     const following = caller.followUntil(() => false);
     const quiet = this.simulation.sleep(this.#random.between(500, 1_500));
     if (await Promise.race([following, quiet]) === false) {
-      throw new Violation("connect", "a follower lost a healthy cluster");
+      throw new Violation("connect", "follow() reported an outage of a healthy cluster");
     }
     this.simulation.network.disconnect(caller.name);
-    await this.#within(timeoutMs + 300, "a follower does not report the lost cluster", following);
+    await this.#within(timeoutMs + 300, "follow() did not report the outage", following);
   }
 
   async #within(limitMs: number, problem: string, task: Promise<unknown>): Promise<void> {

@@ -1,4 +1,4 @@
-/** The scenario uses every public method of nodes, clients and `follow()` iterators. */
+/** Checks that the scenario uses every public method of nodes, clients and `follow()` iterators. */
 import { assertEquals } from "@std/assert";
 import { Follow } from "../../../raft/replicate/follow.ts";
 import { runReplicate } from "./replicate.ts";

@@ -19,9 +19,9 @@ interface ForgetfulContext extends ShardHealingContext {
 const fetchMs = 10_000;
 
 /**
- * Gives up a group before it has fetched any shard. The group does not learn that it was given up, and reaches the
- * shards' former owners before the groups that replace it do. The group must receive nothing (rule 5), even if the
- * shards had no owner just before (rule 7).
+ * Gives up a group before it has fetched any shard. The group does not learn that it was given up, and it contacts the
+ * shards' former owners earlier than the replacement groups do. The group must receive nothing (rule 5), even if the
+ * shards had no owner just before it joined (rule 7).
  */
 export async function giveUpNewOwner(context: ForgetfulContext, controller: ShardController): Promise<void> {
   const { simulation, world, operators } = context;
@@ -60,9 +60,9 @@ export async function giveUpNewOwner(context: ForgetfulContext, controller: Shar
 
 /**
  * Only one group learns the latest configurations, and that group is then partitioned. The controller is restored from
- * an older backup, which loses those configurations, and then receives new changes. Either the group had joined in one
- * of the lost configurations, or it is now given up. When it reconnects, it must discover that it no longer owns its
- * shards (rules 7 to 9).
+ * an older backup and so loses those configurations. It then receives new changes. Either the group had joined in one
+ * of the lost configurations, or it is now given up. When the group reconnects, it must discover that it no longer owns
+ * its shards (rules 7 to 9).
  */
 export async function forgetGroup(context: ForgetfulContext, controller: ShardController): Promise<void> {
   const { simulation, world, operators } = context;

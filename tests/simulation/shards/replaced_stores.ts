@@ -22,7 +22,7 @@ export class Stage {
     this.simulation = simulation;
   }
 
-  /** Starts the servers of a controller and of groups. */
+  /** Starts a new store: the servers of its controller and of the given groups. */
   start(...groups: GroupId[]): ShardedWorld {
     const site = this.#worlds.length + 1;
     const shardCount = this.simulation.random.stream(`site ${site}`).pick([2, 3, 5]);
@@ -48,16 +48,19 @@ export class Stage {
   async until(what: string, holds: () => boolean): Promise<void> {
     const endMs = this.simulation.nowMs + maxStepMs;
     while (!holds()) {
-      expect(this.simulation.nowMs < endMs, `not within ${maxStepMs} ms: ${what}`);
+      expect(this.simulation.nowMs < endMs, `timed out after ${maxStepMs} ms waiting until ${what}`);
       await this.simulation.sleep(50);
     }
   }
 
-  /** Returns a shard's next sequence number, as a fencing token. Session and lease ids use the same sequence. */
+  /**
+   * Returns a shard's next sequence number, obtained by acquiring a fencing token. Session and lease ids use the same
+   * sequence.
+   */
   async nextNumber(world: ShardedWorld): Promise<number> {
     await using clerk = world.clerk();
     const result = await this.step("a lock", clerk.acquireLock("lock", 60_000));
-    if (result.kind !== "acquired") throw new Violation("clusters", "a lock that was released is held");
+    if (result.kind !== "acquired") throw new Violation("clusters", "a lock is still held after its release");
     await this.step("a release", clerk.releaseLock("lock", result.token));
     return result.token;
   }
@@ -109,20 +112,20 @@ export async function restoreBesideOldStore(stage: Stage): Promise<void> {
   for (const [at, world] of [old, first, second].entries()) {
     if (world !== old) await stage.step("a restore", world.restoreShards(backup, 1));
     const number = await stage.nextNumber(world);
-    expect(number > issued, `store ${at} issues the number ${number}, and the one before it ${issued}`);
+    expect(number > issued, `store ${at} issues the number ${number}, but the previous store already issued ${issued}`);
     issued = number;
     await stage.step("a put", world.clerk().put("store", `${at}`));
     for (let client = 0; client < 4; client++) {
       await using clerk = old.clerk(Infinity, controllers.slice(0, at + 1));
       const value = await stage.step("a read", clerk.get("store"));
-      expect(value === `${at}`, `a client of all controllers uses store ${value}, not ${at}`);
+      expect(value === `${at}`, `a client that knows all controllers uses store ${value}, not ${at}`);
     }
   }
   const controller = old.controller(controllers);
   const stores = await stage.step("the list of stores", controller.stores());
   expect(stores.map(({ isSuperseded }) => isSuperseded).join() === "true,true,false", JSON.stringify(stores));
   const newest = await stage.step("a query", controller.query());
-  expect(newest?.store === stores[2]?.store, "an operator's client of all controllers uses a replaced store");
+  expect(newest?.store === stores[2]?.store, "a controller client that knows all controllers uses a replaced store");
 }
 
 /** A running client switches to a restored store when the old store stops, and never switches back (invariant 3). */
@@ -140,7 +143,7 @@ export async function returnOfOldStore(stage: Stage): Promise<void> {
   restored.killAll();
   old.startAll();
   const outcome = await outcomeOf(running.get("store", { timeoutMs: 4_000 }));
-  expect(outcome === "timeout", `a read while only the old store runs: ${outcome}`);
+  expect(outcome === "timeout", `a read should time out while only the old store runs, but got: ${outcome}`);
   restored.startAll();
   expect(await stage.step("a read", running.get("store")) === "restored", "a client has gone back to the old store");
 }
@@ -167,11 +170,17 @@ export async function rebuildUnderClients(stage: Stage): Promise<void> {
   world.wipe(1);
   await stage.bootstrap(world);
   const number = await stage.nextNumber(world);
-  expect(number > issued, `a rebuilt store issues the number ${number}, and the old one ${issued}`);
-  expect(await stage.step("a write in flight", inFlight.outcome) === "unknown", "a write in flight is not unknown");
+  expect(number > issued, `a rebuilt store issues the number ${number}, but the old store already issued ${issued}`);
+  expect(
+    await stage.step("a write in flight", inFlight.outcome) === "unknown",
+    "the outcome of a write in flight is not reported as unknown",
+  );
   await stage.until("a lease of the old store is reported lost", () => lease.signal.aborted);
   expect(await stage.step("a watch", watched) instanceof CompactedError, "a watch continues in another store");
-  expect((await stage.step("a follower", followed)).value?.version === 0, "follow keeps a value of the old store");
+  expect(
+    (await stage.step("a call of follow()", followed)).value?.version === 0,
+    "follow keeps a value of the old store",
+  );
   await follower.return?.();
   const isRenewed = lock.kind === "acquired" && await stage.step("a renewal", running.renewLock("held", lock.token));
   expect(!isRenewed, "a lock of the old store is renewed");

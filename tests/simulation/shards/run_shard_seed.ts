@@ -82,7 +82,7 @@ class ShardRun {
     const controller = world.controller();
     if (plan.outlivesDeadGroup) await outliveDeadGroup(this, controller);
     if (plan.forgetsGroup) await forgetGroup(this, controller);
-    // A restored controller has lost the session of the former client.
+    // Use a new client, because a restored controller has lost the old client's session.
     if (plan.givesUpNewOwner) await giveUpNewOwner(this, world.controller());
     const configuration = await finalConfiguration(this, controller);
     const { number, shards } = configuration;
@@ -116,7 +116,7 @@ class ShardRun {
         if (state !== "serving" && !this.world.groupsInUse.includes(server.group)) continue;
         throw new Violation(
           "convergence",
-          `${server.id} has shard ${shard}, ${state}, which is group ${shards[shard]}'s`,
+          `${server.id} has shard ${shard} in state "${state}", but the shard belongs to group ${shards[shard]}`,
         );
       }
     }

@@ -33,12 +33,12 @@ export class ShardClients {
   readonly recorder: HistoryRecorder;
   /** The record of all writes. */
   readonly ledger = new Ledger();
-  /** Calls that were answered. */
+  /** The number of calls that were answered. */
   answered = 0;
   #writtenBytes = 0;
   /** The number of groups given up so far. Clients switch to new keys each time a group is given up. */
   #losses = 0;
-  /** For each shard, the number of the latest loss that affected it. */
+  /** For each shard, the value of `#losses` after the latest loss that affected the shard. */
   readonly #lostShards = new Map<number, number>();
   /** Shards of a group that is being given up. Groups may learn of the change before the operator does. */
   readonly #endangered = new Set<number>();
@@ -87,14 +87,14 @@ export class ShardClients {
     await clerk.close();
   }
 
-  /** Records that a group is about to be given up, along with its data for these shards. */
+  /** Records that a group is about to be given up, so that its data for these shards may be lost. */
   endanger(shards: Iterable<number>): void {
     for (const shard of shards) this.#endangered.add(shard);
   }
 
   /**
    * Records that a group was given up and that earlier writes to these shards may be lost. Later writes use new keys,
-   * and none of them may be lost.
+   * and must not be lost.
    */
   forfeit(shards: Iterable<number>): void {
     this.#losses++;
@@ -155,7 +155,7 @@ export class ShardClients {
     }
   }
 
-  /** Writes to a key, and records it. */
+  /** Writes to a key, and records the write in the history and the ledger. */
   async write(clerk: ShardClerk, kind: "put" | "append", key: string): Promise<void> {
     const token = this.ledger.begin(key, kind);
     const value = this.ledger.value(token, this.#plan.paddingBytes);

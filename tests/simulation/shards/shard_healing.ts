@@ -2,11 +2,11 @@
  * The end of a run of the sharded swarm: faults are healed, and the store must settle.
  *
  * The total time depends on the backlog: operators may have created any number of configurations, and groups must
- * process them one by one, moving shards for each. So the check bounds the time without progress instead. Within
- * {@link maxStepTimeouts} election timeouts, some server must get closer to the newest configuration than it has ever
- * been. There are finitely many such steps (configuration numbers are bounded by the newest one, and bytes by the size
- * of a shard), so the store eventually settles. A move that keeps restarting is not progress. Any other wait counts as
- * a single step.
+ * process them one by one, moving shards for each. So the check limits the time without progress, not the total time.
+ * Within {@link maxStepTimeouts} election timeouts, some server must get closer to the newest configuration than that
+ * server has ever been. There are finitely many such steps, because configuration numbers cannot exceed the newest
+ * number, and transferred bytes cannot exceed the size of a shard. The store therefore eventually settles. A move that
+ * keeps restarting is not progress. Any other wait gets the time limit of a single step.
  *
  * @module
  */
@@ -51,10 +51,13 @@ export async function inOneStep<Result>(
   beforeMs = 0,
 ): Promise<Result> {
   if (await settlesWithin(simulation, step, beforeMs + maxStepMs)) return await step;
-  throw new Violation("liveness", `${what}: not within ${maxStepTimeouts} election timeouts (${maxStepMs} ms)`);
+  throw new Violation(
+    "liveness",
+    `${what} did not complete within ${maxStepTimeouts} election timeouts (${maxStepMs} ms)`,
+  );
 }
 
-/** Returns the newest configuration. If it has no groups, joins all groups first. */
+/** Returns the newest configuration. If it has no groups, first lets all groups join. */
 export async function finalConfiguration(
   { simulation, world }: ShardHealingContext,
   controller: ShardController,

@@ -1,5 +1,5 @@
 /**
- * Injects the faults of the sharded swarm: kills, pauses and partitions servers of the groups and the controller.
+ * Injects the faults of the sharded swarm: it kills, pauses and partitions both group servers and controller servers.
  *
  * @module
  */

@@ -1,7 +1,7 @@
 /**
- * Operators who reconfigure the sharded store during faults. In some runs they make mistakes: they join wrong
- * addresses, reuse the number of a group whose directories are empty, and lose whole groups, which are given up and
- * come back later. In some runs the controller is lost and restored from an older backup.
+ * Operators who reconfigure the sharded store during faults. In some runs they make mistakes: they add a group with
+ * wrong addresses, reuse the number of a group whose directories are empty, and lose whole groups, which are given up
+ * and come back later. In some runs the controller is lost and restored from an older backup.
  *
  * Invariant: a mistake is either rejected or loses no more data than was announced beforehand.
  *
@@ -46,7 +46,9 @@ export class ShardOperators {
   readonly #plan: ShardPlan;
   readonly #clients: ShardClients;
   readonly #random: SeededRandom;
-  /** The group that is being lost or replaced. There is at most one, and it may not join in the meantime. */
+  /**
+   * The group that is being lost or replaced. There is at most one such group, and it must not join in the meantime.
+   */
   #doomed: GroupId | null = null;
 
   constructor(simulation: Simulation, world: ShardedWorld, plan: ShardPlan, clients: ShardClients) {
@@ -183,8 +185,8 @@ export class ShardOperators {
   }
 
   /**
-   * Tries to join a group with wrong addresses. Either a majority of the addresses does not reply, or servers of
-   * another group reply.
+   * Tries to add a group with wrong addresses. Either most of the addresses do not reply, or the servers that reply
+   * belong to another group.
    */
   async #joinWrongAddress(controller: ShardController): Promise<ShardChange> {
     const { controllers, groupsInUse } = this.#world;
@@ -193,10 +195,10 @@ export class ShardOperators {
     this.counts["wrong addresses"]++;
     const change = await controller.join({ [unusedGroup]: servers }, { timeoutMs: 1_000 });
     if (change.kind === "silentGroup" || change.kind === "foreignGroup") return change;
-    throw new Violation("operators", `a join of ${servers.join(", ")}, which are not the group's, was ${change.kind}`);
+    throw new Violation("operators", `a join with the wrong addresses ${servers.join(", ")} returned ${change.kind}`);
   }
 
-  /** Empties one server's disk so that its group readmits it. This changes membership while shards move. */
+  /** Empties one server's disk so that its group must readmit the server. This changes membership while shards move. */
   #loseDisk(): null {
     const whole = this.#world.groupsInUse.filter((group) => group !== this.#doomed && this.#world.isWhole(group));
     if (whole.length === 0) return null;
@@ -234,7 +236,10 @@ export class ShardOperators {
     await controller.settled(change.configuration.number, { timeoutMs: settleTimeoutMs });
     const losses = await controller.lossOf(group, { timeoutMs: changeTimeoutMs });
     if (losses.some(({ isUncertain }) => !isUncertain)) {
-      throw new Violation("operators", `group ${group} has left, and is still needed: ${JSON.stringify(losses)}`);
+      throw new Violation(
+        "operators",
+        `group ${group} has left, but still has data that is needed: ${JSON.stringify(losses)}`,
+      );
     }
     this.counts["used numbers"]++;
     this.#world.wipe(group);
@@ -254,13 +259,13 @@ export class ShardOperators {
     this.#world.replace(group);
   }
 
-  /** Turns off all machines of the group, gives the group up, and then turns them on again. */
+  /** Turns off all machines of the group, gives the group up, and then turns the machines on again. */
   async #lose(controller: ShardController, group: GroupId): Promise<void> {
     const world = this.#world;
     const witness = await world.witness();
     const others = world.groupsInUse.filter((other) => other !== group);
-    // The shards last assigned to the group may have arrived without being acknowledged. Or they may not have arrived,
-    // and no other group fetches them before the lost group returns.
+    // Two special cases: the shards last assigned to the group have arrived, but the group has not acknowledged them.
+    // Or they have not arrived, and no other group fetches them before the lost group returns.
     const [isUnacknowledged, isUnfetched] = this.#random.pick([[false, false], [true, false], [false, true]]);
     const unite = isUnfetched ? world.separate(others) : () => {};
     const heal = isUnacknowledged
@@ -309,7 +314,7 @@ export class ShardOperators {
     }
   }
 
-  /** Gives up a group, which may lose at most the shards in `had`. Returns false if the controller refuses. */
+  /** Gives up a group. Only the shards in `had` may lose data as a result. Returns false if the controller refuses. */
   async giveUp(controller: ShardController, group: GroupId, had: ReadonlySet<number>): Promise<boolean> {
     const lost = new Set<number>();
     for (;;) {
@@ -334,7 +339,7 @@ export class ShardOperators {
     }
   }
 
-  /** Waits until all other groups have seen a configuration. Returns false on timeout. */
+  /** Waits until all groups other than `except` have seen configuration `number`. Returns false on timeout. */
   async #isKnown(except: GroupId, number: number): Promise<boolean> {
     const world = this.#world;
     const others = world.groupsInUse.filter((group) => group !== except);

@@ -12,7 +12,7 @@ import {
 } from "../../../raft/testing/mod.ts";
 
 export interface ShardPlan {
-  /** Groups by number. */
+  /** The numbers of the groups. */
   readonly groups: readonly GroupId[];
   /** Number of servers in each group and in the controller. */
   readonly servers: number;
@@ -40,7 +40,7 @@ export interface ShardPlan {
   readonly changeMs: number;
   /** Whether one more group dies after the faults are healed. */
   readonly outlivesDeadGroup: boolean;
-  /** Whether the controller then loses configurations that only one group has seen. */
+  /** Whether, after the faults are healed, the controller loses configurations that only one group has seen. */
   readonly forgetsGroup: boolean;
   /** Whether the run ends by giving up a group that has not yet fetched its shards. */
   readonly givesUpNewOwner: boolean;
@@ -60,7 +60,7 @@ export interface ShardPlan {
   readonly weather: readonly FrameFaults[];
 }
 
-/** Padding sizes and matching chunk sizes, chosen so that a shard moves in one to a few hundred chunks. */
+/** Padding sizes and matching chunk sizes, chosen so that moving a shard takes between one and a few hundred chunks. */
 const sizes: readonly { readonly paddingBytes: number; readonly pieceBytes: readonly number[] }[] = [
   { paddingBytes: 0, pieceBytes: [64, 200, 1_000, 100_000] },
   { paddingBytes: 0, pieceBytes: [64, 200, 1_000, 100_000] },
@@ -105,7 +105,7 @@ export function drawShardPlan(random: SeededRandom, chaosMs: number): ShardPlan 
   // While the controller is lost, operators can do little else.
   const losesController = random.chance(plan.clumsiness === 0 ? 0.5 : 0.1);
   const forgetsGroup = random.chance(0.3);
-  // With two groups, the former owner takes its copies back immediately.
+  // This case needs three groups, because with two, the former owner takes its copies back immediately.
   const givesUpNewOwner = plan.groups.length > 2 && random.chance(0.4);
   return { ...plan, losesController, forgetsGroup, givesUpNewOwner, tinyThresholds: random.pick([0, 0, 0.5, 1]) };
 }

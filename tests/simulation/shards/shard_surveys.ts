@@ -25,7 +25,7 @@ interface Finding {
 }
 
 export class ShardSurveys {
-  /** Reads that were answered and checked. */
+  /** The number of reads of each kind that were answered and checked. */
   readonly counts = { exports: 0, sizes: 0, backups: 0 };
   readonly #simulation: Simulation;
   readonly #world: ShardedWorld;
@@ -58,7 +58,10 @@ export class ShardSurveys {
     }
   }
 
-  /** Takes a backup while each follower in turn misses a write, since backups prefer followers. Call after healing. */
+  /**
+   * For each follower in turn, takes a backup while that follower has missed a write. This matters because backups
+   * prefer followers. Call this method after healing.
+   */
   async backUpLaggingFollowers(owners: readonly number[]): Promise<void> {
     const [simulation, world] = [this.#simulation, this.#world];
     const key = this.#clients.appendedKey;
@@ -74,7 +77,7 @@ export class ShardSurveys {
     }
   }
 
-  /** Throws a {@link Violation} if a read lacked a write that was not lost with a group. */
+  /** Throws a {@link Violation} if a read missed a write, unless that write was lost with a group that was given up. */
   check(): void {
     const found = this.#findings.find(({ key }) => !this.#clients.isForfeited(key));
     if (found !== undefined) throw new Violation("acknowledged-writes", found.problem);
@@ -98,7 +101,7 @@ export class ShardSurveys {
     const sizes = await clerk.sizes({ separators: this.#random.pick(["-", "e", "📁"]), signal });
     for (const count of [sizes.reduce((sum, { keys }) => sum + keys, 0), await clerk.count({ signal })]) {
       const problem =
-        `${count} keys are counted, after ${minimum} were seen and ${this.#clients.ledger.keys.length} written`;
+        `${count} keys were counted; expected between ${minimum} (seen earlier) and ${this.#clients.ledger.keys.length} (written)`;
       if (count > this.#clients.ledger.keys.length) throw new Violation("acknowledged-writes", problem);
       if (count < minimum) this.#findings.push({ key: null, problem });
     }
@@ -111,7 +114,7 @@ export class ShardSurveys {
     const entries = await Array.fromAsync(entriesOfShards(backup));
     const { keys } = await contentsOfShards(backup);
     if (keys !== entries.length) {
-      throw new Violation("acknowledged-writes", `a backup of ${keys} keys yields ${entries.length}`);
+      throw new Violation("acknowledged-writes", `a backup of ${keys} keys yields ${entries.length} entries`);
     }
     this.#compare("a backup", entries, ended);
     this.counts.backups++;

@@ -99,7 +99,7 @@ export class ShardedWorld {
     for (const name of [...this.controllerNames, ...this.groupNames]) this.start(name);
   }
 
-  /** Starts a server that is dead. */
+  /** Starts a server unless it is already running. */
   start(name: string): void {
     const process = this.#simulation.process(name);
     const group = this.#groups.find((id) => this.namesOf(id).includes(name));
@@ -317,12 +317,16 @@ export class ShardedWorld {
     return Array.from({ length: this.#clients }, (_, at) => `${this.#prefix}client ${at + 1}`);
   }
 
-  /** Cuts machines off from others. Returns a function that restores the links. */
+  /**
+   * Cuts the links between the machines in `names` and those in `others`. Returns a function that restores the links.
+   */
   cutOff(names: readonly string[], others: readonly string[]): () => void {
     return this.#block(names.flatMap((name) => others.map((other) => [name, other] as const)));
   }
 
-  /** Cuts the groups off from each other and from `more`. Returns a function that restores the links. */
+  /**
+   * Cuts the groups off from each other and from the machines in `more`. Returns a function that restores the links.
+   */
   separate(groups: readonly GroupId[], more: readonly string[] = []): () => void {
     return this.#block(groups.flatMap((group) => {
       const others = groups.filter((other) => other !== group).flatMap((other) => this.namesOf(other));
@@ -333,7 +337,7 @@ export class ShardedWorld {
   /**
    * Cuts the leaders of different groups off from each other. Returns a function that restores the links. Shards still
    * move, because any server can hand them out. But only a leader can be notified that a copy is no longer needed, so
-   * former owners accumulate copies, even several of one shard.
+   * former owners accumulate copies, and may hold several copies of one shard.
    */
   separateLeaders(): () => void {
     const leaders = this.groupsInUse.flatMap((group) => this.leaderOf(group) ?? []);
