@@ -1,6 +1,6 @@
 /**
- * A test for each sentence that prescribes a server's behaviour in the Raft paper ("In Search of an Understandable
- * Consensus Algorithm", extended version). Each test names the section and the sentence that it checks.
+ * Tests from the Raft paper ("In Search of an Understandable Consensus Algorithm", extended version), one for each
+ * sentence that prescribes a server's behaviour. Each test names the section and the sentence that it checks.
  *
  * @module
  */

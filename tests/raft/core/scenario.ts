@@ -192,7 +192,8 @@ function withoutRepeats(lines: readonly string[]): string[] {
 }
 
 /**
- * Runs a scenario, and returns its text with the actual output below each command. Comments (`#`) and empty lines are kept.
+ * Runs a scenario, and returns its text with the actual output below each command. Comments (`#`) and empty lines are
+ * kept.
  */
 export function playScenario(text: string): string {
   const runner = new ScenarioRunner();

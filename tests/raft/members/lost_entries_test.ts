@@ -60,7 +60,7 @@ Deno.test("a follower that has lost acknowledged entries stops, and rejoins once
   }
 });
 
-Deno.test("a node that lost entries and was then emptied does not help to elect a node that lacks those entries", async () => {
+Deno.test("a node that lost entries and then got an empty directory does not help to elect a candidate that lacks those entries", async () => {
   for (let seed = 1; seed <= 10; seed++) {
     const world = new MembersWorld(seed);
     await world.simulation.run(async () => {

@@ -28,7 +28,7 @@ interface Case {
   readonly behind?: readonly NodeId[];
   /** Maps a member's id to the id of the new node that answers at the member's address. */
   readonly newcomers?: Readonly<Record<NodeId, NodeId>>;
-  /** The addresses that members announce and are reachable at. */
+  /** The new addresses that members have announced, and at which the leader has reached them. */
   readonly reached?: Readonly<Record<NodeId, string>>;
   readonly former?: readonly string[];
   /** The versions that members support; 3 by default. */
@@ -57,7 +57,7 @@ function viewOf(given: Case): LeaderView {
   };
 }
 
-/** Formats the members after a change in the notation of {@link Case}, sorted. */
+/** Formats the members after a change as a sorted list in the notation of {@link Case}. */
 function written({ membership: { voters, learners, addresses } }: NextMembership): string {
   const row = (end: string) => (id: NodeId) => `${id}@${addresses.get(id)}${end}`;
   return [...voters.map(row("")), ...learners.map(row("?"))].sort().join(" ");
@@ -94,7 +94,7 @@ const automatic: readonly (Case & { readonly next: string | null })[] = [
     next: null,
   },
   {
-    title: "no member is replaced while the other connected voters are not a majority",
+    title: "no member is replaced unless the other voters that are connected form a majority",
     members: three,
     silent: ["n2#b", "n3#c"],
     newcomers: { "n2#b": "n2#new" },
@@ -132,7 +132,8 @@ const automatic: readonly (Case & { readonly next: string | null })[] = [
     next: three,
   },
   {
-    title: "a learner that an operator added at another address replaces the member, even a reachable member",
+    title:
+      "a learner that an operator added at another address replaces the member with the same name, even if that member is reachable",
     members: `${three} n2#new@M?`,
     next: "n1#a@A n2#new@M n3#c@C",
   },
@@ -145,7 +146,7 @@ const automatic: readonly (Case & { readonly next: string | null })[] = [
     next: null,
   },
   {
-    title: "a member that is reachable at the address that it announces gets that address",
+    title: "a member's announced address is recorded if the member is reachable there",
     members: three,
     reached: { "n3#c": "M" },
     next: "n1#a@A n2#b@B n3#c@M",
@@ -233,14 +234,14 @@ const asked: readonly (Case & { readonly change: string; readonly found?: NodeId
     next: "n1#a@A n2#b@B",
   },
   {
-    title: "a member that is down is removed",
+    title: "a member that is down can be removed",
     members: three,
     silent: ["n3#c"],
     change: "remove n3",
     next: "n1#a@A n2#b@B",
   },
   {
-    title: "no member is removed if the remaining connected voters are not a majority",
+    title: "no member is removed unless a majority of the remaining voters is connected",
     members: three,
     silent: ["n3#c"],
     change: "remove n2",
@@ -278,7 +279,7 @@ Deno.test("former addresses are kept, newest first, until they are in use again"
   assertEquals(move(Array.from({ length: 32 }, (_, index) => `F${index}`), "B", "M").length, 32);
 });
 
-Deno.test("moving a member records its address in the leader's --peers as a former address", () => {
+Deno.test("when a member is moved, the address that the leader's --peers give for it is recorded as a former address", () => {
   const view = { ...viewOf({ title: "", members: three }), configuredAddress: (name: string) => `${name}'s flag` };
   for (const found of ["n2#b", "n2#new"]) {
     const answer = changedMembership(view, { action: "move", name: "n2", address: "M" }, found);
@@ -286,7 +287,7 @@ Deno.test("moving a member records its address in the leader's --peers as a form
   }
 });
 
-Deno.test("the version is raised once all members, including learners, are reachable and support it", () => {
+Deno.test("the cluster version is raised once all members, including learners, are reachable and support the new version", () => {
   const members = `${three} n4#d@D?`;
   const versions = { "n1#a": 4, "n2#b": 4, "n3#c": 5, "n4#d": 4 };
   const after = (given: Partial<Case>) => {

@@ -87,7 +87,7 @@ class Operator {
     return `${action} ${name}`;
   }
 
-  /** Requests a change as an operator's client does, retrying at the leader until it is accepted. */
+  /** Requests a change as an operator's client does, retrying at the leader until the change is accepted. */
   async change(action: MemberAction, name: string, address = ""): Promise<void> {
     let last = "";
     for (let attempt = 0; attempt < 1_000; attempt++) {
@@ -116,7 +116,7 @@ class Operator {
     await this.write(3);
   }
 
-  /** Appends words, each acknowledged before the next. */
+  /** Appends words, and waits for each to be acknowledged before it appends the next. */
   async write(count: number): Promise<void> {
     await using clerk = this.world.clerk([...this.machines.values()]);
     for (; count > 0; count--) {

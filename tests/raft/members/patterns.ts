@@ -1,7 +1,7 @@
 /**
- * Tests every combination of corrupted copies of four entries on three nodes, twelve copies in all. Each combination is
- * called a pattern. An entry with at least one intact copy must be recovered. If a committed entry has no intact copy,
- * no node may lead, and the remaining data must not be touched.
+ * Tests every combination of corrupted copies. There are twelve copies in all: four entries on each of three nodes.
+ * Each combination is called a pattern. An entry with at least one intact copy must be recovered. If a committed entry
+ * has no intact copy, no node may lead, and the remaining data must not be touched.
  *
  * @module
  */
@@ -35,7 +35,7 @@ export interface PatternTally {
   patterns: number;
   /** All data was recovered, and every node kept its member id. */
   repaired: number;
-  /** All data was recovered, but a node that could not be repaired started with an empty directory. */
+  /** All data was recovered, but one node could not be repaired, and so started with an empty directory. */
   replaced: number;
   /** Nodes refused to start because an entry has no intact copy. */
   refused: number;
@@ -66,7 +66,7 @@ export async function stoppedCluster(seed: number, isVaried: boolean): Promise<S
     await append(4);
     for (let change = isVaried ? random.between(0, 3) : 0; change > 0; change--) {
       const leader = world.leader() ?? "";
-      // Send a request that perhaps only this leader will see.
+      // Send a request that may never reach any node but this leader.
       void clerk.get("log");
       world.kill(leader, "process");
       await append(random.between(1, 3));
@@ -161,9 +161,9 @@ async function checkRefused(
 ): Promise<void> {
   await world.simulation.sleep(5_000);
   const leader = world.leader();
-  if (leader !== null) return violation(`${leader} leads without an entry that was committed`);
+  if (leader !== null) return violation(`${leader} leads although it lacks a committed entry`);
   const { size } = world.refusals;
-  if (size < 2) return violation(`${size} nodes were refused`);
+  if (size < 2) return violation(`only ${size} nodes refused to start`);
   for (const [id, { message }] of world.refusals) {
     const isExplained = /wal-\d+\.log is damaged at offset \d+/.test(message) &&
       /no intact copy was found/.test(message) &&
@@ -178,7 +178,7 @@ export function emptyTally(): PatternTally {
   return { patterns: 0, repaired: 0, replaced: 0, refused: 0, violations: [] };
 }
 
-/** Checks the patterns `from`, `from + step` and so on of one cluster. */
+/** Checks the patterns `from`, `from + step` and so on, all on the same cluster. */
 export async function runPatterns(seed: number, isVaried: boolean, from: number, step: number): Promise<PatternTally> {
   const cluster = await stoppedCluster(seed, isVaried);
   const tally = emptyTally();

@@ -51,7 +51,9 @@ const entries: readonly Entry[] = [
   { kind: "command", index: 2, term: 2, clusterTimeMs: 9, data: Uint8Array.of(0xca, 0xfe) },
 ];
 
-/** Sample messages, at least one of each kind, paired with their encoded arrays without the checksum. */
+/**
+ * Sample messages, at least one of each kind. Each is paired with the fields of its encoding, excluding the checksum.
+ */
 type Samples<Message extends { readonly kind: string }> = {
   readonly [Kind in Message["kind"]]: readonly (readonly [message: Message & { kind: Kind }, fields: CborValue[]])[];
 };
@@ -154,7 +156,7 @@ function testHalf<Message>({ name, samples, encode, decode }: Half<Message>): vo
     for (const code of [0, 99, 127, "about"]) assertThrows(() => decode(itemOf([code])), CborError);
   });
 
-  Deno.test(`member protocol fuzz: ${name} of random bytes are refused or re-encode to the same bytes`, () => {
+  Deno.test(`member protocol fuzz: corrupted or random ${name} are either refused or re-encode to the same bytes`, () => {
     const random = new SeededRandom(name);
     let accepted = 0;
     for (let round = 0; round < 30_000; round++) {

@@ -1,6 +1,6 @@
 /**
- * Logs with holes are repaired from the nodes that have the missing entries. These tests run a sample of `deno task
- * repair-patterns`, and check the limits of a repair.
+ * Logs with holes are repaired from the nodes that have the missing entries. These tests check a sample of the patterns
+ * of `deno task repair-patterns`, and the limits of what a repair can do.
  *
  * @module
  */
@@ -13,7 +13,7 @@ import { addPatterns, runPatterns } from "./patterns.ts";
 import { MembersWorld } from "./world.ts";
 import { dataDir } from "../../support/simulated_cluster.ts";
 
-Deno.test("an entry is recovered if one of three nodes has an intact copy, and otherwise no majority starts", async () => {
+Deno.test("an entry is recovered if one of three nodes has an intact copy, and otherwise a majority of the nodes refuses to start", async () => {
   const plain = await runPatterns(1, false, 5, 41);
   console.log(`${plain.patterns} patterns, ${plain.repaired} repaired, ${plain.refused} refused`);
   assertEquals(plain.violations, []);
@@ -27,8 +27,8 @@ Deno.test("an entry is recovered if one of three nodes has an intact copy, and o
 });
 
 /**
- * Starts a cluster, appends entries, and stops the cluster. Then corrupts entries on each node in `damage`. The node's
- * function receives the last log index and returns the indexes to corrupt.
+ * Starts a cluster, appends entries, and stops the cluster. Then corrupts entries on each node in `damage`, which maps
+ * the node to a function that receives the last log index and returns the indexes to corrupt.
  */
 async function damagedWorld(
   world: MembersWorld,
@@ -76,7 +76,7 @@ Deno.test("three nodes with different damaged entries repair each other without 
   }, { timeoutMs: 600_000 });
 });
 
-Deno.test("a node under repair neither votes nor serves, reports why, and provides its intact entries", async () => {
+Deno.test("a node under repair neither votes nor serves, reports why, and provides its intact entries to other nodes", async () => {
   const world = new MembersWorld(2);
   await world.simulation.run(async () => {
     const { expected, memberIds: [n1 = "", n2 = ""] } = await damagedWorld(world, {

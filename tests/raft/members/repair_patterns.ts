@@ -1,8 +1,8 @@
 /**
  * `deno task repair-patterns` tests all 4,096 ways in which the twelve copies of four entries on three nodes may be
  * damaged. It also tests a sample of these patterns on 50 clusters with varied terms, varied entries and lagging nodes.
- * The nodes must recover every entry that has an intact copy. If a committed entry has no intact copy, no majority may
- * start. Exits with code 1 on any violation.
+ * The nodes must recover every entry that has an intact copy. If a committed entry has no intact copy, a majority of
+ * the nodes must refuse to start. Exits with code 1 on any violation.
  *
  * @module
  */
@@ -33,7 +33,7 @@ if (import.meta.main) {
   const row = (name: string, { patterns, repaired, replaced, refused, violations }: PatternTally) =>
     [name, patterns, repaired, replaced, refused, violations.length] as const;
   printTable(
-    ["cluster", "patterns", "repaired in place", "repaired, one replaced", "refused, no copy left", "violations"],
+    ["cluster", "patterns", "repaired in place", "repaired, node replaced", "refused, no copy left", "violations"],
     [row("the last four entries", plain), row(`${seeds} seeds, any four entries`, varied)],
   );
   const violations = [...plain.violations, ...varied.violations];

@@ -66,7 +66,7 @@ for (const [what, disaster] of disasters) {
   }
 }
 
-/** Applies a disaster to one of three nodes while a client appends, and checks that it has no other consequences. */
+/** Applies a disaster to one of three nodes while a client appends, and checks that nothing else is affected. */
 async function strike(world: MembersWorld, disaster: Disaster, victimLeads: boolean, what: string): Promise<void> {
   await world.bootstrap();
   let expected = await world.append(0, 5);
@@ -105,7 +105,7 @@ async function strike(world: MembersWorld, disaster: Disaster, victimLeads: bool
   assertEquals(await world.values("log"), world.names.map(() => expected), what);
 }
 
-Deno.test("an emptied node does not vote for a node that lacks the entries that its old disk had", async () => {
+Deno.test("an emptied node does not vote for a candidate that lacks entries from the emptied node's old disk", async () => {
   for (let seed = 1; seed <= 5; seed++) {
     const world = new MembersWorld(seed);
     await world.simulation.run(async () => {
@@ -225,7 +225,7 @@ Deno.test("no append is lost or duplicated when a minority of the nodes repeated
   assert(repairs >= 40, `only ${repairs} repairs`);
 });
 
-Deno.test("with a bare majority running, an uncertain log tail delays the election by only a few election timeouts", async () => {
+Deno.test("with a bare majority running, a log tail that may be either a torn write or damage delays the election by only a few election timeouts", async () => {
   const timeoutMs = 100;
   for (let seed = 1; seed <= 5; seed++) {
     const world = new MembersWorld(seed, 3, { tickMs: timeoutMs / 10, electionTimeoutTicks: 10 });
@@ -234,7 +234,7 @@ Deno.test("with a bare majority running, an uncertain log tail delays the electi
       const leader = world.leader() ?? "";
       const [victim = "", other = ""] = world.names.filter((id) => id !== leader);
       world.kill(other, "process");
-      // When the power fails, the sync marker does not cover anything that is written from now on.
+      // Nothing that is written from now on will be covered by the sync marker when the power fails.
       await world.simulation.sleep(2 * flushDelayMs);
       let expected = await world.append(0, 2);
       world.kill(victim, "power", "none");

@@ -43,7 +43,7 @@ Deno.test("a member that returns before it is replaced keeps its place, and the 
   });
 });
 
-Deno.test("a node that was replaced takes its place again when its replacement is gone", async () => {
+Deno.test("a node that was replaced regains its place when its replacement is gone", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
     const { former } = await bootstrapWithFollowerN2(world);
@@ -130,7 +130,7 @@ Deno.test("a leader whose own address in --peers is wrong can be moved to a node
   });
 });
 
-Deno.test("of two processes with the same member id, the second is refused by the nodes that hear from both", async () => {
+Deno.test("if two processes have the same member id, the nodes that hear from both refuse the second process", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
     const { leader, former } = await bootstrapWithFollowerN2(world);

@@ -1,6 +1,6 @@
 /**
- * A simulated key/value cluster of production servers, with the actions of an operator. Each node has a separate
- * machine and disk, and flags that may change between starts. A node that fails is not restarted automatically.
+ * A simulated key/value cluster of production servers, with the actions of an operator. Each node has its own machine
+ * and disk, and its flags may change between starts. A node that fails is not restarted automatically.
  *
  * @module
  */
@@ -32,7 +32,7 @@ export class MembersWorld {
   readonly refusals = new Map<string, Error>();
   /** The error with which each machine's node stopped since its last start, if any. */
   readonly failures = new Map<string, Error>();
-  /** The version that each machine's node supports from its next start on; 3 by default. */
+  /** The version that each machine's node supports; 3 by default. A change takes effect at the next start. */
   readonly versions = new Map<string, number>();
   /** The ids of all clusters that ever had a leader. */
   readonly ledClusters = new Set<string>();
@@ -176,7 +176,7 @@ export class MembersWorld {
       await this.simulation.sleep(200);
       const leader = this.leader();
       if (leader !== null) {
-        throw new Error(`seed ${this.simulation.seed}: ${leader} leads without what was acknowledged`);
+        throw new Error(`seed ${this.simulation.seed}: ${leader} leads although it lacks acknowledged entries`);
       }
     }
   }

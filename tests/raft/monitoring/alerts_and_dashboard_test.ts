@@ -29,7 +29,7 @@ Deno.test("docs/monitoring/dashboard.json: each panel has a unique position and 
   ]);
 });
 
-Deno.test("docs/monitoring/dashboard.json: stat panels use instant queries, so dead nodes drop out", async () => {
+Deno.test("docs/monitoring/dashboard.json: stat panels use instant queries, so that dead nodes disappear from the panels", async () => {
   const { panels } = JSON.parse(await Deno.readTextFile(new URL("monitoring/dashboard.json", docs)));
   const single = panels.filter(({ type }: { type: string }) => type === "stat");
   assert(single.length > 0);

@@ -38,7 +38,7 @@ Deno.test("events: a repeated event is reported once a minute, with a count", ()
   assertEquals(emitted, ["a 1"]);
 });
 
-Deno.test("events: different events with the same message are both reported, and the deduplication table is bounded", () => {
+Deno.test("events: two different events with the same message are both reported, and the deduplication table is bounded", () => {
   const { log, emitted } = newLog();
   log.tell("diskFull", "a");
   log.tell("snapshotFailed", "a");
@@ -62,7 +62,7 @@ Deno.test("log lines: an event is formatted as text and as JSON", () => {
   assertEquals(JSON.parse(jsonLine({ ...event, count: 7 })).count, 7);
 });
 
-Deno.test("log lines: remote input cannot forge a line", () => {
+Deno.test("log lines: remote input cannot forge a log line", () => {
   const message = 'cluster "\n2026-01-01T00:00:00.000Z info n1 listening: \u001b[31m';
   assertEquals(textLine({ ...event, message }).split("\n").length, 1);
   assertEquals(textLine({ ...event, message }).includes("\u001b"), false);

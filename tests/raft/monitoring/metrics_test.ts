@@ -21,7 +21,7 @@ Deno.test("metrics: names follow the Prometheus conventions and are unique", () 
   }
 });
 
-Deno.test("histogram: a duration counts in the first bucket whose bound it does not exceed", () => {
+Deno.test("histogram: a duration is counted in the first bucket whose upper bound is at least that duration", () => {
   const histogram = new Histogram();
   for (const ms of [0, 0.1, 0.100001, 250, 10_000, 10_001]) histogram.record(ms);
   const filled = histogram.counts.flatMap((count, bucket) => count === 0 ? [] : [[bucketBounds[bucket], count]]);
@@ -67,7 +67,7 @@ Deno.test("prometheus: buckets are cumulative, and label values are escaped", ()
   assertMatch(text, /^balsa_log_write_duration_seconds_sum 20\.00305$/m);
 });
 
-Deno.test("recent durations: percentiles are within 10 %, cover the last minute, and the maximum includes an operation in flight", () => {
+Deno.test("recent durations: percentiles are accurate to 10 % and cover the last minute, and the maximum includes an operation in flight", () => {
   const latency = new RecentDurations();
   assertEquals(latency.figures(0), { count: 0, p50Ms: 0, p99Ms: 0, maxMs: 0 });
   for (let at = 1; at <= 1000; at++) latency.record(100_000 + at, at / 100);

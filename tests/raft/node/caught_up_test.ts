@@ -1,6 +1,6 @@
 /**
- * Tests when a node's state may be read without contacting a leader, and how a leader transfers leadership before it
- * stops.
+ * Tests the conditions under which a node's state may be read without contacting a leader, and how a leader transfers
+ * leadership before it stops.
  *
  * @module
  */

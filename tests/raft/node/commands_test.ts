@@ -1,5 +1,5 @@
 /**
- * Commands in flight: queued for the log, or waiting for the outcome of their slot.
+ * Commands in flight: queued for the log, or waiting for the entry at their log index (their slot) to be applied.
  *
  * @module
  */
@@ -78,7 +78,7 @@ Deno.test("a command that the node refuses is reported as notDone", () => {
   assertEquals([host.reported, host.commands.size], [["a notDone diskFull"], 0]);
 });
 
-Deno.test("a proposer receives its entry id if accepted, and the reason and the current leader if refused", () => {
+Deno.test("a proposer receives the entry id if its command is accepted, and otherwise the reason for the refusal and the current leader", () => {
   const host = new FakeHost();
   const outcomes: unknown[] = [];
   for (let count = 0; count < 3; count++) {
@@ -96,7 +96,7 @@ Deno.test("a proposer receives its entry id if accepted, and the reason and the 
   assertEquals(host.commands.size, 0);
 });
 
-Deno.test("a command that has waited for a whole interval is refused as overloaded, but later commands are not", () => {
+Deno.test("a command that has waited for the whole interval between two overdue checks is refused as overloaded, but later commands are not", () => {
   const host = new FakeHost();
   host.submit("1");
   host.submit("2");
@@ -139,7 +139,7 @@ Deno.test("if a callback stops the node, the other callers still get an outcome"
   assertEquals(host.reported, ["a unknown stopped"]);
 });
 
-Deno.test("a command is done if the entry applied at its index has its term, and is lost otherwise", () => {
+Deno.test("a command is done if the entry applied at its index has the command's term, and is lost otherwise", () => {
   const host = new FakeHost();
   for (const index of [5, 6, 7]) host.wait(index, 2);
   host.commands.executed(5, 2, "five");
@@ -193,7 +193,7 @@ Deno.test("a command times out at its own deadline, and a result that arrives la
   commands.executed(7, 2, "seven");
   assertEquals(reported.slice(2), ["7@2 done seven"]);
   await clock.advance(100);
-  assertEquals(clock.pendingTimers, 0, "no timer without callers");
+  assertEquals(clock.pendingTimers, 0, "no timer remains when no caller is waiting");
 });
 
 Deno.test("commands whose slot is covered by an installed snapshot get an unknown outcome", () => {

@@ -10,8 +10,8 @@ import { settle } from "../../support/manual_clock.ts";
 import { Bench } from "./support/bench.ts";
 
 /**
- * Elects `n1` as leader of three nodes in term 1, commits its no-op, requests a lease, and replies to a heartbeat
- * round.
+ * Elects `n1` as leader of three nodes in term 1, commits its no-op, requests a lease, and delivers the followers'
+ * replies to a heartbeat round.
  */
 async function makeLeader(bench: Bench, node: RaftNode): Promise<void> {
   const header = { from: "n2", to: "n1", term: 1 } as const;
@@ -42,7 +42,7 @@ Deno.test("thesis 6.4.1: a lease read uses the current time, not that of the las
   const outcomes: ReadIndexOutcome[] = [];
   const read = (): void => node.readLease((outcome) => outcomes.push(outcome), 1_000);
   read();
-  assertEquals(outcomes, [{ kind: "ready", index: 1 }], "in the same turn");
+  assertEquals(outcomes, [{ kind: "ready", index: 1 }], "the read is answered in the same turn");
   // Simulate SIGSTOP and SIGCONT. The 112 ms lease has expired, and the read runs before any timer fires.
   bench.clock.stall(115);
   const sent = bench.count("AppendEntries");
@@ -66,7 +66,7 @@ Deno.test("thesis 6.4, step 4: a lease read waits until all committed entries ar
   const bench = new Bench(["n1", "n2", "n3"]);
   await using node = await bench.start();
   await makeLeader(bench, node);
-  // Both followers store the entry before the leader does. It is committed, and the leader cannot apply it yet.
+  // Both followers store the entry before the leader does. The entry is committed, but the leader cannot apply it yet.
   bench.isDiskHeld = true;
   node.propose(new TextEncoder().encode("x"), () => {});
   await settle();

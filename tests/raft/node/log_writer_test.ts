@@ -70,7 +70,7 @@ function writer(): {
   return { writer: made, trace, answer };
 }
 
-Deno.test("a batch's messages are sent once it is durable, before the core is notified", async () => {
+Deno.test("a batch's messages are sent once the batch is durable, and before the core is notified", async () => {
   const { writer: log, trace, answer } = writer();
   log.write(batchUpTo(4));
   await settle();
@@ -151,7 +151,7 @@ Deno.test("a leader with a full disk transfers leadership immediately if a quoru
   assertEquals(log.tick(statusWith()), null);
 });
 
-Deno.test("a leader whose disk hangs transfers leadership to a voter at the second election timeout", async () => {
+Deno.test("a leader whose disk hangs transfers leadership to a voter after the second election timeout", async () => {
   const { writer: log, answer } = writer();
   const replicated = statusWith({ n2: 4, n3: 9, learner: 9 });
   log.write(batchUpTo(4));

@@ -53,7 +53,7 @@ Deno.test("a leader sends entries while it writes them, and counts its own copy 
   assertEquals(bench.applied.length, 2);
 });
 
-Deno.test("a disk that blocks the event loop does not delay entries for followers", async () => {
+Deno.test("a disk that blocks the event loop does not delay sending entries to followers", async () => {
   const bench = new Bench(["n1", "n2", "n3"]);
   await using _node = await bench.start();
   const order: string[] = [];
@@ -102,7 +102,7 @@ Deno.test("a follower acknowledges entries before it applies earlier ones, unles
   assertEquals(order.at(-1), "matches 3");
 });
 
-Deno.test("proposals of one turn cause one write and one message per follower", async () => {
+Deno.test("proposals made in the same turn cause a single write, and one message per follower", async () => {
   await using cluster = await Cluster.start(3);
   const leader = await cluster.elect();
   await cluster.clock.advance(100);
@@ -192,7 +192,7 @@ Deno.test("a message with an impossible term is refused and reported; the node k
   );
   bench.deliver({ ...header, type: "RequestVote", term: term - 1, lastLog, leadershipTransfer: true });
   await settle();
-  assertEquals(node.status().currentTerm, term - 1, "the limit itself is accepted");
+  assertEquals(node.status().currentTerm, term - 1, "the highest permitted term is accepted");
 });
 
 Deno.test("a node neither sends nor receives until it has a cluster; then it bootstraps from the first entry", async () => {
@@ -289,13 +289,13 @@ Deno.test("an unanswered read is retried with a new context, and a reply to the 
   assertNotEquals(first, second);
   bench.deliver({ ...leader, type: "ReadIndexReply", context: first, index: 1 });
   await settle();
-  assertEquals(outcomes, [], "a reply to an abandoned round");
+  assertEquals(outcomes, [], "a reply to an abandoned round is ignored");
   bench.deliver({ ...leader, type: "ReadIndexReply", context: second, index: 1 });
   await settle();
   assertEquals(outcomes, [{ kind: "ready", index: 1 }]);
 });
 
-Deno.test("a read whose leader has failed is resent as soon as the next leader is known", async () => {
+Deno.test("if the leader fails, a pending read is resent as soon as the next leader is known", async () => {
   const bench = new Bench(["n1", "n2", "n3"]);
   await using node = await bench.start();
   const heartbeat = (from: string, term: number): void =>
@@ -340,7 +340,7 @@ Deno.test("a read is served once its index is applied, or times out", async () =
   node.readIndex((outcome) => outcomes.push(outcome), 5_000);
   await settle();
   const asked = bench.sent.filter((message) => message.type === "ReadIndex");
-  assertEquals(asked.length, 1, "readers of one turn share a round");
+  assertEquals(asked.length, 1, "reads in the same turn share a round");
   const context = asked[0]?.type === "ReadIndex" ? asked[0].context : 0;
   bench.deliver({ ...header, type: "ReadIndexReply", context, index: 2 });
   await settle();

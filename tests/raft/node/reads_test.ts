@@ -8,7 +8,7 @@ import type { RaftEvent } from "../../../raft/core/message.ts";
 import { Reads } from "../../../raft/node/reads.ts";
 import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
 
-Deno.test("each round has a new context, even after a restart", () => {
+Deno.test("each round has a unique context, even after a restart", () => {
   const contexts = new Set<number>();
   const random = new SeededRandom(3);
   for (let process = 0; process < 20; process++) {

@@ -84,14 +84,14 @@ Deno.test("chunks are stored one at a time, and each stored chunk is reported to
   );
 });
 
-Deno.test("chunks that arrive faster than the disk writes are dropped", async () => {
+Deno.test("chunks that arrive faster than the disk can store them are dropped", async () => {
   const { exchange: subject, calls, answerChunk } = exchange();
   for (let chunk = 0; chunk < 100; chunk++) subject.receive(chunkAt(4 * chunk));
   for (let chunk = 0; chunk < 100; chunk++) await answerChunk({ kind: "partial", nextOffset: 0 });
   assertEquals(calls.length, 9, "one in flight and eight queued");
 });
 
-Deno.test("after a complete snapshot nothing more is stored until the node has processed it", async () => {
+Deno.test("after a snapshot is complete, no further chunk is stored until the node has processed that snapshot", async () => {
   const { exchange: subject, events, calls, answerChunk } = exchange();
   subject.receive(chunkAt(0));
   subject.receive(chunkAt(4));
@@ -126,7 +126,11 @@ Deno.test("after the first chunk, the next one is sent before it is requested", 
   const chunk = (done = false) => ({ data: new Uint8Array(4), checksum: 7, done });
   request(0);
   await answerRead(chunk());
-  assertEquals([offsetsOf(sent), calls.length], [[0], 1], "the follower may be unreachable");
+  assertEquals(
+    [offsetsOf(sent), calls.length],
+    [[0], 1],
+    "no second chunk is sent, as the follower may be unreachable",
+  );
   request(4);
   await answerRead(chunk());
   await answerRead(chunk());
@@ -158,7 +162,7 @@ Deno.test("a lost pipelined chunk is resent without pipelining", async () => {
   assertEquals(calls[4], "read 10 at 12", "the same offset in another snapshot is read again");
 });
 
-Deno.test("while a chunk for a follower is being read, only the latest further request for that follower is kept", async () => {
+Deno.test("while a chunk for a follower is being read, further requests for that follower are dropped, except the latest", async () => {
   const { exchange: subject, calls, answerRead } = exchange();
   for (const offset of [0, 4, 8]) subject.send({ to: "n2", snapshot, offset, term: 2 });
   subject.send({ to: "n3", snapshot, offset: 1, term: 2 });

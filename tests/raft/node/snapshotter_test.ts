@@ -13,7 +13,7 @@ const snapshot = {
   configuration: simpleConfiguration(["n1"]),
 };
 
-/** A snapshotter with a limit of 1,000 bytes, whose saves the test completes manually. */
+/** A snapshotter with a `maxRaftState` of 1,000 bytes, whose saves the test completes manually. */
 class Bench {
   readonly clock = new ManualClock();
   logBytes = 0;
@@ -107,7 +107,7 @@ Deno.test("a snapshot is due when the log exceeds its limit, and not earlier", a
   assertEquals(bench.released, 1);
 });
 
-Deno.test("no snapshot is taken that would free less than half the limit", () => {
+Deno.test("no snapshot is taken if it would free less than half of maxRaftState", () => {
   const bench = new Bench();
   bench.logBytes = 5_000; // written, but not applied yet
   bench.applied(499);
@@ -126,7 +126,7 @@ Deno.test("snapshotDue triggers a snapshot immediately, however short the log is
   assertEquals(bench.taken, 1, "the entry is already in a snapshot");
 });
 
-Deno.test("after the state has shrunk, one snapshot is taken immediately, and a second when the log reaches an eighth of the limit", async () => {
+Deno.test("after the state has shrunk, one snapshot is taken immediately, and a second when the log reaches an eighth of maxRaftState", async () => {
   const bench = new Bench();
   bench.snapshotter.restored(5);
   bench.appliedIndex = bench.shrunkAt = 6;
@@ -168,7 +168,7 @@ Deno.test("a slow snapshot is followed by a pause of twice its duration", async 
   assertEquals(bench.taken, 2);
 });
 
-Deno.test("a snapshot that becomes due during the pause is taken after it, even if nothing more is applied", async () => {
+Deno.test("a snapshot that becomes due during the pause is taken when the pause ends, even if nothing more is applied", async () => {
   const bench = new Bench();
   bench.grow(1_001);
   await settle();
@@ -189,7 +189,7 @@ Deno.test("a snapshot that becomes due during the pause is taken after it, even 
   assertEquals([bench.taken, bench.clock.pendingTimers], [3, 0]);
 });
 
-Deno.test("an error from the state machine in a snapshot after a pause stops the node", async () => {
+Deno.test("if the state machine throws in a snapshot that was delayed by a pause, the node stops", async () => {
   const bench = new Bench();
   bench.grow(1_001);
   await bench.clock.advance(100);
@@ -201,7 +201,7 @@ Deno.test("an error from the state machine in a snapshot after a pause stops the
   assertEquals([bench.taken, bench.failures.map(String)], [2, ["Error: the state is damaged"]]);
 });
 
-Deno.test("there is no pause between snapshots once the log exceeds half its bound (four times the limit, or the size of the state)", async () => {
+Deno.test("there is no pause between snapshots once the log exceeds half its bound, which depends on maxRaftState and on the size of the state", async () => {
   for (const [snapshotBytes, urgentBytes] of [[0, 2_048], [9_000, 4_500]] as const) {
     const bench = new Bench();
     bench.grow(1_001);
@@ -231,7 +231,7 @@ Deno.test("with a long log, a snapshot that hit a full disk is retried after a s
   assertEquals([bench.taken, bench.clock.pendingTimers], [2, 0]);
 });
 
-Deno.test("a snapshot is expected to take as long as the last one, and at least as long as it has been running", async () => {
+Deno.test("a snapshot is expected to take as long as the previous snapshot, or as long as it has already been running if that is longer", async () => {
   const bench = new Bench();
   assertEquals(bench.snapshotter.expectedMs, 100);
   bench.grow(1_001);

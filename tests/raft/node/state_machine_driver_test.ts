@@ -47,7 +47,7 @@ Deno.test("cluster time continues from the time in a restored snapshot", async (
   assertEquals(journal.contexts, [{ index: 10, term: 2, clusterTimeMs: 1_800_000_000_000 }]);
 });
 
-Deno.test("a snapshot whose header does not match its metadata is refused before the machine sees it", async () => {
+Deno.test("a snapshot whose header does not match its metadata is refused before the state machine sees it", async () => {
   const journal = new Journal();
   const last = { index: 9, term: 2 };
   for (const wrong of [{ index: 8, term: 2 }, { index: 9, term: 1 }]) {

@@ -49,12 +49,12 @@ Deno.test("a process that was paused for a minute does not replay the missed tic
   await clock.advance(100);
   clock.stall(60_000);
   await clock.advance(0);
-  assertEquals(ticks(), 4 + 2, "at most two ticks for the minute");
+  assertEquals(ticks(), 4 + 2, "the minute of the pause adds at most two ticks");
   await clock.advance(100);
-  assertEquals(ticks(), 6 + 4, "then the usual rate");
+  assertEquals(ticks(), 6 + 4, "then ticks continue at the usual rate");
 });
 
-Deno.test("any n ticks take at least (n - 3) * tickMs, which leases rely on (core/lease.ts)", async () => {
+Deno.test("any n ticks take at least (n - 3) * tickMs; leases rely on this bound (core/lease.ts)", async () => {
   /** Returns the times of all ticks when the clock stalls for `forMs` at each `atMs`. */
   const ticksWith = async (stalls: readonly (readonly [atMs: number, forMs: number])[]): Promise<number[]> => {
     const clock = new ManualClock();

@@ -66,7 +66,7 @@ Deno.test("equal values have equal digests, and different values have different 
   }
 });
 
-Deno.test("the order of properties and of the items of maps and sets does not affect the digest", () => {
+Deno.test("the digest does not depend on the order of an object's properties, or of the items in a map or set", () => {
   assertEquals(digestOf({ a: 1, b: [2] }), digestOf({ b: [2], a: 1 }));
   assertEquals(digestOf(new Map([["a", 1], ["b", 2]])), digestOf(new Map([["b", 2], ["a", 1]])));
   assertEquals(digestOf(new Set(["a", "b"])), digestOf(new Set(["b", "a"])));

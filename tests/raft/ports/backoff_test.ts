@@ -1,7 +1,7 @@
 import { assertEquals } from "@std/assert";
 import { Backoff } from "../../../raft/ports/clock.ts";
 
-Deno.test("Backoff: pauses double up to the limit, and start over after a reset", () => {
+Deno.test("Backoff: pauses double up to the limit, and start again from the minimum after a reset", () => {
   const pauses = new Backoff(10, 50);
   assertEquals(Array.from({ length: 4 }, () => pauses.next()), [10, 20, 40, 50]);
   pauses.reset();

@@ -98,7 +98,7 @@ function contentTests(test: Register): void {
 }
 
 function nameTests(test: Register): void {
-  test("open requires that the file exists, and create requires that it does not", async ({ fileSystem }) => {
+  test("open() requires that the file exists, or, with the create option, that it does not exist", async ({ fileSystem }) => {
     await assertRejects(() => fileSystem.open("one"));
     const file = await fileSystem.open("one", { create: true });
     await file.write(0, pattern(10));
@@ -148,7 +148,7 @@ function nameTests(test: Register): void {
     assertEquals(await list(fileSystem), ["one"]);
   });
 
-  test("the lock is exclusive until it is released, and the error names its holder", async ({ fileSystem, second }) => {
+  test("the lock is exclusive until it is released, and the error names the process that holds the lock", async ({ fileSystem, second }) => {
     const lock = await fileSystem.lock();
     const error = await assertRejects(() => second.lock(), Error, `Cannot open data directory ${second.directory}`);
     assert(error instanceof Error && /held by process \d+/.test(error.message), String(error));

@@ -21,7 +21,7 @@ networkContract("network in memory", () => ({
   [Symbol.asyncDispose]: () => Promise.resolve(),
 }));
 
-Deno.test("files in memory: truncated bytes read as zeros when the file grows again, across blocks", async () => {
+Deno.test("files in memory: truncated bytes read as zeros when the file grows again, even across block boundaries", async () => {
   const fileSystem = new MemoryFileSystem("memory");
   const file = await fileSystem.open("one", { create: true });
   const bytes = pattern(200_000, 1);

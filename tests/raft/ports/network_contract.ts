@@ -80,7 +80,7 @@ async function connect(harness: NetworkHarness): Promise<{ near: End; far: End; 
   return { near, far, listener };
 }
 
-/** Returns bytes that differ from their neighbours, so that a gap or a repetition is detected. */
+/** Returns a sequence in which neighbouring bytes differ, so that a gap or a repetition is detected. */
 function pattern(length: number, start = 0): Uint8Array {
   return Uint8Array.from({ length }, (_, at) => ((start + at) * 2_654_435_761) >>> 24);
 }
@@ -149,7 +149,9 @@ const checks: Record<string, Check> = {
     assertEquals(far.received.length, 0);
   },
 
-  async "close with flush delivers what was written, and nothing that was written after it"(harness) {
+  async "close with flush delivers what was written before the close, and nothing that was written afterwards"(
+    harness,
+  ) {
     const { near, far, listener } = await connect(harness);
     far.onData = (bytes) => far.socket.write(bytes.slice());
     near.socket.write(pattern(400_000));
@@ -203,8 +205,8 @@ const checks: Record<string, Check> = {
   async "isFinished is set only for the end whose peer closed the connection"(harness) {
     for (const flush of [false, true]) {
       const { near, far, listener } = await connect(harness);
-      // Make sure that the bytes sent by TLS after its handshake have been read. Unread bytes would turn the close into
-      // a reset.
+      // Make sure that the bytes that TLS sends after its handshake have been read. Closing a socket with unread bytes
+      // would reset the connection.
       far.socket.write(pattern(1));
       await harness.until(() => near.received.length === 1);
       near.socket.close("had enough", { flush });

@@ -52,7 +52,7 @@ Deno.test("a directory that is open in this process is refused, and can be opene
     await (await open(parent))[Symbol.asyncDispose]();
   }));
 
-Deno.test("a directory that another process has open is refused with the process id, and can be opened once that process is killed", () =>
+Deno.test("a directory in use by another process is refused with an error that gives the process id, and can be opened once that process is killed", () =>
   withDirectory(async (parent) => {
     const script = `${parent}/hold.ts`;
     const source = import.meta.resolve("../../../raft/ports/real_file_system.ts");
@@ -124,7 +124,8 @@ Deno.test("a directory is not mistaken for a copy when its file system starts to
   }));
 
 Deno.test({
-  name: "a file system that cannot sync directories is refused for data, with the reason, but accepted for backups",
+  name:
+    "a file system that cannot sync directories is accepted for backups, but refused with an explanation for a data directory",
   ignore: Deno.build.os !== "linux",
   async fn() {
     // Linux returns EINVAL for /proc, as it does for folders shared with a virtual machine.

@@ -7,7 +7,7 @@ import { networkContract } from "./network_contract.ts";
 import { until } from "../../support/until.ts";
 
 /**
- * Returns an address that no other process uses. A system-assigned port would not do. Once closed, it could be
+ * Returns an address that no other process uses. A system-assigned port is not suitable: once closed, it could be
  * reassigned to another test, or to an outgoing connection that then connects to itself.
  */
 function freeAddress(): string {
@@ -70,7 +70,7 @@ for (
     await assertRejects(() => network.connect("nowhere"), Error, 'Cannot use the address "nowhere"');
   });
 
-  Deno.test(`${name}: the writes of one turn are coalesced into one`, async () => {
+  Deno.test(`${name}: writes in the same turn are coalesced into a single write`, async () => {
     const { socket, raw, close } = await rawConnection(network);
     for (let byte = 0; byte < 100; byte++) socket.write(Uint8Array.of(byte));
     assertEquals(socket.queuedBytes, 100);
@@ -115,7 +115,7 @@ for (
     socket.write(new TextEncoder().encode("go away"));
     socket.close("enough", { flush: true });
     assertEquals(new TextDecoder().decode(await readExactly(raw, 7)), "go away");
-    assertEquals(await raw.read(new Uint8Array(1)), null, "the end must be orderly, not a reset");
+    assertEquals(await raw.read(new Uint8Array(1)), null, "the connection must close cleanly, not with a reset");
     close();
     await talk;
   });

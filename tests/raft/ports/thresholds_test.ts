@@ -22,7 +22,7 @@ Deno.test("thresholds: an unknown name is rejected, and changes nothing", () => 
   assertEquals(sample.batch, 1000);
 });
 
-Deno.test("thresholds: the simulator shrinks them to between one and four times the smallest value", () => {
+Deno.test("thresholds: the simulator shrinks each threshold to between one and four times its smallest value", () => {
   const seen = new Set();
   for (let seed = 1; seed <= 100; seed++) {
     using _tiny = shrinkThresholds(new SeededRandom(seed), 1);

@@ -1,4 +1,4 @@
-/** Certificates and keys in the forms in which they are copied from mail, web pages and Windows. */
+/** Tests reading certificates and keys that were reformatted by email, web pages or Windows tools. */
 import { assertEquals, assertThrows } from "@std/assert";
 import { TlsFiles, TlsFilesError } from "../../../raft/ports/tls_files.ts";
 import { TestCertificates } from "../../support/certificates.ts";

@@ -76,7 +76,7 @@ const refusals: readonly (readonly [who: string, prepare: () => Promise<string>,
     await new Promise((resolve) => setTimeout(resolve, 1_100));
     return "late";
   }, "expired on "],
-  ["without extensions, whose key the library would not verify", async () => {
+  ["without extensions, whose key the TLS library would not verify,", async () => {
     await certificates.add({ name: "old" });
     return "old";
   }, "uses X.509 version 1"],
@@ -125,12 +125,12 @@ const impostors: readonly (readonly [who: string, prepare: () => Promise<readonl
     await certificates.add({ name: "forged", signer: "fake", extensions: forThisMachine });
     return ["forged"];
   }, 'was signed by "balsa authority", which is not a trusted authority here'],
-  ["of version 1, which the library trusts by name alone", async () => {
+  ["of X.509 version 1, which the TLS library trusts by name alone,", async () => {
     await certificates.add({ name: "fake", signer: "fake", extensions: authority, commonName: "balsa authority" });
     await certificates.add({ name: "old-server", signer: "fake", commonName: "localhost" });
     return ["old-server"];
   }, "uses X.509 version 1"],
-  ["signed by a version 1 certificate, which the library trusts by name alone", async () => {
+  ["signed by a version 1 certificate, which the TLS library trusts by name alone,", async () => {
     await certificates.add({ name: "fake", signer: "fake", extensions: authority, commonName: "balsa authority" });
     await certificates.add({ name: "between", signer: "fake" });
     await certificates.add({ name: "behind", signer: "between", extensions: forThisMachine });
@@ -173,7 +173,7 @@ for (const [who, prepare, complaint] of impostors) {
   });
 }
 
-Deno.test("tls: as in etcd, a host matches by IP address, name or one-level wildcard, and 0.0.0.0 always matches", async () => {
+Deno.test("tls: as in etcd, a host matches a certificate by IP address, name or one-level wildcard, and 0.0.0.0 always matches", async () => {
   const names = "subjectAltName=DNS:*.balsa.default.svc,DNS:localhost,IP:10.0.0.1";
   await certificates.add({ name: "names", extensions: names });
   const network = new MemoryNetwork();
@@ -263,7 +263,7 @@ Deno.test("tls: clients that connect simultaneously are handled in separate turn
   assertEquals(new Set(turns).size, sockets.length);
 });
 
-Deno.test("tls: certificate and key are reloaded when they change, but only once they match", async () => {
+Deno.test("tls: certificate and key are reloaded when they change, but not until they match each other", async () => {
   const network = new DenoNetwork();
   await certificates.add({ name: "first", extensions: forThisMachine, commonName: "before" });
   await certificates.add({ name: "second", extensions: forThisMachine, commonName: "after" });

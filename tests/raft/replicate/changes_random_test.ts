@@ -55,7 +55,7 @@ function replaceWhole(state: Properties, random: SeededRandom): void {
   else if (typeof old === "object" && old !== null && Object.getPrototypeOf(copyPlain(old, "old")) === null) {
     const name = random.chance(0.5) ? Object.keys(old).at(-1) ?? "a" : random.pick(["k1", "k3", "x"]);
     const value = random.chance(0.5) ? (old as Properties)[name] : random.integer(9);
-    // Mutate the old object before or after replacing it, so that it differs from the other replicas' version.
+    // Mutate the old object before or after it is replaced, so that it no longer equals its copy on other replicas.
     if (random.chance(0.2)) delete (old as Properties)[name];
     holder[key] = { ...old, [name]: value };
     if (random.chance(0.2)) (old as Properties)[name] = value;

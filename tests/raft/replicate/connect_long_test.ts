@@ -21,18 +21,21 @@ function test(name: string, body: (cluster: Cluster, node: App) => Promise<void>
   });
 }
 
-test("a plain state of 30 MB loads, because each read resumes after the last timeout", async (cluster, node) => {
-  for (let page = 0; page < 30; page++) await node.call.add(1_000_000);
-  const web = cluster.client("web", { timeoutMs: 1000 });
-  cluster.simulation.network.setLinkBandwidth("n1", "web", 10_000_000);
-  const found: unknown[] = [];
-  while (found.length < 10 && found.at(-1) !== 30) {
-    found.push(await web.read(({ pages }) => pages.length).catch((error) => error.reason));
-  }
-  assertEquals([found[0], found.at(-1)], ["timeout", 30]);
-});
+test(
+  "a plain state of 30 MB loads, because each read resumes the transfer where the previous read timed out",
+  async (cluster, node) => {
+    for (let page = 0; page < 30; page++) await node.call.add(1_000_000);
+    const web = cluster.client("web", { timeoutMs: 1000 });
+    cluster.simulation.network.setLinkBandwidth("n1", "web", 10_000_000);
+    const found: unknown[] = [];
+    while (found.length < 10 && found.at(-1) !== 30) {
+      found.push(await web.read(({ pages }) => pages.length).catch((error) => error.reason));
+    }
+    assertEquals([found[0], found.at(-1)], ["timeout", 30]);
+  },
+);
 
-test("50 clients that start while the state changes each load it once", async (cluster, node) => {
+test("50 clients that start while the state changes each load the state only once", async (cluster, node) => {
   for (let page = 0; page < 2; page++) await node.call.add(600_000);
   const before = cluster.simulation.network.counters.bytes;
   const reads: Promise<number>[] = [];

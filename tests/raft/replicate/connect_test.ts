@@ -94,7 +94,7 @@ Deno.test("connect: concurrent reads see every call that was acknowledged before
         while (!isStopped) {
           const minimum = answered;
           const seen = await client.read(({ accounts }) => accounts.bob ?? 0, { timeoutMs: 60_000 });
-          assert(seen >= minimum, `read ${seen} after ${minimum} was answered`);
+          assert(seen >= minimum, `read ${seen} after a call had returned ${minimum}`);
           reads++;
         }
       })
@@ -112,7 +112,7 @@ Deno.test("connect: concurrent reads see every call that was acknowledged before
   });
 });
 
-Deno.test("connect: works without a change feed before cluster version 4, and follow() fails when no node answers", async () => {
+Deno.test("connect: works before cluster version 4, when there is no change feed, and follow() fails when no node answers", async () => {
   using simulation = new Simulation({ seed: 4 });
   await simulation.run(async () => {
     const shop = new AppCluster(simulation, { state, commands, upgradeAfterMs: 0 });

@@ -43,7 +43,7 @@ function assertSame(found: ReadonlyMap<string, unknown>, expected: ReadonlyMap<s
   assertEquals(names.filter((name) => !Object.is(found.get(name), expected.get(name))), []);
 }
 
-Deno.test("deterministic: clocks and randomness throw, and are restored afterwards", () => {
+Deno.test("deterministic: clock and random functions throw during the call, and are restored afterwards", () => {
   const before = globals();
   for (const [use, instead] of nondeterministicCalls) {
     const error = assertThrows(() => deterministic(use), StateError);
@@ -92,7 +92,7 @@ Deno.test("deterministic: clocks and randomness stay disabled after a nested cal
   assertSame(globals(), before);
 });
 
-Deno.test("deterministic: the guard of a simulation is restored afterwards", () => {
+Deno.test("deterministic: a simulation's guard against real clocks and randomness is restored afterwards", () => {
   const before = globals();
   raiseGuard();
   try {

@@ -51,7 +51,7 @@ export class Cluster implements AsyncDisposable {
     this.#names = Array.from({ length: count }, (_, index) => `n${index + 1}`);
   }
 
-  /** Starts `count` members, n1 and so on, each with its own machine. */
+  /** Starts `count` members, n1 and so on, each with its own state machine. */
   static async start(
     count: number,
     options: Omit<MachineOptions<string, number>, "machine"> = {},
@@ -101,7 +101,7 @@ export class Cluster implements AsyncDisposable {
     return leaders[0] ?? null;
   }
 
-  /** Waits until all running members, or those listed, follow the same leader. */
+  /** Waits until all running members in `among` (by default, the initial members) follow the same leader. */
   async elect(among: readonly string[] = this.#names): Promise<Member> {
     const agreed = (): Member | null => {
       const members = among.map((id) => this.member(id)).filter(({ replica }) => replica.node.state === "running");
@@ -135,7 +135,7 @@ export class Cluster implements AsyncDisposable {
     await this.outcome(replica[Symbol.asyncDispose]());
   }
 
-  /** Stops all members at the current time. */
+  /** Stops all members without advancing the clock. */
   async [Symbol.asyncDispose](): Promise<void> {
     for (const { replica } of this.members.values()) await replica.node.stop();
   }
