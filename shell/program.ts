@@ -101,11 +101,11 @@ function newRoot(): Parser {
   const root = new Parser()
     .name("balsa")
     .version(manifest.version)
-    .description("A light Raft: a replicated, linearizable key/value store.")
+    .description("A lightweight, linearizable key/value store replicated with Raft.")
     .example("A cluster on this machine", "balsa start")
     .example("One node of a cluster", "balsa node --id n1 --listen HOST:PORT --peers n1=…,n2=…,n3=… --data DIR")
     .example("One more node", "balsa node --id n4 --listen HOST:PORT --join HOST:PORT --data DIR")
-    .example("…which joins the cluster", "balsa member add --servers HOST:PORT n4 HOST:PORT")
+    .example("Add that node as a member", "balsa member add --servers HOST:PORT n4 HOST:PORT")
     .example("A value that begins with a dash", "balsa put --servers HOST:PORT -- temperature -17")
     .throwErrors()
     .noExit();

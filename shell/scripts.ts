@@ -17,7 +17,7 @@ export type ScriptName = keyof typeof scripts;
 
 const isBundled = !new URL(import.meta.url).pathname.endsWith("/scripts.ts");
 
-/** The files and directories of Balsa's modules that a thread loads. */
+/** The files and directories from which a MapReduce task thread loads Balsa's modules. */
 export const threadSources: readonly URL[] = isBundled
   ? [new URL(import.meta.url)]
   : ["../mapreduce/", "../raft/"].map((path) => new URL(path, import.meta.url));
@@ -28,7 +28,7 @@ export function scriptAt(name: ScriptName): URL {
 }
 
 /**
- * Returns the `deno` arguments that run a script with `options`, such as its permissions. The process loads only
+ * Returns the `deno` arguments that run a script with `options`, such as permission flags. The process loads only
  * Balsa's own modules and modules from `importHosts`. It runs without a configuration file or a registry, so the
  * scripts must not import any package.
  */

@@ -1,5 +1,5 @@
 /**
- * Suggestions for commands of other CLIs: redis-cli, etcdctl, psql and Unix shells.
+ * Suggests Balsa's equivalent when the user types a command of another CLI: redis-cli, etcdctl, psql and Unix shells.
  *
  * @module
  */
@@ -52,7 +52,7 @@ const equivalents: Readonly<Record<string, readonly string[]>> = {
 const explanations: readonly (readonly [words: RegExp, explanation: string])[] = [
   [
     /^p?expire(?:at)?$|^p?setex$/,
-    'keys expire through leases: "lease grant 60s" prints an id, which put takes with --lease',
+    'keys expire through leases: "lease grant 60s" prints an id; pass that id to put with --lease',
   ],
   [
     /^(?:h|l|r|s|z|x)(?:set|get|getall|mset|push|pop|add|del|rem|range|card|len)$/,
@@ -98,7 +98,7 @@ export function suggestionFor(name: string, [word = ""]: readonly string[] = [])
   const other = Object.entries(equivalents).find(([, names]) => names.includes(name.toLowerCase()))?.[0];
   // Redis selects keys by pattern, whereas Balsa selects them by prefix.
   const prefix = other === "scan" && /^[^*?[]+\*$/.test(word) ? `, as in: scan --prefix ${word.slice(0, -1)}` : "";
-  if (other !== undefined) return `: here it is "${other}"${prefix}`;
+  if (other !== undefined) return `: Balsa's equivalent is "${other}"${prefix}`;
   const explanation = explanations.find(([words]) => words.test(name.toLowerCase()))?.[1];
   if (explanation !== undefined) return `: ${explanation}`;
   return commandLineOnly.has(name)

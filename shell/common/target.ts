@@ -34,8 +34,8 @@ export interface ClusterTarget {
 export const identityOptions: readonly Option[] = [
   ["--tls-cert <file:string>", "Use TLS with this certificate (PEM); see: balsa tls init"],
   ["--tls-key <file:string>", "The certificate's private key"],
-  ["--tls-ca <file:string>", "The certificate of the cluster's authority"],
-  ["--token <token:string>", "The token that balsa token add printed; BALSA_TOKEN hides it from other users"],
+  ["--tls-ca <file:string>", "The certificate of the cluster's certificate authority"],
+  ["--token <token:string>", "Token from balsa token add; use BALSA_TOKEN to hide it from other users"],
 ];
 
 /** Returns the files for TLS, or undefined if none is given. */
@@ -46,7 +46,7 @@ export function readTls(flags: Flags): TlsOptions | undefined {
     .filter(([, path]) => path === null).map(([flag]) => flag);
   if (missing.length === 3) return undefined;
   throw new UsageError(
-    `Cannot use TLS without ${missing.join(" and ")}: it takes all of --tls-cert, --tls-key, --tls-ca`,
+    `Cannot use TLS without ${missing.join(" and ")}: --tls-cert, --tls-key and --tls-ca must be given together`,
   );
 }
 
@@ -99,7 +99,10 @@ export async function readTarget(flags: Flags, output: Output, local: string = l
   };
 }
 
-/** Returns the servers given with `--servers`. Without that flag, it returns `local` if a server is listening there. */
+/**
+ * Returns the servers given with `--servers`. Without that flag, returns `local` if a server is listening at that
+ * address.
+ */
 export async function findServers(flags: Flags, local: string): Promise<readonly string[]> {
   const servers = flags.text("servers");
   if (servers !== null) return readServers(servers);

@@ -1,6 +1,6 @@
 /**
  * Shows what a call is waiting for. On a terminal, the notice is a temporary line. Otherwise, a line is written to
- * standard error whenever the kind of cause changes.
+ * standard error whenever the call starts waiting for a different kind of reason.
  *
  * @module
  */
@@ -86,7 +86,7 @@ export class WaitingNotice {
     this.#cause = cause;
     if (this.#output.isTerminal) {
       // Only the current line can be cleared.
-      const text = `${Math.round(waitedMs / 1000)} s, Ctrl-C gives up: ${cause.text}`;
+      const text = `${Math.round(waitedMs / 1000)} s (Ctrl-C cancels): ${cause.text}`;
       const notice = clip(text, this.#output.columns - 1);
       // Replace the previous notice: carriage return, then clear to the end of the line.
       this.#output.control(`\r\x1b[K${palette(this.#output.colors).faint(notice)}`);

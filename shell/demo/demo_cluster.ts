@@ -174,8 +174,8 @@ export class DemoCluster implements AsyncDisposable {
 
   /** Returns a Clerk that connects to the nodes `ids`, or to all nodes by default. */
   clerk(ids: readonly string[] = this.ids): Clerk {
-    // A server redirects clients to the leader through its own proxied link, and that link may be cut. The attempt
-    // timeout can be short, because on loopback a server that does not respond within it is down.
+    // A server redirects clients to the leader's address as that server knows it, which is a proxied link that may be
+    // cut. The attempt timeout can be short, because on loopback a server that does not respond in that time is down.
     return new Clerk(ids.map((id) => `127.0.0.1:${this.#node(id).port}`), {
       attemptTimeoutMs: 400,
       timeoutMs: Infinity,

@@ -80,7 +80,7 @@ export async function electLeader({ narrator, cluster }: Stage): Promise<void> {
   const tookMs = await timeUntil(() => cluster.leader() !== null, timeoutMs);
   const leader = cluster.leader();
   if (leader === null || tookMs === null) return narrator.claim(false, "a majority follows one leader");
-  narrator.claim(true, `${leader.id} leads term ${leader.term}, elected ${renderDuration(tookMs)} later`);
+  narrator.claim(true, `${leader.id} is elected leader of term ${leader.term} after ${renderDuration(tookMs)}`);
   const leaders = cluster.statuses().filter((status) => status.role === "leader" && status.term === leader.term);
   narrator.claim(leaders.length === 1, "no other node leads that term");
 }
@@ -115,7 +115,7 @@ export async function manyKeys({ narrator, clerk }: Stage): Promise<void> {
   const readMs = performance.now() - startReads;
   narrator.say(`It reads them back: ${renderDuration(readMs)}, ${perSecond(count, readMs)} linearizable gets/s.`);
   const wrong = keys.filter((key, index) => values[index] !== `value of ${key}`).length;
-  narrator.claim(wrong === 0, `all ${count} values are what was put`);
+  narrator.claim(wrong === 0, `all ${count} values match what was put`);
 }
 
 /** The leader fails. The remaining nodes elect a new leader, and no data is lost. */
@@ -169,8 +169,8 @@ export async function concurrentClients({ narrator, cluster }: Stage): Promise<v
     const others = cluster.ids.filter((id) => id !== old?.id);
     const failoverMs = await timeUntil(() => cluster.leader(others) !== null, timeoutMs);
     narrator.say(
-      `${old?.id} is cut off at ${done} of ${clientCount * appendCount} marks; ` +
-        `${cluster.leader(others)?.id} leads ${renderDuration(failoverMs ?? timeoutMs)} later.`,
+      `${old?.id} is cut off after ${done} of ${clientCount * appendCount} marks; ` +
+        `${cluster.leader(others)?.id} becomes leader ${renderDuration(failoverMs ?? timeoutMs)} later.`,
     );
     cluster.heal();
     await all;
@@ -188,7 +188,7 @@ function checkMarks(narrator: Narrator, value: string, clientCount: number, appe
     marks.length === total && new Set(marks).size === total,
     `${total} appends, ${marks.length} marks, ${
       marks.length - new Set(marks).size
-    } of them twice: each took effect exactly once`,
+    } duplicates: each append took effect exactly once`,
   );
   const isInOrder = Array.from({ length: clientCount }, (_, client) => client).every((client) => {
     const own = marks.filter((mark) => mark.startsWith(`${client}.`)).map((mark) => Number(mark.split(".")[1]));
@@ -223,7 +223,7 @@ export async function splitNetwork({ narrator, cluster, clerk }: Stage): Promise
   const leaders = cluster.statuses().filter((status) => status.role === "leader");
   narrator.claim(
     healedMs !== null && leaders.length === 1,
-    `the links are restored: all follow ${leaders[0]?.id ?? "no node"} and have caught up ${
+    `the links are restored: all nodes follow ${leaders[0]?.id ?? "no node"} and have caught up ${
       renderDuration(healedMs ?? timeoutMs)
     } later`,
   );
@@ -243,7 +243,10 @@ async function askMinority(narrator: Narrator, cluster: DemoCluster, minority: r
     "a client of the minority gets no answer rather than an outdated one",
   );
   const stale = await clerk.get("side", { consistency: "stale", signal: AbortSignal.timeout(2000) });
-  narrator.claim(stale === "before the split", `unless it asks for a stale read, which returns: ${stale}`);
+  narrator.claim(
+    stale === "before the split",
+    `if that client asks for a stale read, it gets the outdated value: ${stale}`,
+  );
 }
 
 /** Checks that all replicas have the same state. */

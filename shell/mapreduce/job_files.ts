@@ -33,14 +33,14 @@ function noFile(pattern: string, [match]: readonly string[]): JobError {
   return new JobError(`Cannot find input: "${pattern}" matches no file, only ${match}; ${hint}`);
 }
 
-/** Checks that each file fits in a single string. Returns the size of the largest in bytes. */
+/** Checks that each file fits in a single string. Returns the size of the largest file in bytes. */
 export function checkTexts(files: readonly InputFile[]): number {
   let largest = 0;
   for (const { path, textBytes } of files) {
     if (textBytes > maxTextBytes) {
       throw new JobError(
-        `Cannot read the input file ${path}: map gets it as one string of at most ${maxTextBytes} bytes, and it has ` +
-          `${textBytes}; split it into several files, or export mapLine instead of map`,
+        `Cannot read the input file ${path}: map gets each file as one string of at most ${maxTextBytes} bytes, but this ` +
+          `file has ${textBytes}; split it into several files, or export mapLine instead of map`,
       );
     }
     largest = Math.max(largest, textBytes);
@@ -98,12 +98,14 @@ export function checkOutput(output: string): string {
   if (names.length > 0) throw cannot("the directory is not empty; remove it, or give --output another one");
   const target = Deno.realPathSync(path);
   if (target !== Deno.realPathSync(".")) return target;
-  throw cannot("it is the current directory, and would be replaced; give --output another one, such as ./out");
+  throw cannot(
+    "it is the current directory, which the output would replace; give --output another directory, such as ./out",
+  );
 }
 
 /**
- * Creates the work directory. The directory must not exist yet, which also prevents two concurrent runs with the same
- * output. Then renames an empty directory to the output path, to check that the job's final rename will work.
+ * Creates the work directory, which must not exist yet. This requirement also prevents two concurrent runs with the
+ * same output. Then renames an empty directory to the output path, to check that the job's final rename will work.
  */
 export function makeWorkDirectory(path: string, outputDirectory: string): void {
   try {
@@ -111,9 +113,9 @@ export function makeWorkDirectory(path: string, outputDirectory: string): void {
   } catch (error) {
     throw new JobError(
       error instanceof Deno.errors.AlreadyExists
-        ? `Cannot run the job: its work directory ${path} exists; another run is using it, or one was killed and left ` +
+        ? `Cannot run the job: its work directory ${path} exists; another run is using it, or an earlier run was killed and left ` +
           "it behind: remove it, or give --output another directory"
-        : `Cannot run the job: cannot create its work directory beside its output: ${
+        : `Cannot run the job: cannot create its work directory next to the output directory: ${
           reasonOf(error)
         }; give --output a directory ` +
           "that can be created",
@@ -129,9 +131,9 @@ export function makeWorkDirectory(path: string, outputDirectory: string): void {
     Deno.removeSync(path, { recursive: true });
     throw new JobError(
       `Cannot write output to ${outputDirectory}: the output is written elsewhere and renamed when it is complete, ` +
-        `which is not possible here: ${
+        `but that rename fails here: ${
           reasonOf(error)
-        }; if it is a mount point, give --output a directory in it, such as ` +
+        }; if the output directory is a mount point, give --output a directory in it, such as ` +
         `${outputDirectory}/out`,
     );
   }

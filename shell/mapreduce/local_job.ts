@@ -41,7 +41,7 @@ class SilentWorkers {
   #sinceMs = 0;
   #isReported = false;
 
-  /** `timeoutMs` must be longer than the longest time for which a busy worker sends nothing. */
+  /** `timeoutMs` must exceed the longest time for which a busy worker may send nothing. */
   constructor(timeoutMs: number, onProblem: (text: string) => void) {
     this.#timeoutMs = timeoutMs;
     this.#onProblem = onProblem;
@@ -59,7 +59,9 @@ class SilentWorkers {
     this.#isReported = true;
     this.#onProblem(
       `the job is waiting for workers: ${
-        lastSeenMs === 0 ? "none has asked for work" : `none was heard from for ${this.#timeoutMs / 1000} s`
+        lastSeenMs === 0
+          ? "no worker has asked for work"
+          : `no worker has been heard from for ${this.#timeoutMs / 1000} s`
       }; start some with "balsa mapreduce worker", or add --workers 2`,
     );
   }
@@ -116,14 +118,14 @@ export interface LocalJobOptions {
 /** Polling interval for the job's status, in milliseconds. */
 const pollMs = 100;
 /**
- * Maximum number of input files for which workers get read permission individually. Above it, workers get permission
- * for the files' directories.
+ * Maximum number of input files for which workers get read permission individually. If there are more files, workers
+ * get permission for the files' directories instead.
  */
 const maxListedInputs = 64;
 /** Timeout, in milliseconds, for loading a job's module and its imports. */
 const loadTimeoutMs = 60_000;
 /**
- * Time without a response from any coordinator, in milliseconds, after which a worker exits. It is longer than any
+ * Time without a response from any coordinator, in milliseconds, after which a worker exits. This is longer than any
  * election takes.
  */
 const giveUpMs = 60_000;
@@ -240,7 +242,7 @@ export class LocalJob implements AsyncDisposable {
       this.#isOver = status.phase === "done" || status.phase === "failed";
       if (status.phase === "done") return status;
       if (status.phase === "failed") throw new JobError(`The job has failed: ${status.message}`);
-      if (status.problem !== problemBefore && !this.#isOver) onProblem(`${status.problem}\nit is attempted again`);
+      if (status.problem !== problemBefore && !this.#isOver) onProblem(`${status.problem}\nthe task will be retried`);
       problemBefore = status.problem;
       if (this.coordinators === null) silent.check(answer);
       if (fatalError !== null) throw new JobError(`The job cannot be done: ${fatalError}`);

@@ -1,5 +1,5 @@
 /**
- * The processes of a local job: coordinators, which are restarted when they exit, and workers, which are replaced.
+ * The processes of a local job. A coordinator that exits is restarted, and a worker that dies is replaced by a new one.
  *
  * @module
  */
@@ -118,7 +118,7 @@ const maxLossesInARow = 20;
 interface LocalWorkersOptions {
   /** Number of workers. */
   readonly count: number;
-  /** Settings of all workers, without their names. */
+  /** The settings that all workers share. Each worker gets its own name. */
   readonly settings: Omit<WorkerSettings, "worker">;
   /** The workers' permissions. */
   readonly access: WorkerAccess;
@@ -128,7 +128,7 @@ interface LocalWorkersOptions {
   readonly logFile: string;
   /** Called with each line that the job's code writes. */
   readonly onOutput: (line: string) => void;
-  /** Called when a worker is lost, with the reason. */
+  /** Called with the worker's name and the reason when a worker is lost. */
   readonly onLost: (worker: string, how: string) => void;
 }
 
@@ -184,7 +184,7 @@ export class LocalWorkers implements AsyncDisposable {
       if (code === 0) return this.#done.resolve();
       if (++this.#losses >= maxLossesInARow) {
         return this.#fatalError.resolve(
-          `${maxLossesInARow} workers in a row were lost, the last one with:\n${child.lastLines}`,
+          `${maxLossesInARow} workers in a row were lost; the last worker's error output was:\n${child.lastLines}`,
         );
       }
       onLost(own.worker, describeExit(code));

@@ -77,7 +77,7 @@ const semiSpaceMebibytes = 16;
  */
 export function heapMebibytesFor({ largestTextBytes, bufferBytes }: WorkerLoad): number {
   // A string with characters beyond Latin-1 takes two bytes per character, and `map` may allocate as much again. The
-  // buffer size is an estimate, and including garbage the buffer takes twice that much.
+  // buffer size is only an estimate. Including garbage, the buffer takes twice that size.
   const loadMebibytes = (4 * largestTextBytes + 2 * bufferBytes) / 1024 / 1024;
   return idleHeapMebibytes + Math.ceil(loadMebibytes);
 }
@@ -119,7 +119,7 @@ function listed(paths: readonly string[]): string {
   const path = paths.find((path) => path.includes(","));
   if (path === undefined) return [...new Set(paths)].join(",");
   throw new JobError(
-    `Cannot give a process access to ${path}: there is a comma in its name, which separates paths in Deno's permissions; ` +
+    `Cannot give a process access to ${path}: there is a comma in its name, and Deno's permission flags use commas to separate paths; ` +
       "rename it, or use another directory",
   );
 }

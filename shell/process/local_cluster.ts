@@ -31,9 +31,9 @@ let searched = Math.floor(Math.random() * searchedPorts);
  * Returns `count` free loopback ports, counting up from `firstPort`. If a port is in use, another free port is chosen
  * instead.
  *
- * Child processes bind the ports some time after they are found. The search therefore stays below the ephemeral range
- * (32768 and up on Linux), where an outgoing connection may take a free port at any moment. Each process and each
- * worker starts at a random port, so that concurrent searches do not collide.
+ * Child processes bind the ports some time after the search has found them. The search therefore stays below the
+ * ephemeral range (32768 and up on Linux), where an outgoing connection may take a free port at any moment. Each
+ * process and each Web Worker starts its search at a random port, so that concurrent searches do not collide.
  */
 export function choosePorts(firstPort: number, count: number): number[] {
   const held: Deno.Listener[] = [];
@@ -56,7 +56,7 @@ function listenAnywhere(): Deno.TcpListener {
     if (listener !== null) return listener;
   }
   throw new Error(
-    `Cannot find a free port from ${firstSearchedPort} on: close programs that use these ports, or specify a port`,
+    `Cannot find a free port at or above ${firstSearchedPort}: close programs that use these ports, or specify a port`,
   );
 }
 
@@ -72,7 +72,7 @@ export function tryListen(port: number): Deno.TcpListener | null {
   }
 }
 
-/** Number of nodes. Three is the smallest cluster that survives the loss of one node. */
+/** Number of nodes. A cluster needs at least three nodes to survive the loss of one. */
 const nodeCount = 3;
 /**
  * Offset from a node's port to the port of its status page. For example, a node on port 7001 serves its page on port

@@ -62,7 +62,7 @@ const logFormats = ["text", "json"] as const;
 
 /** The options of every command that runs a server in the foreground. */
 export const serverOptionRows: readonly Option[] = [
-  ["--http <address:string>", "HOST:PORT for a page that shows the cluster, /livez, /readyz and /metrics"],
+  ["--http <address:string>", "HOST:PORT that serves the status page, /livez, /readyz and /metrics"],
   ["--max-connections <count:string>", "Maximum number of open client connections; 4096 by default"],
   ["--log-format <format:string:log-format>", "Format of the log: text, or json for one object per line"],
   ["--log-level <level:string:log-level>", "Lowest level that the log shows: info, warn or error"],
@@ -106,7 +106,7 @@ function readSchedule(flags: Flags): BackupSchedule | undefined {
   const keep = readCount("--backup-keep", flags.text("backupKeep"));
   if (flags.has("backups")) return { directory: flags.directory("backups"), everyMs, keep };
   if (everyMs === undefined && keep === undefined) return undefined;
-  throw new UsageError("Cannot save backups: --backups is missing; add it, with the directory for them");
+  throw new UsageError("Cannot save backups: --backups is missing; add --backups DIRECTORY");
 }
 
 function readCount(flag: string, text: string | null): number | undefined {
@@ -137,8 +137,8 @@ function readContacts(peers: string | null, join: string | null): Pick<NodeSetti
   if (peers !== null) return { peers: readPeers(peers) };
   if (join !== null) return { join: readServers(join, "--join") };
   throw new UsageError(
-    "Cannot start a node without --peers or --join: for a new cluster name all its nodes, --peers n1=HOST:PORT,n2=…; " +
-      "for a running one name some of them, --join HOST:PORT,…",
+    "Cannot start a node without --peers or --join: for a new cluster, list all its nodes with --peers n1=HOST:PORT,n2=…; " +
+      "for a running cluster, list some of its nodes with --join HOST:PORT,…",
   );
 }
 
@@ -191,7 +191,7 @@ export function toArguments(settings: NodeSettings): string[] {
 export function fromArguments(args: readonly string[]): NodeSettings {
   const flags = new Flags(readFlags(args));
   if (["id", "listen", "data"].some((name) => flags.text(name) === null)) {
-    throw new UsageError("Cannot start a node: --id, --listen and --data are needed, and --peers or --join");
+    throw new UsageError("Cannot start a node: --id, --listen and --data are needed, as well as --peers or --join");
   }
   const [group, controllers] = [flags.text("group"), flags.text("controllers")];
   return {
@@ -259,10 +259,10 @@ export function nodeCommandLine(settings: NodeSettings): string[] {
  * Flags for `deno run`.
  *
  * By the time a value is overwritten, it is in V8's old generation, so only a major collection frees it. By default, V8
- * collects when the heap has grown to three or four times its size after the last collection. With that default, a node
- * that overwrote a million keys of 100 bytes used 1.25 GiB of memory for 0.45 GiB of data. These flags limit the growth
- * to 50%. They also set an initial heap size of 192 MiB, so that V8 does not collect constantly while the state is
- * small. With the flags, the same node used 0.7 GiB at the same speed.
+ * collects when the heap has grown to three or four times the size that it had after the last collection. With that
+ * default, a node that overwrote a million keys of 100 bytes used 1.25 GiB of memory for 0.45 GiB of data. These flags
+ * limit the growth to 50%. They also set an initial heap size of 192 MiB, so that V8 does not collect constantly while
+ * the state is small. With the flags, the same node used 0.7 GiB at the same speed.
  *
  * By default, V8 fully optimizes a function only after 3,000 calls, so a node that served one put at a time was still
  * slow after 20 s. A threshold of 300 calls reduces the latency of such puts by 20%, and the nodes' CPU time by 25%.
@@ -270,8 +270,8 @@ export function nodeCommandLine(settings: NodeSettings): string[] {
  * Programs that embed a node must pass the flags themselves.
  *
  * The code cache is disabled, because V8 uses cached code only if it was compiled with the same flags. The shell runs
- * with different flags, so the shell and its nodes would overwrite each other's cached code at every start. That would
- * cost more than the cache saves.
+ * with different flags than its nodes, so they would overwrite each other's cached code at every start. That would cost
+ * more than the cache saves.
  */
 export const nodeFlags: readonly string[] = [
   "--v8-flags=--heap-growing-percent=50,--initial-heap-size=192,--invocation-count-for-turbofan=300",
@@ -282,9 +282,9 @@ export const nodeFlags: readonly string[] = [
 const loopbackHosts = ["127.0.0.1", "localhost", "[::1]"];
 
 /**
- * Returns the network permission of a local node. It allows every port on loopback and on the hosts in the node's
- * settings, because members may join later on other ports. Other hosts are not needed, because nodes on other machines
- * could not reach this node anyway.
+ * Returns the network permission of a local node. The permission covers loopback and the hosts in the node's settings.
+ * It allows every port on those hosts, because members may join later on other ports. Other hosts are not needed,
+ * because nodes on other machines could not reach this node anyway.
  */
 export function netPermission({ listen, peers = {}, join = [], shards }: NodeSettings): string {
   const addresses = [listen, ...Object.values(peers), ...join, ...shards?.controllers ?? []];

@@ -7,9 +7,9 @@
  * signals to that group. Background processes count as part of the program, so the program counts as running until the
  * whole group has exited.
  *
- * **With a terminal**, the program stays in this process's group. Otherwise it could not read the terminal, and Ctrl-C
- * would not reach a calling script. Ctrl-C reaches the program directly; other signals are forwarded to it and its
- * descendants.
+ * **With a terminal**, the program stays in this process's group. Otherwise the program could not read the terminal,
+ * and Ctrl-C would not reach a calling script. Ctrl-C reaches the program directly; other signals are forwarded to the
+ * program and its descendants.
  *
  * **If this process dies** or is suspended, it cannot terminate anything. A guard therefore runs alongside it. The
  * guard is a small shell script in a separate session. It receives a deadline, and kills the program unless the
@@ -27,7 +27,7 @@ export interface RunOptions {
   readonly env: Readonly<Record<string, string>>;
   /** Whether the program may read standard input. */
   readonly stdinIsFree: boolean;
-  /** The program gets SIGTERM when one of these is aborted. */
+  /** The program gets SIGTERM when one of these abort signals fires. */
   readonly signals: readonly AbortSignal[];
   /** Limits how long the program may run; no limit by default. */
   readonly lease?: Lease;
@@ -182,7 +182,7 @@ interface GuardParts {
   readonly orders: WritableStreamDefaultWriter<Uint8Array>;
 }
 
-/** Starts a program and signals it and its descendants, even after this process has died. */
+/** Starts a program, and sends signals to the program and its descendants, even after this process has died. */
 class Guard {
   readonly #hasGroup: boolean;
   /**
@@ -351,7 +351,7 @@ const noticeDelayMs = 1_000;
  */
 const reapTimeoutMs = 3_000;
 
-/** Resolves when the process group is empty. Calls `onWaiting` if a process keeps running. */
+/** Resolves when the process group is empty. Calls `onWaiting` once if a process is still running after {@link noticeDelayMs}. */
 async function untilGroupEnds(group: number, onWaiting: () => void): Promise<void> {
   for (let [ranMs, endedMs] = [0, 0]; endedMs < reapTimeoutMs;) {
     const left = stateOf(group);

@@ -27,8 +27,8 @@ export function serverOptions(
 }
 
 /**
- * Grace period, in milliseconds, for a node that is stopped during startup. It lets the node finish starting, so that a
- * startup failure can still be reported.
+ * Grace period, in milliseconds, for a node that is stopped during startup. The node may finish starting in this time,
+ * so that a startup failure can still be reported.
  */
 const startTimeoutMs = 1000;
 
@@ -107,7 +107,7 @@ function waitMs(durationMs: number): Promise<void> {
 }
 
 /**
- * The termination signals and their numbers: Ctrl-C, SIGTERM and a closed terminal. The exit code is 128 plus the
- * number.
+ * The termination signals (Ctrl-C, SIGTERM and a closed terminal) and their numbers. The exit code is 128 plus the
+ * signal's number.
  */
 export const terminationSignals = [["SIGINT", 2], ["SIGTERM", 15], ["SIGHUP", 1]] as const;

@@ -80,12 +80,12 @@ function usageHint(words: readonly string[]): string {
   const line = `${words.join(" ")} `;
   const command = promptCommands.findLast(({ name }) => line.startsWith(`${name} `));
   if (command === undefined) return suggestionFor(words[0] ?? "") === "" ? "type help for the list of commands" : "";
-  if (command.run === undefined) return `type help ${command.name} for what can follow`;
+  if (command.run === undefined) return `type help ${command.name} for its subcommands`;
   if (command.name === "get" && words.includes("--prefix")) return "to read by prefix: scan --prefix";
   const usage = usageOf(command);
   const value = words.slice(2).join(" ");
   const quoting = usage.includes("<value>") && words.length > 3 && !words.some((word) => word.startsWith("--"))
-    ? `, with quotes around what contains spaces: ${command.name} ${words[1]} ${
+    ? `; quote a value that contains spaces: ${command.name} ${words[1]} ${
       value.includes('"') ? `'${value}'` : `"${value}"`
     }`
     : "";

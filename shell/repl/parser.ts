@@ -129,8 +129,8 @@ export function revealWords(message: string): string {
 /**
  * Returns the words to pass to the parser.
  *
- * An option with an empty value, as from an unset shell variable, is rejected. Without its value, the option would mean
- * something else, often "all keys".
+ * An option with an empty value, which an unset shell variable can cause, is rejected. Without its value, the option
+ * would mean something else, often "all keys".
  *
  * In commands that operate on keys, arguments that look like options are marked as values. These are the words after a
  * lone `--`, and the words with a single dash that are not short options (`-green`, `-17`). Words with two dashes
@@ -142,7 +142,7 @@ export function markValues({ command, names, rest }: CommandLine): string[] {
   for (let at = 0; at < rest.length; at++) {
     const word = rest[at] ?? "";
     if (word === "--") {
-      // `balsa connect` runs what follows.
+      // `balsa connect` treats the words after `--` as a program to run.
       const areArguments = isOnKeys || names[0] === "connect";
       return [...names, ...marked, ...(areArguments ? rest.slice(at + 1).map(hideWord) : rest.slice(at))];
     }

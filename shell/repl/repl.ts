@@ -58,7 +58,7 @@ export function historyFile(environment: (name: string) => string | undefined): 
  */
 export class History {
   readonly #path: string | null;
-  /** Lines of earlier runs, oldest first. */
+  /** The lines from earlier shell sessions, oldest first. */
   readonly lines: readonly string[];
 
   private constructor(path: string | null, lines: readonly string[]) {

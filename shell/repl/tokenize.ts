@@ -6,7 +6,7 @@
  *   every character is literal. Within double quotes, `\"`, `\\`, `\n`, `\r` and `\t` are a quote, a backslash, a line
  *   feed, a carriage return and a tab. Adjacent quoted parts are joined: `'it'"'"'s'`, `'it'\''s'`.
  * - In an unquoted word, backslashes are escapes if every one of them precedes a space, a quote or a backslash.
- *   Otherwise the word is literal: `{"name":"Ada"}`, `C:\temp\new`, `\d+`.
+ *   Otherwise the word is taken literally: `{"name":"Ada"}`, `C:\temp\new`, `\d+`.
  * - JSON may have spaces: `{"name": "Ada Lovelace"}` is one word.
  *
  * An ambiguous word is rejected, with advice on how to quote it.
@@ -120,7 +120,7 @@ function readQuoted(line: string, start: number): Word {
       const rest = line.slice(at).split(/[ \t]/, 1)[0] ?? "";
       const word = line.slice(start, at) + rest;
       throw new Unreadable(
-        `${rest} directly follows a closing quote; put a space between them, or quotes around all of it: ${
+        `${rest} directly follows a closing quote; put a space between them, or quote the whole word: ${
           word.includes("'") ? `"${word.replaceAll('"', '\\"')}"` : `'${word}'`
         }`,
       );
@@ -142,7 +142,7 @@ function unescaped(content: string): string {
   const text = content.replace(/\\(.)/g, (all, character) => escapes[character] ?? all);
   if (!/^[a-z]:\\(?!\\)/i.test(content) || text === content) return text;
   throw new Unreadable(
-    `between double quotes, \\n, \\r and \\t are control characters; write '${content}' for the path`,
+    `between double quotes, \\n, \\r and \\t are control characters; write '${content}' if this is a path`,
   );
 }
 
@@ -176,7 +176,7 @@ function checkQuotes(line: string, written: string, end: number): void {
     const isOdd = written.replaceAll(`\\${quote}`, "").split(quote).length % 2 === 0;
     if (!isOdd || !line.slice(end).includes(quote)) continue;
     throw new Unreadable(
-      `the quote within ${written} does not join words; put quotes around the whole value`,
+      `the quote within ${written} does not join words because it is not at the start of a word; put quotes around the whole value`,
     );
   }
 }

@@ -132,7 +132,8 @@ async function runLeader(port: number, path: string, followerPorts: readonly num
   for await (const connection of Deno.listen({ hostname: "127.0.0.1", port })) {
     const sender = new Sender(connection);
     void readFrames(connection, requestBytes, (batch) => {
-      // Remember the client only on its first request, because some connections only probe whether the port is open.
+      // A connection counts as the client only once it sends a request, because some connections only probe whether the
+      // port is open.
       client = sender;
       const view = new DataView(batch.buffer);
       for (let offset = 0; offset < batch.length; offset += requestBytes) {

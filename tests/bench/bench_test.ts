@@ -94,7 +94,7 @@ async function interrupt(signal: Deno.Signal, args: readonly string[]): Promise<
   return left;
 }
 
-// The tests list processes in a way that only works on Linux.
+// The following tests list processes in a way that works only on Linux.
 const ignore = Deno.build.os !== "linux";
 
 Deno.test({

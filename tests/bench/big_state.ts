@@ -4,7 +4,7 @@
  * - the longest event loop pause while a snapshot is written and writes continue: 50 ms;
  * - the time from process start to the first linearizable read after a restart: 5 s;
  * - peak resident memory: 1 GiB;
- * - the size of the data directory while keys are overwritten continuously: three snapshots and 256 MiB of log
+ * - the size of the data directory while keys are overwritten continuously: three snapshots plus 256 MiB of log
  *   (`raft/node/snapshots.ts` guarantees a tighter bound on the log: 1.5 times the log limit, plus two segments).
  *
  * It also prints the throughput of those overwrites and their maximum latency.
@@ -257,10 +257,18 @@ async function measure(keys: number, valueBytes: number, seconds: number): Promi
       ["maximum latency of an overwrite", `${Math.round(of("longestCallMs"))} ms`, true],
       ["snapshot", `${mebibytes(of("snapshotBytes"))} in ${Math.round(of("snapshotMs"))} ms`, true],
       ["longest pause without a snapshot", `${of("quietPauseMs").toFixed(1)} ms`, true],
-      [`longest pause during a snapshot (${maxPauseMs} ms)`, `${pause.toFixed(1)} ms`, pause <= maxPauseMs],
-      [`restart to first linearizable read (${maxRestartMs} ms)`, `${Math.round(readyMs)} ms`, readyMs <= maxRestartMs],
-      [`peak resident memory (${mebibytes(maxResidentBytes)})`, mebibytes(resident), resident <= maxResidentBytes],
-      [`peak size of the data directory (${mebibytes(bound)})`, mebibytes(directory), directory <= bound],
+      [`longest pause during a snapshot (limit ${maxPauseMs} ms)`, `${pause.toFixed(1)} ms`, pause <= maxPauseMs],
+      [
+        `restart to first linearizable read (limit ${maxRestartMs} ms)`,
+        `${Math.round(readyMs)} ms`,
+        readyMs <= maxRestartMs,
+      ],
+      [
+        `peak resident memory (limit ${mebibytes(maxResidentBytes)})`,
+        mebibytes(resident),
+        resident <= maxResidentBytes,
+      ],
+      [`peak size of the data directory (limit ${mebibytes(bound)})`, mebibytes(directory), directory <= bound],
     ];
     for (const [what, found, isWithinLimit] of rows) {
       console.log(`${what.padEnd(56)} ${found}${isWithinLimit ? "" : "  EXCEEDED"}`);

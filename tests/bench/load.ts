@@ -34,7 +34,7 @@ export class LoadedCluster implements AsyncDisposable {
     return (done) => void this.clerk.put(`key${serial++ % keys}`, text).then(done, fail);
   }
 
-  /** Returns an operation that gets `keys` keys in round-robin order. */
+  /** Returns an operation that reads `keys` keys in round-robin order. */
   gets(keys: number): Operation {
     let serial = 0;
     return (done) => void this.clerk.get(`key${serial++ % keys}`).then(done, fail);
@@ -46,8 +46,8 @@ export class LoadedCluster implements AsyncDisposable {
   }
 
   /**
-   * Returns the user and system time that the nodes and this process have used, in milliseconds. Returns NaN except on
-   * Linux.
+   * Returns the user and system time that the nodes and this process have used, in milliseconds. Returns NaN on systems
+   * other than Linux.
    */
   cpuMs(): number {
     return cpuMsOf([...this.pids, Deno.pid]);
@@ -116,7 +116,7 @@ export function runCount(concurrency: number, count: number, operation: Operatio
 
 /** The result of {@link measureCost}. */
 export interface Cost extends Measurement {
-  /** CPU time per call in microseconds. This is NaN except on Linux. */
+  /** CPU time per call in microseconds. This is NaN on systems other than Linux. */
   readonly cpuMicroseconds: number;
 }
 
@@ -136,7 +136,10 @@ export async function measureCost(
   return { ...measurement, cpuMicroseconds: 1000 * (cpuMsOf(pids) - beforeMs) / calls };
 }
 
-/** Returns the user and system time that the processes have used, in milliseconds. Returns NaN except on Linux. */
+/**
+ * Returns the user and system time that the processes have used, in milliseconds. Returns NaN on systems other than
+ * Linux.
+ */
 export function cpuMsOf(pids: readonly number[]): number {
   return pids.reduce((sum, pid) => sum + cpuMsOfOne(pid), 0);
 }
@@ -152,7 +155,7 @@ function cpuMsOfOne(pid: number): number {
   }
 }
 
-/** Returns the resident memory of a process in bytes. Returns NaN except on Linux. */
+/** Returns the resident memory of a process in bytes. Returns NaN on systems other than Linux. */
 export function residentBytes(pid: number): number {
   try {
     const line = /VmRSS:\s+(\d+) kB/.exec(Deno.readTextFileSync(`/proc/${pid}/status`));

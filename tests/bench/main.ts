@@ -42,8 +42,8 @@ const sections: Readonly<Record<string, (sizes: Sizes) => Promise<Findings>>> = 
 const parts = Object.keys(sections).join(", ");
 
 /**
- * Creates a temporary directory for everything the benchmark stores. A helper process removes it when this process
- * exits, even after a signal or an error.
+ * Creates a temporary directory for everything the benchmark stores. A helper process removes the directory when this
+ * process exits, even after a signal or an error.
  */
 async function useTempDirectory(): Promise<void> {
   const directory = await Deno.makeTempDir({ prefix: "balsa-bench-" });

@@ -139,7 +139,11 @@ async function average(processes: Processes, seconds: number, operation: Operati
   const total = (durations: readonly number[]): number => durations.reduce((sum, us) => sum + us, 0);
   const sorted = found.sort((one, other) => total(one) - total(other));
   const middle = sorted.slice(Math.floor(sorted.length / 4), Math.ceil(3 * sorted.length / 4));
-  if (middle.length < 100) throw new Error(`Cannot average ${middle.length} calls of ${starts.length}: 100 are needed`);
+  if (middle.length < 100) {
+    throw new Error(
+      `Cannot compute the averages: only ${middle.length} of ${starts.length} calls are usable, and 100 are needed`,
+    );
+  }
   return hops.map((_, at) => middle.reduce((sum, durations) => sum + (durations[at] ?? 0), 0) / middle.length);
 }
 

@@ -1,6 +1,7 @@
 /**
- * Benchmarks ReplicatedMap: `deno run --v8-flags=--expose-gc replicated_map.ts ENTRIES` (default: a million) prints how
- * long commands take, and the longest time that a snapshot and a restore block the event loop.
+ * Benchmarks ReplicatedMap: `deno run --v8-flags=--expose-gc replicated_map.ts ENTRIES`. ENTRIES defaults to a million.
+ * The program prints how long commands take, and the longest time for which a snapshot or a restore blocks the event
+ * loop.
  *
  * @module
  */
@@ -38,9 +39,9 @@ const fill = timed(() => {
     });
   }
 });
-print("set, 1000 in a command", fill.ms / entries, "µs");
+print("set, with 1000 sets per command", fill.ms / entries, "µs");
 console.log(
-  `memory of an entry                          ${((reachableBytes() - emptyBytes) / entries).toFixed(0)} bytes`,
+  `memory per entry                            ${((reachableBytes() - emptyBytes) / entries).toFixed(0)} bytes`,
 );
 
 const transfer = (from: number, to: number, fails: boolean): void =>

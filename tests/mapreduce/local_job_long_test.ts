@@ -110,7 +110,7 @@ Deno.test("mapreduce: a job that cannot run is refused before any process starts
     assertStringIncludes((await assertRejects(start, JobError)).message, expected);
   };
   await refused("no file matches", { inputs: [`${directory.path}/nothing/*`] });
-  await refused(`matches no file, only ${directory.path}/books; for the files in`, {
+  await refused(`matches no file, only ${directory.path}/books; to select the files in a directory`, {
     inputs: [`${directory.path}/books`],
   });
   await Deno.writeTextFile(`${directory.path}/huge`, "");

@@ -129,7 +129,7 @@ Deno.test({
     assertEquals([ended.code, ended.stdout], [1, ""]);
     assertStringIncludes(
       ended.stderr,
-      `if it is a mount point, give --output a directory in it, such as ${directory.output}/out`,
+      `if the output directory is a mount point, give --output a directory in it, such as ${directory.output}/out`,
     );
     assertEquals([...Deno.readDirSync(directory.path)].map(({ name }) => name).sort(), ["books", "job.ts", "out"]);
   },
@@ -174,7 +174,7 @@ Deno.test("mistakes: a run reports when its job has no workers", async () => {
     stdout: "null",
     stderr: "piped",
   }).spawn();
-  const expected = "the job is waiting for workers: none has asked for work";
+  const expected = "the job is waiting for workers: no worker has asked for work";
   let stderr = "";
   // Stop reading at the expected line, because the run would wait forever.
   for await (const line of eachLine(run.stderr)) {

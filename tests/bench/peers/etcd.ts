@@ -77,7 +77,10 @@ export class EtcdCluster implements AsyncDisposable {
     return (done) => void this.#call("KV/Put", [field(1, `key${serial++ % keys}`), encodedValue]).then(done, fail);
   }
 
-  /** Returns an operation that gets `keys` keys in round-robin order. The gets are linearizable, etcd's default. */
+  /**
+   * Returns an operation that reads `keys` keys in round-robin order. The reads are linearizable, which is etcd's
+   * default.
+   */
   gets(keys: number): Operation {
     let serial = 0;
     return (done) => {

@@ -62,7 +62,9 @@ export class PeerProcesses implements AsyncDisposable {
   }
 }
 
-/** Runs a program to completion and returns its stdout. If it fails, throws an error with its stderr. */
+/**
+ * Runs a program to completion and returns its stdout. If the program fails, throws an error that contains its stderr.
+ */
 export async function outputOf(
   program: string,
   args: readonly string[],

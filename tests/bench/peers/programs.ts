@@ -25,7 +25,7 @@ import { outputOf, PeerProcesses } from "./processes.ts";
 /** How long a library's cluster may take to elect its leader, in milliseconds. */
 const startTimeoutMs = 20_000;
 
-/** The result for one number of calls in flight. */
+/** The result for one concurrency level, that is, for one number of calls in flight. */
 export type Point = Pick<Measurement, "concurrency" | "perSecond" | "p50Ms">;
 
 /** Compiles `canonical.c`. */

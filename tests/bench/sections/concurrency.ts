@@ -52,7 +52,7 @@ export async function concurrency({ seconds }: Sizes): Promise<Findings> {
     tables: [{
       title: "Calls in flight",
       note: "three nodes, 100-byte values; the bare append replicates frames of 128 bytes",
-      columns: ["workload", "in flight", "ops/s", "p50 ms", "p99 ms", "max ms", "p99/p50", "of bare append"],
+      columns: ["workload", "in flight", "ops/s", "p50 ms", "p99 ms", "max ms", "p99/p50", "ratio to bare append"],
       rows,
     }],
     charts: [

@@ -102,7 +102,7 @@ export async function distance({ trials }: Sizes): Promise<Findings> {
     tables: [{
       title: "Distant nodes and slow links",
       note: "three servers with the default settings; the client connects directly to all of them",
-      columns: ["round trip ms", "Mbit/s", "first put s", "put ms", "1 MB s", "elections", "leader lost s"],
+      columns: ["round trip ms", "Mbit/s", "first put s", "put ms", "1 MB put s", "elections", "failover s"],
       rows,
     }],
     charts: [],

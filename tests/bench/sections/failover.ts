@@ -1,5 +1,6 @@
 /**
- * Measures how long writes are unavailable when the leader is lost, as the longest gap between acknowledged puts.
+ * Measures how long writes are unavailable when the leader is lost. The measure is the longest gap between acknowledged
+ * puts.
  *
  * @module
  */
@@ -85,7 +86,10 @@ async function settledLeader({ nodes }: BenchCluster): Promise<string> {
   return leader;
 }
 
-/** Sends puts continuously, to the leader at first. Returns the longest time without a reply, in milliseconds. */
+/**
+ * Sends puts continuously, starting with the leader as their target. Returns the longest time without a reply, in
+ * milliseconds.
+ */
 async function longestGapMs({ nodes }: BenchCluster, leader: string, fault: () => void): Promise<number> {
   const first = nodes.peers[leader] ?? "";
   await using clerk = new Clerk([first, ...nodes.addresses.filter((address) => address !== first)], {
@@ -160,7 +164,8 @@ export async function failover({ trials }: Sizes): Promise<Findings> {
   return {
     tables: [{
       title: "The leader is lost",
-      note: `the longest time without an acknowledged put, ${inFlight} in flight; an election timeout is 300 ms`,
+      note:
+        `the longest time without an acknowledged put, with ${inFlight} puts in flight; an election timeout is 300 ms`,
       columns: ["the leader is", "trials", "median ms", "worst ms"],
       rows,
     }],

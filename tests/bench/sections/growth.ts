@@ -26,7 +26,7 @@ export async function logLength({ puts }: Sizes): Promise<Findings> {
   return {
     tables: [{
       title: "Length of the log",
-      note: "256 in flight, 1,000 keys; an entry holds up to 256 puts; CPU of all processes",
+      note: "256 in flight, 1,000 keys; an entry holds up to 256 puts; CPU time covers all processes",
       columns: ["puts so far", "entries so far", "puts/s", "CPU us/put"],
       rows,
     }],
@@ -74,7 +74,7 @@ async function keyMemory(keys: number): Promise<Table> {
     rows.push([keys, valueBytes, bytes, overheadBytes]);
   }
   return {
-    title: "Memory of a key",
+    title: "Memory per key",
     note: "reachable memory of the store alone",
     columns: ["keys", "value bytes", "total bytes/key", "overhead bytes/key"],
     rows,
@@ -99,7 +99,7 @@ export async function clerkCount({ clerks: maxClerks, seconds }: Sizes): Promise
     tables: [{
       title: "Clerks",
       note:
-        `${maxClerks} puts in flight, all Clerks in one process; a connection costs a system call in each direction`,
+        `${maxClerks} puts in flight, all Clerks in one process; each connection needs its own system calls to send and receive`,
       columns: ["Clerks", "puts/s", "p50 ms", "p99 ms"],
       rows,
     }],
@@ -161,7 +161,7 @@ export async function memberCount({ members, seconds }: Sizes): Promise<Findings
     tables: [{
       title: "Members",
       note: "256 in flight, all members on this machine",
-      columns: ["members", "puts/s", "p50 ms", "p99 ms", "of the first"],
+      columns: ["members", "puts/s", "p50 ms", "p99 ms", "ratio to first row"],
       rows,
     }],
     charts: [{ title: "Members", xLabel: "members", yLabel: "puts/s", lines: [{ name: "put", points }] }],

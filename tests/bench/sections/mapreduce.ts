@@ -1,7 +1,7 @@
 /**
- * Measures MapReduce. It compares the speed of the sample word count with a plain script that uses the same number of
- * threads. It also measures a worker's peak memory, including during a reduce task whose input is several times larger
- * than that memory.
+ * Measures MapReduce. It compares the speed of the sample word count with that of a plain script that uses the same
+ * number of threads. It also measures a worker's peak memory, including during a reduce task whose input is several
+ * times larger than that memory.
  *
  * @module
  */
@@ -88,18 +88,18 @@ export async function mapReduce({ textMebibytes }: Sizes): Promise<Findings> {
   }
   const [plain, distributed] = [median(plainTimes), median(distributedTimes)];
   const largeReduce = await runLargeReduce(textMebibytes);
-  const limit = `${workerMemoryLimitBytes / mebibyte} at most`;
+  const limit = `at most ${workerMemoryLimitBytes / mebibyte}`;
   return {
     tables: [{
       title: `MapReduce, ${workers} workers: word count and a large reduce task`,
       note:
-        "plain: a script with a thread for each worker and a Map in each; the large reduce task reads values of 1 KiB",
+        "plain: a script with one thread per worker and one Map per thread; the large reduce task reads values of 1 KiB",
       columns: ["metric", "value", "bound"],
       rows: [
         ["text, MiB", textMebibytes, ""],
         ["word count plain, s", plain, ""],
         ["word count distributed, s", distributed, ""],
-        ["speed relative to plain", plain / distributed, "0.8 at least"],
+        ["speed relative to plain", plain / distributed, "at least 0.8"],
         ["a worker's memory in word count, MiB", memory.bytes / mebibyte, limit],
         ["a worker's memory in the large reduce, MiB", largeReduce.workerBytes / mebibyte, limit],
         ["the large reduce task's input, MiB", largeReduce.reduceBytes / mebibyte, ""],

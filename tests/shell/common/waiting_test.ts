@@ -72,7 +72,7 @@ Deno.test("on a terminal, each notice replaces the previous one, and the last on
   notice.show({ kind: "election", text: "Waiting for a leader" }, 1000);
   notice.clear();
   notice.clear();
-  assertEquals(output.controls, ["\r\x1b[K1 s, Ctrl-C gives up: Waiting for a leader", "\r\x1b[K"]);
+  assertEquals(output.controls, ["\r\x1b[K1 s (Ctrl-C cancels): Waiting for a leader", "\r\x1b[K"]);
 });
 
 Deno.test("a notice is truncated to the terminal's width, so that it can be replaced", () => {

@@ -200,13 +200,13 @@ Deno.test("completion offers commands, recently used keys and settings", () => {
 });
 
 const foreignCommands: readonly (readonly [line: string, message: string])[] = [
-  ["set color red", 'here it is "put"'],
-  ["KEYS users:*", 'here it is "scan", as in: scan --prefix users:'],
-  ["delete color", 'here it is "del"'],
-  ["rm color", 'here it is "del"'],
+  ["set color red", `Balsa's equivalent is "put"`],
+  ["KEYS users:*", `Balsa's equivalent is "scan", as in: scan --prefix users:`],
+  ["delete color", `Balsa's equivalent is "del"`],
+  ["rm color", `Balsa's equivalent is "del"`],
   ["hset user name Ada", "store JSON, or use a separate key for each part"],
   ["expire color 60", "lease grant 60s"],
-  ["endpoint status", 'here it is "status"'],
+  ["endpoint status", `Balsa's equivalent is "status"`],
   ["get --prefix users", "scan --prefix"],
   ["snapshot save x", "leave with exit, and type balsa snapshot"],
   ["scna", 'did you mean "scan"?'],

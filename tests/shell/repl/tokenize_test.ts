@@ -61,7 +61,7 @@ const unreadable: readonly (readonly [line: string, message: string])[] = [
   ["put don't won't", "does not join words"],
   ["put p \\\\server\\share", "write '\\\\server\\share' if all of them belong to the word"],
   ["put p C:\\my\\ files", "only some of the backslashes"],
-  ['put p "C:\\temp\\new"', "write 'C:\\temp\\new' for the path"],
+  ['put p "C:\\temp\\new"', "write 'C:\\temp\\new' if this is a path"],
 ];
 
 for (const [line, message] of unreadable) {
