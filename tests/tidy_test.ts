@@ -38,8 +38,8 @@ const replicatedMachine = [
 ];
 
 /**
- * The allowed imports. The most specific row applies to a file. A folder may always import from itself. A leading `!`
- * excludes an entry.
+ * The allowed imports. For each file, the most specific row applies. A folder may always import from itself. A leading
+ * `!` excludes an entry.
  */
 const mayImport: ImportRules = {
   "mod.ts": ["raft/mod.ts", "kv/mod.ts"],
@@ -79,7 +79,7 @@ const mayImport: ImportRules = {
     "raft/storage/storage.ts",
     "raft/wire/transport.ts",
   ],
-  // Membership: discovery, bootstrap and configuration changes. It decides when the node's driver starts.
+  // Membership: discovery, bootstrap and configuration changes. This layer decides when the node's driver starts.
   "raft/members/": [
     "raft/core/",
     "raft/encoding/",
@@ -192,7 +192,8 @@ const mayImport: ImportRules = {
 };
 
 /**
- * Allowed package imports. Files that are not listed may import no package, so that they can be imported from a URL.
+ * Allowed package imports. Files that are not listed must not import any package, so that users can import those files
+ * from a URL.
  */
 const mayImportPackages: ImportRules = {
   "raft/": ["node:"],
@@ -404,6 +405,6 @@ Deno.test("tidy: banned names are found in code, but not in comments or strings"
   ];
   assertEquals(bannedNames([fixture("raft/core/a.ts", ...fine)], banned), []);
   assertEquals(bannedNames([fixture("kv/a.ts", "", "import without_jsr;")], banned), [
-    'kv/a.ts:2: Cannot use this in kv/: found "without_jsr".',
+    'kv/a.ts:2: Cannot use a banned name in kv/: found "without_jsr".',
   ]);
 });

@@ -1,5 +1,6 @@
 /**
- * Tests normally run without the type checker. This test type checks the test files that make assertions about types.
+ * Tests normally run without the type checker. This test runs the type checker on the test files that make assertions
+ * about types.
  */
 import { assertEquals } from "@std/assert";
 import { configFlags } from "./support/deno_config.ts";

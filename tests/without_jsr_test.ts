@@ -1,7 +1,7 @@
 /**
  * Tests that the stand-in for `@cliffy/command` behaves like the real package in the features that Balsa uses. These
- * tests pass with both. The last tests check that `without_jsr/config.ts` selects the stand-ins only when they are
- * needed.
+ * tests pass with both the stand-in and the real package. The last tests check that `without_jsr/config.ts` selects the
+ * stand-ins only when they are needed.
  */
 import { Command, ValidationError } from "@cliffy/command";
 import { CompletionsCommand } from "@cliffy/command/completions";
@@ -18,12 +18,11 @@ import { beforeEach, describe, it } from "@std/testing/bdd";
 import { stripVTControlCharacters } from "node:util";
 
 /**
- * The recorded calls of {@link program}'s actions, in order. Each has the command's name, its options and its
- * arguments.
+ * The recorded calls of {@link program}'s actions, in order. Each call has the command's name, options and arguments.
  */
 type Calls = unknown[][];
 
-/** Builds a command tree in the same way as the shell, from strings that do not have literal types. */
+/** Builds a command tree in the same way as the shell does, from strings that do not have literal types. */
 function program(calls: Calls): Command {
   const leaf = (name: string, description: string, definitions?: string): Command => {
     const command = new Command().description(description);
@@ -261,7 +260,7 @@ const situations: [name: string, answer: (request: Request) => Response | Promis
 ];
 
 for (const [name, answer, printed] of situations) {
-  Deno.test(`config.ts: if JSR ${name}, it prints ${printed || "nothing"}`, async () => {
+  Deno.test(`config.ts: prints ${printed || "nothing"} if JSR ${name}`, async () => {
     const cacheDir = await Deno.makeTempDir();
     const stop = new AbortController();
     const server = Deno.serve({ hostname: "127.0.0.1", port: 0, signal: stop.signal, onListen() {} }, answer);
@@ -274,7 +273,7 @@ for (const [name, answer, printed] of situations) {
   });
 }
 
-Deno.test("config.ts: if JSR is unreachable but its packages are cached, it prints nothing", async () => {
+Deno.test("config.ts: prints nothing if JSR is unreachable but the packages are cached", async () => {
   const cacheDir = await Deno.makeTempDir();
   const server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, registryResponse);
   const registry = `http://127.0.0.1:${server.addr.port}`;

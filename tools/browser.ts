@@ -1,6 +1,6 @@
 /**
  * Browser stand-ins for the parts of Node's modules that Balsa uses. A page has no files, sockets or processes, so
- * those functions throw when they are called.
+ * the functions that need them throw when they are called.
  *
  * @module
  */
@@ -29,7 +29,7 @@ const page: {
   pid: 1,
   platform: "browser",
   versions: {},
-  // A page cannot measure these, but every node reads them for its metrics.
+  // A page cannot measure CPU or memory usage, but every node reads both for its metrics.
   cpuUsage: () => ({ user: 0, system: 0 }),
   memoryUsage: () => ({ rss: 0 }),
 };

@@ -1,7 +1,7 @@
 /**
  * `deno task npm [FILE.tgz]`: builds the tarball for `npm install` on Node and Bun. It contains one JavaScript module
- * for each export in `package.json`, targeting Node 22, and the type declarations. When npm installs from a git
- * repository, it runs this script with a folder as the argument.
+ * for each export in `package.json`, targeting Node 22, and the type declarations. When npm installs Balsa from a git
+ * repository, npm runs this script with a folder as the argument.
  *
  * @module
  */
@@ -31,7 +31,7 @@ async function readEntryPoints(): Promise<Record<string, string>> {
   const own = (await readJson<{ version: string }>("deno.json")).version;
   if (own !== version) {
     throw new Error(
-      `Cannot build the package: deno.json has version ${own}, and package.json ${version}. Set both to the same version`,
+      `Cannot build the package: deno.json has version ${own}, but package.json has ${version}. Set both to the same version`,
     );
   }
   return Object.fromEntries(
@@ -77,7 +77,7 @@ async function buildModules(target: string): Promise<void> {
   await stop();
 }
 
-/** Builds the package as `file`, a tarball. */
+/** Builds the package and writes the tarball to `file`. */
 export async function buildPackage(file: string): Promise<void> {
   const work = await Deno.makeTempDir({ prefix: "balsa-npm-" });
   try {

@@ -64,7 +64,7 @@ async function buildTypes(target: string): Promise<void> {
     const { output } = await bundle.generate({ format: "es", manualChunks: () => "types" });
     for (const file of output) {
       if (file.type !== "chunk") continue;
-      // Deno fetches exactly the path in an import, so it must name the `.d.ts` file.
+      // Deno fetches exactly the path in an import, so each import must name the `.d.ts` file.
       const text = file.code.replace(/(?<=from '\.\/[\w.]+?)(?:\.d)?\.js(?=')/g, ".d.ts");
       await Deno.writeTextFile(`${target}/${file.fileName}`, text);
     }

@@ -195,5 +195,5 @@ if (import.meta.main) {
     Deno.exit(2);
   }
   await buildSite(directory);
-  console.log(`The site is in ${directory}. The playground must be served over HTTP, by any file server`);
+  console.log(`The site is in ${directory}. The playground must be served over HTTP; any file server will do`);
 }

@@ -22,8 +22,8 @@ import type { ClusterStatus } from "../raft/service/status.ts";
 /** Delay between a response and the next request, in milliseconds. */
 const pollIntervalMs = 1_000;
 /**
- * Request timeout, after which the node counts as unreachable. It includes time for the node to wait for the other
- * members.
+ * Request timeout, after which the node counts as unreachable. It is long enough for the node to wait for the other
+ * members' replies.
  */
 const timeoutMs = 5_000;
 /** Maximum number of changes listed. */

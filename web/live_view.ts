@@ -11,8 +11,8 @@ export interface Verdict {
   /** The text of the summary. */
   readonly text: string;
   /**
-   * `good` if all members are running, `warning` if only a majority is running, and `bad` if the cluster is
-   * unavailable.
+   * `good` if all members are running, `warning` if some are down but a majority is running, and `bad` if the cluster
+   * is unavailable.
    */
   readonly kind: "good" | "warning" | "bad";
 }

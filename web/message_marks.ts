@@ -1,8 +1,8 @@
 /// <reference lib="dom" />
 /**
  * Draws messages in flight as marks that move along the links. Each kind of message has its own shape, and replies are
- * drawn as outlines. The user can drag a message. It continues from the point where it is released, or is lost if that
- * point is far from its link.
+ * drawn as outlines. The user can drag a message. The message continues from the point where it is released, or is lost
+ * if that point is far from the message's link.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import type { Point, StageActions } from "./actions.ts";
 import { setAttributes, svg } from "./elements.ts";
 import { countUntil, type Flight, flightsAt, type Tape } from "./tape.ts";
 
-/** Distance between a link and the lane of each direction, in pixels. */
+/** Distance in pixels between a link's line and the lane on which messages travel. Each direction has its own lane. */
 const laneOffset = 5;
 /** Distance from a link, in pixels, beyond which a released message is lost. */
 const lostBeyond = 45;

@@ -32,7 +32,8 @@ const flightShownMs = 450;
 /** Simulated milliseconds per real millisecond while no message is in flight. */
 const idlePace = 0.15;
 /**
- * Maximum real time, in milliseconds, that is counted between two frames. It makes playback pause in a background tab.
+ * Maximum real time, in milliseconds, that is counted between two frames. Because of this limit, playback effectively
+ * pauses while the tab is in the background.
  */
 const longestFrameMs = 50;
 /** Maximum number of notes listed; older notes remain reachable through the timeline. */

@@ -26,8 +26,8 @@ const blank: Omit<NodeFrame, "atMs"> = {
 };
 
 /**
- * Tolerance for election deadlines, in milliseconds. Two deadlines within it count as the same deadline, computed at
- * different ticks.
+ * Tolerance for election deadlines, in milliseconds. Two deadlines that differ by less than this are treated as one
+ * deadline that was computed at two different ticks.
  */
 const timeoutSlackMs = 30;
 

@@ -166,16 +166,16 @@ export interface NewestEntry {
   /** Names of the nodes that have the entry on disk, whether or not they are running. */
   readonly holders: readonly string[];
   /**
-   * Whether the entry can never be lost. This is the case if a node knows that the entry is committed, or if the entry
-   * is on a majority and no log has a later term. If some log has a later term, an uncommitted entry is safe only when
-   * it is on all nodes (Figure 8 of the Raft paper).
+   * Whether the entry is certain not to be lost. This is the case if a node knows that the entry is committed, or if
+   * the entry is on a majority and no log has a later term. If some log has a later term, an uncommitted entry is safe
+   * only when it is on all nodes (Figure 8 of the Raft paper).
    */
   readonly isSafe: boolean;
 }
 
 /**
- * Returns the leader's first uncommitted entry, or its last entry if all are committed. Without a leader, uses the most
- * up-to-date log.
+ * Returns the leader's first uncommitted entry, or its last entry if all are committed. If there is no leader, the most
+ * up-to-date log is used instead of the leader's log.
  */
 export function newestEntry(tape: Tape, ms: number): NewestEntry | null {
   const frames = tape.nodes.flatMap((name) => {

@@ -1,6 +1,7 @@
 /**
- * A cluster of real servers on simulated machines, with the operations that the playground offers: cut power and links,
- * delay and drop messages, write and read. Everything that happens is recorded on its tape.
+ * A cluster of real servers on simulated machines, with the operations that the playground offers: cutting power and
+ * links, delaying and dropping messages, and writing and reading keys. Everything that happens is recorded on the
+ * world's tape.
  *
  * @module
  */

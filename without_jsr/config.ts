@@ -1,5 +1,5 @@
 /**
- * Prints the flag that makes Deno use this folder's stand-ins if JSR cannot be reached. Otherwise, it prints nothing.
+ * Prints the flag that makes Deno use this folder's stand-ins. If JSR can be reached, prints nothing.
  *
  * Usage: `deno run $(deno run -qA without_jsr/config.ts) …`
  *

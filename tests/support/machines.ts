@@ -119,6 +119,6 @@ export class Machines extends ProcessCluster {
       const { members } = JSON.parse(out) as { members: { name: string; role: string; isHeard: boolean }[] };
       found = members.filter(({ role, isHeard }) => role === "voter" && isHeard).map(({ name }) => name).sort();
       return members.length === names.length && found.join() === names.toSorted().join();
-    }, { timeoutMs: 30_000, details: () => `they are ${found.join(", ")}` });
+    }, { timeoutMs: 30_000, details: () => `the reachable voters are ${found.join(", ")}` });
   }
 }

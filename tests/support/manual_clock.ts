@@ -6,7 +6,7 @@
 import { setImmediate } from "node:timers";
 import type { Clock, Timer } from "../../raft/ports/clock.ts";
 
-/** An upper bound on the event loop turns that a call and its reply take over an in-memory network. */
+/** An upper bound on the number of event loop turns that a call and its reply take over an in-memory network. */
 const settlingTurns = 20;
 
 /** Runs all work that does not wait for a timer: microtasks, and calls over an in-memory network. */
@@ -69,7 +69,7 @@ export class ManualClock implements Clock {
     this.#nowMs = endMs;
   }
 
-  /** Advances time in steps of 1 ms until `condition` holds. Throws after `withinMs` on this clock. */
+  /** Advances time in steps of 1 ms until `condition` holds. Throws once `withinMs` has passed on this clock. */
   async until(what: string, condition: () => boolean, withinMs = 10_000): Promise<void> {
     const endMs = this.#nowMs + withinMs;
     await settle();

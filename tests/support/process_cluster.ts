@@ -98,7 +98,7 @@ export class ProcessCluster implements AsyncDisposable {
   spawn(id: string, command: Deno.CommandOptions): void {
     const { program = Deno.execPath } = this.#options;
     const { stdout = "null", stderr = "piped" } = command;
-    // The nodes of `balsa start` exit when their standard input closes, so it has to stay open.
+    // The nodes of `balsa start` exit when their standard input closes, so the pipe has to stay open.
     const process = new Deno.Command(program(), { ...command, stdin: "piped", stdout, stderr }).spawn();
     const log = { text: "" };
     const collect = async (stream: ReadableStream<Uint8Array<ArrayBuffer>>): Promise<void> => {

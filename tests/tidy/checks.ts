@@ -4,7 +4,7 @@ import { codeOf, commentsOf, functionsOf, importsOf, resolveImport, type Source 
 /** Maps a file or folder to the files and folders that it may import. A leading `!` excludes an entry. */
 export type ImportRules = Record<string, string[]>;
 
-/** Returns the most specific row whose key is the file or a folder that contains it. */
+/** Returns the most specific row that applies to `path`. A row applies if its key is `path` or a parent folder. */
 function rowFor<Row>(table: Record<string, Row>, path: string): { key: string; row: Row } | undefined {
   const matching = Object.entries(table).filter(([key]) => path === key || (key.endsWith("/") && path.startsWith(key)));
   const [key, row] = matching.sort(([a], [b]) => b.length - a.length)[0] ?? [];
@@ -20,7 +20,7 @@ export function forbiddenImports(sources: Source[], rules: ImportRules): string[
   return sources.flatMap(({ path, text }) => {
     const rule = rowFor(rules, path);
     if (!rule) {
-      return [`${path}: Cannot check its imports: no rule covers it. Add one to the table in tidy_test.ts.`];
+      return [`${path}: Cannot check its imports: no rule covers this file. Add a rule to the table in tidy_test.ts.`];
     }
     const allowed = rule.key.endsWith("/") ? [rule.key, ...rule.row] : rule.row;
     return importsOf(text).imported.flatMap((specifier) => {
@@ -57,7 +57,7 @@ export function computedImports(sources: Source[]): string[] {
     .map(({ path }) => `${path}: Cannot import a computed specifier: use a string literal.`);
 }
 
-/** Maps each file to the files that it imports. With `named`, includes the files that it references by URL. */
+/** Maps each file to the files that it imports. If `named` is set, files that it references by URL are included too. */
 function graphOf(sources: Source[], { named = false } = {}): Map<string, string[]> {
   return new Map(sources.map(({ path, text }) => {
     const imports = importsOf(text);
@@ -87,8 +87,8 @@ export function importCycles(sources: Source[]): string[] {
 }
 
 /**
- * Reports import cycles between folders. The entries of each directory must form layers. A subfolder and everything in
- * it count as one entry. Type imports count too.
+ * Reports import cycles between folders. Within each directory, the imports between its files and subfolders must not
+ * form a cycle. A subfolder and everything in it count as one unit. Type imports count too.
  */
 export function folderCycles(sources: Source[]): string[] {
   const graph = new Map<string, Map<string, string>>();
@@ -130,7 +130,7 @@ export function unreachable(sources: Source[], folders: string[], entries: strin
   entries.forEach(visit);
   return [...graph.keys()]
     .filter((path) => folders.some((folder) => path.startsWith(folder)) && !reached.has(path))
-    .map((path) => `${path}: Cannot be reached from an entry point in deno.json or from a test: use it or delete it.`);
+    .map((path) => `${path}: No entry point in deno.json and no test reaches this file: use it or delete it.`);
 }
 
 /** Returns a `path:line: message: text` line for each match of the pattern. */
@@ -145,7 +145,7 @@ function occurrences({ path }: Source, text: string, pattern: RegExp, message: s
 export function bannedNames(sources: Source[], rules: Record<string, RegExp>): string[] {
   return Object.entries(rules).flatMap(([folder, pattern]) =>
     sources.filter(({ path }) => path.startsWith(folder)).flatMap((source) =>
-      occurrences(source, codeOf(source.text), pattern, `Cannot use this in ${folder}`)
+      occurrences(source, codeOf(source.text), pattern, `Cannot use a banned name in ${folder}`)
     )
   );
 }
@@ -171,8 +171,8 @@ export function machinePaths(sources: Source[]): string[] {
 
 /**
  * Reports references in comments and docs to files that do not exist. A bare file name refers to a file in the same
- * folder, a file in the root, or the only file with that name. Docs also mention the reader's own files, so the check
- * skips their code blocks and any names without a folder.
+ * folder, a file in the root, or the only file with that name. Docs also mention the reader's own files, so in docs the
+ * check skips code blocks and any names without a folder.
  */
 export function missingFiles(texts: Source[], externalFiles: string[]): string[] {
   const paths = texts.map(({ path }) => path);
@@ -200,7 +200,7 @@ export function longFiles(sources: Source[], maxLines: number): string[] {
     const lines = linesOfCode(text);
     return lines <= maxLines
       ? []
-      : [`${path}: Cannot have ${lines} lines of code: the maximum is ${maxLines}, split the file.`];
+      : [`${path}: Cannot have ${lines} lines of code: the maximum is ${maxLines}. Split the file.`];
   });
 }
 
@@ -208,7 +208,7 @@ export function longFiles(sources: Source[], maxLines: number): string[] {
 export function longFunctions(sources: Source[], maxLines: number): string[] {
   return sources.flatMap(({ path, text }) =>
     functionsOf(text).filter(({ lines }) => lines > maxLines).map(({ name, line, lines }) =>
-      `${path}:${line}: Cannot have a function of ${lines} lines: the maximum is ${maxLines}, split ${name}.`
+      `${path}:${line}: Cannot have a function of ${lines} lines: the maximum is ${maxLines}. Split ${name}.`
     )
   );
 }

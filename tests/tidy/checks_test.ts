@@ -1,4 +1,4 @@
-/** Each check in `checks.ts` reports the violations in its fixtures, and nothing else. */
+/** Tests that each check in `checks.ts` reports the violations in its fixtures, and nothing else. */
 import { assertEquals, assertMatch } from "@std/assert";
 import {
   anyTypes,

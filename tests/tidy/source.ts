@@ -23,7 +23,10 @@ function matchAt(pattern: RegExp, text: string, index: number): string | undefin
   return pattern.exec(text)?.[0];
 }
 
-/** Replaces comments and, unless `keepStrings` is set, the contents of strings with spaces. Preserves line breaks. */
+/**
+ * Replaces comments with spaces. Unless `keepStrings` is set, does the same for the contents of strings. Preserves line
+ * breaks.
+ */
 export function codeOf(text: string, { keepStrings = false } = {}): string {
   let code = "";
   /** For each enclosing template literal, the number of open braces in its current `${…}`. */

@@ -90,7 +90,10 @@ Deno.test({
       });
     }
     await step('"Kill the leader" causes a new election, and writes continue', () => killTheLeader(page, site));
-    await step("the trace replay page shows a run, and seeks in it", () => replayTrace(page, site, directory));
+    await step(
+      "the trace replay page shows a run, and its timeline can be moved",
+      () => replayTrace(page, site, directory),
+    );
     await test.step("the test harness detects errors on the console", async () => {
       for (const script of ['console.error("x")', "setTimeout(() => missing())", 'fetch("/missing")']) {
         page.errors.length = 0;

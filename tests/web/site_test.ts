@@ -1,5 +1,5 @@
 /**
- * The static site has no broken links, and works under any path of a static host.
+ * Tests that the static site has no broken links, and that it works under any path of a static host.
  *
  * @module
  */

@@ -7,7 +7,7 @@ import { Command } from "./command.ts";
 
 /** The completions that are available after a command. */
 interface Candidates {
-  /** The command's names, joined with spaces. */
+  /** The names of the command's ancestors below the root and of the command itself, joined with spaces. */
   readonly path: string;
   /** Commands, options, and values of the first argument. */
   readonly words: readonly string[];

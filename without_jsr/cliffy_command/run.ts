@@ -11,8 +11,8 @@ export function runCommand(command: CommandNode, commandLine: string[]): Promise
 }
 
 /**
- * Descends into the subcommand that `words` names. If there is no such subcommand, it runs `command`. `before` holds
- * the global options seen so far.
+ * Descends into the subcommand that `words` names, or runs `command` itself if there is no such subcommand. `before`
+ * holds the global options seen so far.
  */
 async function runOrDescend(command: CommandNode, words: string[], before: Occurrence[]): Promise<void> {
   try {

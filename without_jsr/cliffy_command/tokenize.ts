@@ -48,7 +48,7 @@ export function tokenize(
       !(error instanceof CommanderError) ||
       error.code !== "commander.optionMissingArgument"
     ) throw error;
-    // commander lists the flags in definition order, so the last one is the option's name.
+    // commander lists the flags in definition order, so the last flag is the option's long name.
     const name = /'(?:.*, )?(-+[^ ']+)[^']*'/.exec(error.message)?.[1] ??
       error.message;
     throw new ValidationError(`Missing value for option "${flagOf(name)}".`, {

@@ -82,7 +82,7 @@ export function it(name: string, body: Body): void {
 }
 
 function addHook(name: HookName, hook: Hook): void {
-  if (!current) throw new Error(`Cannot add ${name} here: current suite is none. Call it inside describe(…).`);
+  if (!current) throw new Error(`Cannot add ${name} outside a suite. Call it inside describe(…).`);
   current.hooks[name].push(hook);
 }
 
