@@ -23,7 +23,7 @@ Deno.test("it is a violation if a node reports corruption on an intact disk, eve
   });
 });
 
-Deno.test("segments roll over at the planned size, and a start from several segments is counted", async () => {
+Deno.test("segments roll over at the size set in the plan, and a node that starts with several segments is counted", async () => {
   for (const [walLimits, several] of [[{}, 0], [{ segmentBytes: 200, minimumSegmentBytes: 100 }, 3]] as const) {
     using world = new CalmWorld(walLimits);
     await world.simulation.run(async () => {

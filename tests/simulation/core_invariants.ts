@@ -55,8 +55,14 @@ export function checkBasic(state: RaftState): string[] {
   expect(role === "leader" || state.leader !== state.config.id, "a node that does not lead believes it does");
   expect(role !== "candidate" || state.votedFor === state.config.id, "a candidate has not voted for itself");
   // Otherwise a node could campaign while a leader relies on a lease (thesis section 6.4.1).
-  expect(state.ticksSinceLeader >= state.electionElapsedTicks, "ticksSinceLeader was reset alone");
-  expect(state.ticksSincePromise >= state.ticksSinceLeader, "ticksSincePromise was reset alone");
+  expect(
+    state.ticksSinceLeader >= state.electionElapsedTicks,
+    "ticksSinceLeader was reset, but electionElapsedTicks was not",
+  );
+  expect(
+    state.ticksSincePromise >= state.ticksSinceLeader,
+    "ticksSincePromise was reset, but ticksSinceLeader was not",
+  );
   expect(state.effects.durableHardState.currentTerm <= state.currentTerm, "the durable term is ahead of currentTerm");
   for (const progress of leadership?.progress.values() ?? []) checkProgress(state, progress, expect);
   return problems;
@@ -74,9 +80,15 @@ function checkProgress(
   expect(progress.nextIndex <= log.last.index + 1, `${name} nextIndex is beyond the end of the log`);
   const hasSnapshot = progress.pendingSnapshot !== null;
   expect((progress.state === "snapshot") === hasSnapshot, `${name} pendingSnapshot and state disagree`);
-  expect(progress.inflightCount <= state.config.maxInflightAppends, `${name} the window is exceeded`);
-  expect(progress.ackedRoundStartMs <= state.tickedAtMs, `${name} acked a round of the future`);
-  expect(progress.ackedReadRound <= (state.leadership?.reads.lastRound ?? 0), `${name} acked a round not started`);
+  expect(
+    progress.inflightCount <= state.config.maxInflightAppends,
+    `${name} more than maxInflightAppends appends are in flight`,
+  );
+  expect(progress.ackedRoundStartMs <= state.tickedAtMs, `${name} acked a round whose start time is in the future`);
+  expect(
+    progress.ackedReadRound <= (state.leadership?.reads.lastRound ?? 0),
+    `${name} acked a read round that has not started`,
+  );
 }
 
 /** Returns the invariants violated by the transition from `before` to `state`, if any. */

@@ -1,6 +1,6 @@
 /**
- * Counters for the events of a run: each injected fault, and each rare event that the runs must reach to be meaningful.
- * The swarm fails if any counter in the lists below stays at zero.
+ * Counters for the events of a run. There is one for each kind of injected fault, and one for each rare event that the
+ * runs must reach to be meaningful. The swarm fails if any counter in the lists below stays at zero.
  *
  * @module
  */
@@ -142,7 +142,7 @@ export class Counters {
     [...faultNames, ...rareNames].map((name) => [name, 0]),
   );
 
-  /** Counts an event, or several. */
+  /** Counts one or more occurrences of an event. */
   add(name: CounterName, times = 1): void {
     this.#counts.set(name, this.of(name) + times);
   }

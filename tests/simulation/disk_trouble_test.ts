@@ -110,7 +110,7 @@ Deno.test("a leader on a full disk hands over to a follower that has free space,
 });
 
 for (const [full, nodesWithSpace] of [["all disks", 0], ["all disks but one", 1]] as const) {
-  Deno.test(`${full} full: the leader stays, reads continue, and writes resume once space is freed`, async () => {
+  Deno.test(`${full} full: the leader does not change, reads continue, and writes resume once space is freed`, async () => {
     using world = new World(3);
     await world.simulation.run(async () => {
       await world.startAll();
@@ -131,7 +131,7 @@ for (const [full, nodesWithSpace] of [["all disks", 0], ["all disks but one", 1]
   });
 }
 
-Deno.test("a write cut short by a full disk is not corruption: the node restarts after a kill or a power cut", async () => {
+Deno.test("a write cut short by a full disk is not treated as corruption: the node can restart after a kill or a power cut", async () => {
   for (
     const kill of [{ kind: "process" }, { kind: "power", disk: "all" }, { kind: "power", disk: "random" }] as const
   ) {
@@ -146,7 +146,7 @@ Deno.test("a write cut short by a full disk is not corruption: the node restarts
       disk.inject({ operation: "write", effect: "short", code: "ENOSPC", name: /^wal-/, times: 3 });
       assertEquals(await codeOf(clerk.put("other", "x".repeat(1000))), "unknown");
       world.free("n1");
-      // A shorter batch overwrites the partial longer one.
+      // The next batch is shorter, and overwrites the partially written batch.
       await clerk.append("k", "end");
       world.simulation.process("n1").kill(kill);
       await world.startAll();
@@ -213,7 +213,7 @@ Deno.test("a leader whose fsync takes ten election timeouts keeps sending heartb
     await world.simulation.sleep(0.9 * timeoutMs);
     assertEquals([world.server(leader).status().role, world.server(leader).status().term], ["leader", term]);
     await world.until("another leader", () => world.server(leader).status().role !== "leader", 3 * timeoutMs);
-    // The first write waits at the old leader until the server times it out. Other writes are served.
+    // The first write waits at the old leader until it times out on that server. Other writes are served.
     await world.clerk().put("other", "meanwhile");
     assert(world.simulation.nowMs - startedMs < 4 * timeoutMs, `${world.simulation.nowMs - startedMs} ms`);
     await written;

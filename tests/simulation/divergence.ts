@@ -16,7 +16,7 @@ import { Violation } from "./violation.ts";
 /** Fraction of the eligible runs that end with this phase. */
 const divergenceShare = 0.3;
 
-/** A diverged replica must stop before it has applied this many more entries. */
+/** A diverged replica must stop before it has applied this many entries after the divergence. */
 const maxEntries = 1000;
 
 /**
@@ -62,13 +62,16 @@ export async function checkDivergence(context: HealingContext): Promise<void> {
   if (error === null) return;
   const isOwnVerdict = kind === "memory" || ("verdict" in error && error.verdict === "minority");
   if (!isOwnVerdict) {
-    throw new Violation("divergence", `${victim}, corrupted by ${kind}, has stopped for another reason: ${error}`);
+    throw new Violation(
+      "divergence",
+      `${victim}, corrupted by ${kind}, has stopped for a reason other than its own divergence: ${error}`,
+    );
   }
   for (const id of cluster.ids) {
     if (id === victim || cluster.server(id) !== undefined) continue;
     throw new Violation(
       "divergence",
-      `${id} has stopped, but ${victim} was corrupted by ${kind}: ${describe(context)}`,
+      `${id} has stopped, but only ${victim} was corrupted (by ${kind}): ${describe(context)}`,
     );
   }
   await simulation.sleep(2 * electionTimeoutMs(plan.timing));
@@ -86,7 +89,7 @@ async function corrupt(context: HealingContext, victim: NodeId, kind: Divergence
   await drive(context, "before", victim, () => applied() > before + 2);
   const machine = monitor.machineOf(victim);
   const server = cluster.server(victim);
-  if (machine === undefined || server === undefined) throw new Violation("harness", `${victim} has no machine`);
+  if (machine === undefined || server === undefined) throw new Violation("harness", `${victim} has no state machine`);
   cluster.expectStop(victim);
   const { lastApplied, term } = server.status();
   switch (kind) {
@@ -122,7 +125,7 @@ async function corrupt(context: HealingContext, victim: NodeId, kind: Divergence
   }
 }
 
-/** Waits, without writes, until the replica has caught up with the leader, or has stopped. */
+/** Waits until the replica has caught up with the leader or has stopped. Makes no writes in the meantime. */
 async function waitForCatchUp({ simulation, cluster }: HealingContext, victim: NodeId): Promise<void> {
   const deadlineMs = simulation.nowMs + limitMs;
   const isBack = (): boolean => {
@@ -131,7 +134,9 @@ async function waitForCatchUp({ simulation, cluster }: HealingContext, victim: N
     return applied !== undefined && cluster.server(victim)?.status().lastApplied === applied;
   };
   while (cluster.stopReason(victim) === null && !isBack()) {
-    if (simulation.nowMs > deadlineMs) throw new Violation("convergence", `${victim} was restarted and is not back`);
+    if (simulation.nowMs > deadlineMs) {
+      throw new Violation("convergence", `${victim} has not caught up after its restart`);
+    }
     await simulation.sleep(20);
   }
 }
@@ -173,9 +178,9 @@ function changeValue(machine: KvReplica): void {
 }
 
 /**
- * Writes until the replica stops, and resolves to the error that stopped it. The replica must stop within the limit.
- * Resolves to null if the replica no longer has to stop, because it lagged behind and a snapshot from its peers
- * replaced its state.
+ * Writes until the replica stops, and resolves to the error that stopped it. The replica must stop within a limited
+ * number of entries. Resolves to null if the replica no longer has to stop, because it lagged behind and a snapshot
+ * from its peers replaced its state.
  */
 async function driveUntilStopped(
   context: HealingContext,
@@ -200,11 +205,12 @@ async function driveUntilStopped(
   if (reason !== null || isRepaired()) return reason;
   throw new Violation(
     "divergence",
-    `${victim}, corrupted by ${kind} at index ${corruptedAt}, serves at index ${appliedIndex()}: ${describe(context)}`,
+    `${victim}, corrupted by ${kind} at index ${corruptedAt}, still serves at index ${appliedIndex()}: ` +
+      `${describe(context)}`,
   );
 }
 
-/** Writes until `isReached`, or until the replica has applied nothing for too long. */
+/** Writes until `isReached` returns true, or until the replica has applied nothing for `limitMs`. */
 async function drive(
   context: HealingContext,
   name: string,

@@ -7,9 +7,9 @@
 import type { EntryId, LogIndex, Term } from "../../raft/core/types.ts";
 import type { WriteBatch } from "../../raft/storage/storage.ts";
 
-/** The durable log in an incarnation of a node. */
+/** The durable log of one incarnation of a node. */
 export class DurableRecord {
-  /** Everything up to this index is in a snapshot or was overwritten with one. */
+  /** Every entry up to this index is covered by a snapshot, or was replaced by a snapshot. */
   #start: LogIndex;
   #last: LogIndex;
   readonly #terms = new Map<LogIndex, Term>();

@@ -75,7 +75,7 @@ Deno.test("a write that reaches a follower during an election is answered once a
       const { network, clock } = simulation.process("client").start();
       const client = await RpcClient.connect(network, cluster.address(follower), { clock, timeoutMs: 1_000 });
       simulation.process(leader).pause();
-      // By now the followers miss heartbeats.
+      // After this sleep, the followers have noticed that heartbeats are missing.
       await simulation.sleep(250);
       const outcome = await new Promise<RpcOutcome>((resolve) => {
         client.call(executeRequest("plain", 0, new Uint8Array()), resolve);
@@ -87,7 +87,7 @@ Deno.test("a write that reaches a follower during an election is answered once a
   }
 });
 
-/** Cuts links of the leader for 50 ms, thirteen times. Returns the number of elections that took place. */
+/** Thirteen times, cuts one or all of the leader's links for 50 ms. Returns the number of elections that took place. */
 async function electionsIn13Flaps(mode: BlockMode, areAllCut: boolean): Promise<number> {
   return await withCluster(1, async (cluster) => {
     const { simulation } = cluster;
@@ -106,7 +106,7 @@ async function electionsIn13Flaps(mode: BlockMode, areAllCut: boolean): Promise<
   });
 }
 
-Deno.test("flapping links cause no election, except for one election when all of the leader's connections close as if it had exited", async () => {
+Deno.test("flapping links cause no election, but there is one election if all of the leader's connections close as if the leader had exited", async () => {
   for (const mode of ["drop", "reset", "finish"] as const) {
     assertEquals(await electionsIn13Flaps(mode, false), 0, `one by one, ${mode}`);
     assertEquals(await electionsIn13Flaps(mode, true), mode === "finish" ? 1 : 0, `all together, ${mode}`);

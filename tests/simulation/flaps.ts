@@ -1,5 +1,5 @@
 /**
- * Brief link outages in an otherwise idle cluster, and the number of elections that they may cause.
+ * Causes brief link outages in an otherwise idle cluster, and checks how many elections result.
  *
  * @module
  */

@@ -58,7 +58,7 @@ export const scenarioNames = [
 /** The name of a scenario. */
 export type ScenarioName = typeof scenarioNames[number];
 
-/** All values of `--focus`. The name of a scenario runs only that scenario. */
+/** All values of `--focus`. If the value names a scenario, only that scenario runs. */
 export const focusNames = [...plannedNames, ...scenarioNames] as const;
 
 /** The name of a focus. */
@@ -68,8 +68,8 @@ export type FocusName = typeof focusNames[number];
 export type PlannedFocus = typeof plannedNames[number];
 
 /**
- * These focuses were added later. They are drawn from a separate random stream, so that the remaining seeds still
- * produce the same runs.
+ * These focuses were added later. They are drawn from a separate random stream, so that seeds which do not draw one of
+ * them still produce the same runs as before.
  */
 const laterNames: readonly PlannedFocus[] = ["segments", "tails", "operator", "founding", "flaps", "upgrades", "lines"];
 
@@ -149,7 +149,7 @@ const noFaults: FaultPlan = {
 };
 
 /**
- * In half of all runs, sets the latency to a tenth of the election timeout. This is the highest latency that Raft is
+ * In half of all runs, returns a latency of a tenth of the election timeout. This is the highest latency that Raft is
  * meant to tolerate (paper, section 5.6).
  */
 function drawHighLatency(random: SeededRandom, timing: Timing): MsRange | null {
@@ -259,7 +259,7 @@ const focuses: Readonly<Record<PlannedFocus, Focus>> = {
 
   // Leaders that serve lease reads are paused or cut off in one direction, while their followers restart or are asked
   // to campaign. Some runs write very little, because a node that has not heard from the leader for a while can win an
-  // election only if it has missed no writes.
+  // election only if the node has missed no writes.
   leases: (random, { workload }) => ({
     nodes: random.pick([3, 3, 4, 5, 5]),
     workload: { ...workload, reads: random.pick([0.5, 0.98]) },
@@ -284,7 +284,8 @@ const focuses: Readonly<Record<PlannedFocus, Focus>> = {
     },
   }),
 
-  // Power fails right after the first batch of a segment, on all nodes simultaneously or on a single-node cluster.
+  // Power fails right after the first batch is written to a segment. It fails on all nodes simultaneously, or on the
+  // only node of a single-node cluster.
   segments: (random) => ({
     nodes: random.pick([1, 1, 2, 3]),
     maxRaftState: random.pick([-1, 1_000, 4_000]),
@@ -338,8 +339,8 @@ const focuses: Readonly<Record<PlannedFocus, Focus>> = {
     faults: { ...noFaults, mistakes: { ...noMistakes, atBootstrap: 3 + random.integer(8) }, kills: 10 },
   }),
 
-  // Freshly started processes, which have not yet raised a false alarm, declare the leader dead. At that moment the
-  // leader has a lease, has no lease, or has just started to acquire a lease.
+  // Freshly started processes, which have not yet wrongly declared any process dead, declare the leader dead. At that
+  // moment the leader has a lease, has no lease, or has just started to acquire a lease.
   flaps: (random) => ({
     nodes: random.pick([3, 3, 4, 5, 5]),
     leaseReads: random.pick([0, 0.002, 0.002, 1]),

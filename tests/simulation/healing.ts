@@ -84,7 +84,7 @@ function drawDown(context: HealingContext): Set<NodeId> {
   return drawMinority(cluster.ids, configurations, (name) => cluster.memberOf(name), (ids) => random.shuffle(ids));
 }
 
-/** Makes the operator follow the instructions given by nodes outside the configuration, until all nodes are voters. */
+/** Nodes outside the configuration give instructions. Makes the operator follow them until all nodes are voters. */
 async function rejoinAllNodes(context: HealingContext): Promise<void> {
   const { simulation, cluster, monitor, operator } = context;
   const configuration = (): Configuration | undefined => {

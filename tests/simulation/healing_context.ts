@@ -42,8 +42,8 @@ export interface HealingContext {
 }
 
 /**
- * Writes with a new client, which must be served within {@link maxRecoveryTimeouts}. Resolves to the time taken, in
- * election timeouts. The client is not given the addresses of the nodes that are down.
+ * Makes a write with a new client. The write must be served within {@link maxRecoveryTimeouts} election timeouts.
+ * Resolves to the time taken, in election timeouts. The client is not given the addresses of the nodes that are down.
  */
 export async function probe(
   context: HealingContext,

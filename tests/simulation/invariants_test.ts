@@ -122,7 +122,7 @@ Deno.test("election-safety: reports two leaders in the same term", () => {
 Deno.test("leader-append-only: reports a leader that deletes an entry", () => {
   const { view, check } = scene();
   const { logChanged } = check("leader-append-only");
-  assertEquals(logChanged?.(view("a"), [{ index: 2, term: 1 }], []), "a#1 leads term 1 and deletes 2");
+  assertEquals(logChanged?.(view("a"), [{ index: 2, term: 1 }], []), "a#1 leads term 1 and deletes entry 2");
   assertEquals(logChanged?.(view("b"), [{ index: 2, term: 1 }], []), null);
 });
 
@@ -132,7 +132,10 @@ Deno.test("log-matching: reports entries with the same index and term but a diff
   const node = view("a");
   assertEquals(logChanged?.(node, [], [entry(3, 1, "two")]), null);
   assertEquals(logChanged?.(node, [], [entry(3, 1, "two")]), null);
-  assertEquals(logChanged?.(node, [], [entry(3, 1, "other")]), "a#1 has another entry at 3 of term 1");
+  assertEquals(
+    logChanged?.(node, [], [entry(3, 1, "other")]),
+    "a#1 has an entry 3 of term 1 whose contents differ from an earlier copy",
+  );
 });
 
 Deno.test("leader-completeness: reports a leader that lacks an entry committed before its term", () => {
@@ -155,7 +158,7 @@ Deno.test("lease-promise: reports a follower that answers a lease round without 
   assert(leadership !== null && follower.state.ticksSincePromise > 0);
   leadership.lease = { afterRound: 5, idleTicks: 0 };
   assertEquals(received(5), null, "the round began before the lease");
-  assertEquals(received(6), "b#1 answers round 6 without a promise, and a#1 counts it for its lease");
+  assertEquals(received(6), "b#1 answers round 6 without a promise, and a#1 counts the answer toward its lease");
   follower.state.ticksSincePromise = 0;
   assertEquals(received(6), null);
 });
@@ -174,11 +177,15 @@ Deno.test("leader-lease: reports an election during a leader's lease, and a leas
   committed.add({ index: 2, term: 1 }, 1);
   assertEquals(check("leader-lease").readByLease?.(node), null);
   committed.add({ index: 3, term: 1 }, 1);
-  assertEquals(check("leader-lease").stepped?.(node, capture(node.state)), null, "without a lease it need not know");
+  assertEquals(
+    check("leader-lease").stepped?.(node, capture(node.state)),
+    null,
+    "a leader without a lease need not know the latest commit",
+  );
   leaseHolders.push(node);
-  const lag = "a#1 holds a lease and knows of 2, while 3 is committed";
+  const lag = "a#1 holds a lease with commitIndex 2, while entry 3 is committed";
   assertEquals(check("leader-lease").stepped?.(node, capture(node.state)), lag);
-  assertMatch(check("leader-lease").readByLease?.(node) ?? "", /a#1 answers a read by lease at index 2, while 3 is/);
+  assertMatch(check("leader-lease").readByLease?.(node) ?? "", /a#1 answers a lease read at index 2, while entry 3 is/);
 });
 
 Deno.test("commit-agreement: reports two different entries committed at the same index", () => {
@@ -199,7 +206,7 @@ Deno.test("commit-rule: reports an earlier term's entry committed by counting re
   node.state.currentTerm = 1;
   for (const id of ["b", "c"]) cluster.node(id).stored = [];
   for (const id of ["b", "c"]) cluster.node(id).restart();
-  assertMatch(check("commit-rule").stepped?.(node, before) ?? "", /which only a has durably/);
+  assertMatch(check("commit-rule").stepped?.(node, before) ?? "", /which is durable only on: a$/);
 });
 
 Deno.test("commit-rule and durable-log check the disk's contents instead of the core's bookkeeping", () => {
@@ -230,7 +237,7 @@ Deno.test("configuration-matches-log: reports a configuration that is not in the
   Object.defineProperty(node.state.log, "configuration", { value: joint });
   assertMatch(
     logChanged?.(node, [{ index: 3, term: 1 }], []) ?? "",
-    /a#1 uses members a,b\|a,b,c\|: the latest .* a,b,c/,
+    /a#1 uses members a,b\|a,b,c\|, but the latest .* a,b,c/,
   );
   committed.add({ index: 3, term: 1 }, 1);
   const snapshot = { ...node.state.log.snapshot, last: { index: 3, term: 1 } };
@@ -267,11 +274,11 @@ Deno.test("durable-vote: reports two votes in a term, and a vote lost in a resta
   assertEquals(sent?.(node, grant("a")), null);
   assertEquals(sent?.(node, grant("a")), null);
   assertEquals(started?.(node), null);
-  assertEquals(sent?.(node, grant("c")), "b#1 votes for c in term 1: it has voted for a");
+  assertEquals(sent?.(node, grant("c")), "b#1 votes for c in term 1, but it has voted for a");
   node.state.votedFor = null;
-  assertMatch(started?.(node) ?? "", /starts with vote none in term 1: it has voted for a/);
+  assertMatch(started?.(node) ?? "", /starts with vote none in term 1, but it has voted for a/);
   node.state.currentTerm = 0;
-  assertMatch(started?.(node) ?? "", /starts in term 0: it has voted in term 1/);
+  assertMatch(started?.(node) ?? "", /starts in term 0, but it has voted in term 1/);
 });
 
 Deno.test("durable-log: reports a node that acknowledges an entry that it lacks, unless the reply is from an earlier term", () => {
@@ -303,7 +310,7 @@ Deno.test("durable-log: reports an acknowledged entry that is gone after a resta
   const change = shortened.takeLogChange();
   assertMatch(
     logChanged?.(shortened, change?.removed ?? [], []) ?? "",
-    /a#1 deletes entry 2, with which nothing conflicts/,
+    /a#1 deletes entry 2, although no entry conflicts with it/,
   );
 });
 
@@ -318,8 +325,11 @@ Deno.test("state-machine-safety: reports different commands at the same index, a
 Deno.test("replica-state: reports different states or results at the same index", () => {
   const { executed } = scene().check("replica-state");
   assertEquals(executed?.(execution(1)), null);
-  assertMatch(executed?.(execution(1, { hashAfter: "z" })) ?? "", /is at z .*\[1\]/);
-  assertMatch(executed?.(execution(1, { result: { kind: "expired" } })) ?? "", /is at y .*expired.* after/);
+  assertMatch(executed?.(execution(1, { hashAfter: "z" })) ?? "", /has hash and result z .*\[1\]/);
+  assertMatch(
+    executed?.(execution(1, { result: { kind: "expired" } })) ?? "",
+    /has hash and result y .*expired.* after/,
+  );
 });
 
 Deno.test("exactly-once: reports a repeated write that changes the state again or returns a different result", () => {
@@ -330,7 +340,7 @@ Deno.test("exactly-once: reports a repeated write that changes the state again o
   assertEquals(executed?.(first), null);
   assertEquals(again({}), null);
   assertMatch(again({ hashAfter: "z" }) ?? "", /executes a write at 5 that it has executed before/);
-  assertMatch(again({ result: { kind: "results", results: [9] } }) ?? "", /with 9: it was 1 at first/);
+  assertMatch(again({ result: { kind: "results", results: [9] } }) ?? "", /with 9, but the first answer was 1$/);
 });
 
 Deno.test("exactly-once: also checks repeated writes in a batch that contains new writes", () => {
@@ -353,7 +363,7 @@ Deno.test("exactly-once: also checks repeated writes in a batch that contains ne
   assertEquals(batch(2, 2, [2, 3], "w"), null);
   assertEquals(batch(3, 1, [1, 2, 3], "y"), null);
   assertMatch(batch(4, 1, [1, 2, 3], "x") ?? "", /executes a write at 4 that it has executed before/);
-  assertMatch(batch(5, 3, [9, 4], "x") ?? "", /answers write 1.3 with 9: it was 3 at first/);
+  assertMatch(batch(5, 3, [9, 4], "x") ?? "", /answers write 1.3 with 9, but the first answer was 3$/);
 });
 
 Deno.test("key-versions: reports a key version that is reused after monotonic versions were enabled", () => {
@@ -373,7 +383,7 @@ Deno.test("key-versions: reports a key version that is reused after monotonic ve
     null,
   ]);
   assertEquals(run(6, put, 2, 1), null, "a repeated write");
-  assertMatch(run(7, put, 3) ?? "", /gives k version 3 at 7; it has had 3/);
+  assertMatch(run(7, put, 3) ?? "", /gives k version 3 at index 7, but the key already had version 3/);
 });
 
 Deno.test("versions: reports a node that executes an unknown operation or receives an unsupported cluster version", () => {
@@ -383,12 +393,12 @@ Deno.test("versions: reports a node that executes an unknown operation or receiv
   assertEquals(executed?.(execution(1, { command, replica: "b#1" })), null);
   assertMatch(
     executed?.(execution(1, { command, replica: "a#1" })) ?? "",
-    /a#1 executes setQuota at 1, and does not know/,
+    /a#1 executes setQuota at index 1, but does not support/,
   );
   const configuration = { ...simpleConfiguration(["a"]), version: releases.newer };
   const added: Entry[] = [{ kind: "configuration", index: 9, term: 1, clusterTimeMs: 0, configuration }];
   assertEquals(logChanged?.(view("b"), [], added), null);
-  assertMatch(logChanged?.(view("a"), [], added) ?? "", /a#1 gets a version at 9/);
+  assertMatch(logChanged?.(view("a"), [], added) ?? "", /a#1 receives an unsupported cluster version in entry 9/);
 });
 
 Deno.test("node-state and node-step report invalid states and invalid transitions", () => {

@@ -15,8 +15,8 @@ import type { Recovery } from "./recovery.ts";
  * election timeout or two, the old leader believes that it still leads although its successor has been elected. During
  * that time it receives its followers' earlier replies.
  *
- * Sometimes the TimeoutNow is delayed instead, until the leader has aborted the transfer and really does still lead.
- * The successor's messages to the leader are then delayed by the same amount.
+ * Sometimes the TimeoutNow is delayed instead. It then arrives after the leader has aborted the transfer and really
+ * does still lead. The successor's messages to the leader are delayed by the same amount.
  */
 export function deposeUnnoticed(context: NemesisContext, recovery: Recovery): void {
   const { simulation, plan, cluster, monitor, readers, counters, random } = context;
@@ -51,8 +51,8 @@ export function deposeUnnoticed(context: NemesisContext, recovery: Recovery): vo
 /**
  * The leader is cut off before it has replicated its latest commands. Each new candidate is muted as it starts to
  * campaign and is unmuted too late to win, so terms grow while logs do not. A candidate that is two terms ahead of the
- * leader stays muted until the fault ends. From then on, even the old leader's PreVote has a stale term, and the old
- * leader can learn the current term only from a rejection.
+ * leader stays muted until the fault ends. Once there is such a candidate, even the old leader's PreVote has a stale
+ * term, and the old leader can learn the current term only from a rejection.
  */
 export function disruptElections(context: NemesisContext, recovery: Recovery): void {
   const { simulation: { network }, plan, cluster, monitor, counters } = context;

@@ -35,7 +35,7 @@ export class Ledger {
     return [...this.#keys];
   }
 
-  /** Number of completed writes. Identifies the current moment for {@link problemOf}. */
+  /** Number of completed writes. Callers pass this number to {@link problemOf} to identify a moment in the run. */
   get ended(): number {
     return this.#ended;
   }

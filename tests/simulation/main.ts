@@ -1,6 +1,6 @@
 /**
  * `deno task sim`: the swarm simulation. Each seed runs a cluster of production nodes on simulated machines with its
- * own mix of faults. A failing seed prints the command that replays it.
+ * own mix of faults. For each failing seed, the task prints a command that replays it.
  *
  * @module
  */

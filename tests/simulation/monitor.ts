@@ -83,7 +83,7 @@ export class Monitor implements Observer {
   readonly #viewOfRaft = new WeakMap<Raft, NodeView>();
   /** The latest incarnation of each node, by name. */
   readonly #latest = new Map<string, NodeView>();
-  /** The latest incarnation of each identity. */
+  /** The latest incarnation for each member id. */
   readonly #views = new Map<NodeId, NodeView>();
   readonly #promises = new Map<NodeId, NodePromises>();
   readonly #machines = new WeakMap<KvReplica, MachineView>();
@@ -223,7 +223,7 @@ export class Monitor implements Observer {
     if (view === undefined) return;
     this.#clusterId ??= clusterId;
     if (clusterId !== this.#clusterId) {
-      const problem = `${view.label} takes part in cluster ${clusterId}: the others are in ${this.#clusterId}`;
+      const problem = `${view.label} takes part in cluster ${clusterId}, but the other nodes are in ${this.#clusterId}`;
       this.#onViolation(new Violation("members", problem));
     }
     view.disk.written(batch);
@@ -278,7 +278,7 @@ export class Monitor implements Observer {
     view.restores++;
   }
 
-  /** Whether the core belongs to a node outside the cluster. If so, still records it as the executing node. */
+  /** Whether the core belongs to a node outside the cluster. Such a node is still recorded as the executing node. */
   #isOutside({ state: { config: { id } } }: Raft): boolean {
     if (!isOutsider(id)) return false;
     this.#current = id;

@@ -1,7 +1,7 @@
 /**
  * A scenario with high-latency links. It checks that:
  * - most elections between nodes that are equally far apart take one term;
- * - a former leader wins with the vote of a distant node after the nearby leader has failed;
+ * - after the leader has failed, a former leader in the same place wins with the vote of a distant node;
  * - a leader keeps its term while large values cross slow links.
  *
  * @module
@@ -26,8 +26,8 @@ import { Voters } from "./voters.ts";
 const series = { elections: 8, maxRepeated: 3 };
 
 /**
- * One-way delay to the distant voters, in milliseconds. The round trip is just within the 600 ms that the defaults
- * allow.
+ * One-way delay to the distant voters, in milliseconds. The round trip is just within the 600 ms that the default
+ * timing allows.
  */
 const farMs = 296;
 
@@ -86,7 +86,9 @@ export async function leadOverSlowLinks(simulation: Simulation, voters: Voters):
   for (const bytes of [1_000_000, 300_000]) {
     await clerk.get("small", { consistency: "lease" });
     await clerk.put("large", "x".repeat(bytes));
-    if (voters.term !== term) throw new Violation("liveness", `${leader} lost term ${term} to a put of ${bytes} bytes`);
+    if (voters.term !== term) {
+      throw new Violation("liveness", `${leader} lost term ${term} during a put of ${bytes} bytes`);
+    }
     await simulation.sleep(1_000);
   }
 }
@@ -99,7 +101,7 @@ const cases = [
   { voterCount: 5, run: electWithDistantVote },
 ] as const;
 
-/** Runs the scenario of a seed, with all invariants. */
+/** Runs the scenario of a seed, and checks all invariants. */
 export async function runDistances(seed: number, options: RunOptions): Promise<SeedReport> {
   const simulation = new Simulation({ seed: `distances ${seed}`, record: options.record === true });
   const { voterCount, run } = cases[seed % cases.length] ?? cases[0];

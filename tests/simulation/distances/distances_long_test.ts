@@ -12,7 +12,7 @@ Deno.test("with three voters 20 ms apart, 98 % of elections take one term and 99
 });
 
 for (const count of [3, 5]) {
-  Deno.test(`among ${count} voters, a former leader whose neighbour is gone wins with a distant vote`, async () => {
+  Deno.test(`among ${count} voters, a former leader wins with the vote of a distant node after the nearby leader has failed`, async () => {
     for (let seed = 1; seed <= 5; seed++) {
       using simulation = new Simulation({ seed });
       await simulation.run(() => electWithDistantVote(simulation, new Voters(simulation, count)));

@@ -1,5 +1,6 @@
 /**
- * Production servers with the default timing in a simulation, and a timed election after their leader loses power.
+ * Runs production servers with the default timing in a simulation, and measures how long the election takes after their
+ * leader loses power.
  *
  * @module
  */
@@ -50,7 +51,7 @@ export class Voters {
     this.#simulation.network.setLinkLatency(other, one, latency);
   }
 
-  /** Starts the nodes that are down, and waits until all follow one leader and have committed its whole log. */
+  /** Starts the nodes that are down, and waits until all nodes follow one leader and have committed its whole log. */
   async startAll(): Promise<void> {
     const { peers } = this;
     await Promise.all(

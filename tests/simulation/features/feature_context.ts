@@ -25,7 +25,7 @@ export interface FeatureContext {
   readonly onViolation: (violation: Violation) => void;
   /** Registers a listener that is called whenever a replica has executed a command. */
   readonly onExecuted: (listener: OperationListener) => void;
-  /** Whether all clocks are accurate, so that the holder and the cluster agree on when a lease expires. */
+  /** Whether all clocks are accurate, so that a lease's holder and the cluster agree on when the lease expires. */
   readonly hasAccurateClocks: boolean;
 }
 

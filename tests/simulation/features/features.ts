@@ -81,7 +81,7 @@ export class Features {
     if (this.#workloads.length > 0) this.#faultLater();
   }
 
-  /** Stops starting calls and injecting client faults. */
+  /** From now on, no new calls are started and no client faults are injected. */
   stop(): void {
     this.#isStopped = true;
     for (const [name] of this.#clients()) {

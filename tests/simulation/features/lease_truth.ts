@@ -1,6 +1,6 @@
 /**
- * A reference model of leases and their attached keys. Replicas are compared with it after each command. It covers only
- * the calls that `leases.ts` makes.
+ * A reference model of leases and their attached keys. Replicas are compared with the model after each command. The
+ * model covers only the calls that `leases.ts` makes.
  *
  * @module
  */
@@ -109,7 +109,7 @@ export class LeaseTruth {
     return 1;
   }
 
-  /** Writes a key. Returns false if its lease has expired or does not exist. */
+  /** Writes a key. Returns false if the write names a lease that has expired or does not exist. */
   #write(write: KeyWrite, nowMs: number): boolean {
     const before = this.#keys.get(write.key) ?? { value: "", lease: 0 };
     switch (write.kind) {
@@ -159,7 +159,7 @@ export class LeaseTruth {
     const entries = "kind" in page && page.kind === "range" ? page.entries : [];
     const found = entries.map(({ key, value }) => `${key}=${value}`).join(" ");
     const wanted = [...this.#keys].map(([key, { value }]) => `${key}=${value}`).sort().join(" ");
-    if (found !== wanted) return `after command ${index} there are the keys [${found}], and should be [${wanted}]`;
+    if (found !== wanted) return `after command ${index}, the keys are [${found}], and should be [${wanted}]`;
     for (const [id, { ttlMs, endMs, isShared }] of this.#leases) {
       if (isShared) continue;
       const keyCount = [...this.#keys.values()].filter(({ lease }) => lease === id).length;
@@ -168,7 +168,7 @@ export class LeaseTruth {
         nowMs < endMs ? { ttlMs, endMs, keyCount } : null,
         found === null ? null : { ttlMs: found.ttlMs, endMs: found.expiresAtMs, keyCount: found.keyCount },
       );
-      if (problem !== null) return `after command ${index} lease ${id} ${problem}`;
+      if (problem !== null) return `after command ${index}, lease ${id} ${problem}`;
     }
     return null;
   }

@@ -22,7 +22,7 @@ class Scene {
 
 const expire = { kind: "expireLeases" } as const;
 
-/** Creates a lease of 100 ms that starts at time 0. The key "lease/a" is attached to it, and optionally "lease/b". */
+/** Creates a lease of 100 ms that starts at time 0, and attaches the key "lease/a" and optionally "lease/b" to it. */
 function scene(...more: readonly "b"[]): Scene {
   const scene = new Scene();
   assertEquals(scene.write(0, { kind: "grantLease", ttlMs: 100 }), null);
@@ -65,7 +65,7 @@ Deno.test("wrong outcomes, keys and leases are reported", () => {
 
   const stray = scene();
   stray.store.apply({ kind: "put", key: "lease/z", value: "" }, { sequence: 99, clusterTimeMs: 1 });
-  assertMatch(stray.write(2, { kind: "keepLeaseAlive", lease: 2 }) ?? "", /there are the keys \[.*lease\/z=/);
+  assertMatch(stray.write(2, { kind: "keepLeaseAlive", lease: 2 }) ?? "", /the keys are \[.*lease\/z=/);
 
   const renewed = scene();
   renewed.store.apply({ kind: "keepLeaseAlive", lease: 2 }, { sequence: 99, clusterTimeMs: 60 });

@@ -5,7 +5,7 @@
  * - Replicas handle leases and keys as the model in `lease_truth.ts` does.
  * - A lease never comes back once a client has seen it expire. A key attached to a revoked lease is never read again.
  * - With accurate clocks, a lease does not expire early according to its holder's clock.
- * - With accurate clocks, keys are deleted soon after their lease expires, without any request.
+ * - With accurate clocks, keys are deleted soon after their lease expires, even if no client sends a request.
  *
  * @module
  */
@@ -86,7 +86,7 @@ export class LeasesWorkload implements FeatureWorkload {
       const tied = entries.filter(({ value }) => leaseOf(value) !== 0);
       if (tied.length === 0) return;
       if (this.#context.simulation.nowMs > untilMs) {
-        throw new Violation("lease", `keys have outlived their leases by far: ${JSON.stringify(tied)}`);
+        throw new Violation("lease", `keys still exist long after their leases expired: ${JSON.stringify(tied)}`);
       }
       await sleep(500);
     }
@@ -122,7 +122,9 @@ export class LeasesWorkload implements FeatureWorkload {
         await client.sleep(random.between(0, 2 * ttlMs));
         const found = await clerk.get(key);
         if (found !== value && held.isHeld && this.#context.hasAccurateClocks) {
-          this.#violated(`${client.name} holds lease ${held.id}, with which it has put ${value}; and reads ${found}`);
+          this.#violated(
+            `${client.name} put ${value} with lease ${held.id} and still holds that lease, but read ${found}`,
+          );
         }
       }
     } finally {
@@ -152,7 +154,9 @@ export class LeasesWorkload implements FeatureWorkload {
   async #timeToLive({ clerk }: FeatureClient, lease: KnownLease): Promise<void> {
     const wasOver = lease.isOver;
     const state = await clerk.timeToLive(lease.id);
-    if (state !== null && wasOver) this.#violated(`lease ${lease.id} was over, and is ${JSON.stringify(state)}`);
+    if (state !== null && wasOver) {
+      this.#violated(`lease ${lease.id} had ended, but timeToLive then returned ${JSON.stringify(state)}`);
+    }
     if (state !== null || !this.#context.hasAccurateClocks) return;
     this.#checkExpiry(lease);
     lease.isOver = true;
@@ -169,7 +173,7 @@ export class LeasesWorkload implements FeatureWorkload {
     const wasOver = lease.isOver;
     try {
       const result = await call();
-      if (wasOver) this.#violated(`lease ${lease.id} was over, and has come back`);
+      if (wasOver) this.#violated(`lease ${lease.id} had ended, but a later call that needs it succeeded`);
       return result;
     } catch (error) {
       if (error instanceof ClerkError && error.code === "unknownLease") {
@@ -184,7 +188,9 @@ export class LeasesWorkload implements FeatureWorkload {
   /** Checks that an expired lease did not expire too early. */
   #checkExpiry(lease: KnownLease): void {
     if (!this.#context.hasAccurateClocks || lease.isRevokeRequested || this.#nowMs >= lease.lastsUntilMs) return;
-    this.#violated(`lease ${lease.id} is over at ${this.#nowMs} ms, and should last until ${lease.lastsUntilMs} ms`);
+    this.#violated(
+      `lease ${lease.id} had ended by ${this.#nowMs} ms, but should have lasted until ${lease.lastsUntilMs} ms`,
+    );
   }
 
   #drawWrites({ random }: FeatureClient, lease: KnownLease): KeyWrite[] {

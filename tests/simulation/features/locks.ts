@@ -124,7 +124,7 @@ export class LocksWorkload implements FeatureWorkload {
     const former = this.#holders.get(lock.name);
     if (this.#context.hasAccurateClocks && former?.held.isHeld === true && held.isHeld) {
       this.#violated(
-        `${client.name} has lock ${lock.name} under token ${held.token}, and ${former.client} under ${former.held.token}`,
+        `${client.name} holds lock ${lock.name} with token ${held.token}, while ${former.client} holds it with token ${former.held.token}`,
       );
     }
     this.#holders.set(lock.name, { client: client.name, held });
@@ -132,7 +132,7 @@ export class LocksWorkload implements FeatureWorkload {
   }
 
   /**
-   * Increments the counter. It pauses between the read and the write, so the client can lose the lock without noticing.
+   * Increments the counter. The client sleeps between the read and the write, so it can lose the lock without noticing.
    */
   async #update({ name, random, sleep }: FeatureClient, held: HeldLock): Promise<void> {
     const counter = this.#counters.get(held.name);
@@ -141,7 +141,9 @@ export class LocksWorkload implements FeatureWorkload {
     const before = value === null ? null : counter?.write(held.token, value + 1) ?? null;
     if (before === null) this.#context.counters.add("write refused for its fencing token");
     else if (before !== value) {
-      this.#violated(`${name} has read ${value} under token ${held.token} of ${held.name}, and replaced ${before}`);
+      this.#violated(
+        `${name} read ${value} with token ${held.token} of lock ${held.name}, but then overwrote ${before}`,
+      );
     }
   }
 

@@ -1,5 +1,5 @@
 /**
- * Transactions, ranges, counts, increments and deletions on a few keys that belong together, checked as one store.
+ * Transactions, ranges, counts, increments and deletions on small groups of keys. Each group is checked as one store.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Checks the events that one watcher receives against the actual changes: each change exactly once and in order, with
- * the changes of one log entry grouped together.
+ * Checks the events that one watcher receives against the actual changes. Each change must arrive exactly once and in
+ * order, and the changes of one log entry must be grouped together.
  *
  * @module
  */
@@ -38,7 +38,7 @@ export class WatchChecker {
       const entries = event.entries.map(({ key, value, version }) => ({ key, value: String(value), version }));
       const missed = event.index + 1 < (this.position ?? 0);
       this.begin(event.index + 1);
-      if (missed) return `a snapshot of index ${event.index} goes back`;
+      if (missed) return `a snapshot of index ${event.index} is older than events that were already delivered`;
       return this.#compare(
         `the snapshot of index ${event.index}`,
         entries,
@@ -47,9 +47,11 @@ export class WatchChecker {
     }
     const { index, isLast } = event;
     const position = this.position ?? index;
-    if (index < position) return `a change of index ${index} comes after ${position - 1}`;
+    if (index < position) return `a change of index ${index} arrived after index ${position - 1} was already delivered`;
     const expected = this.#truth.next(position, this.#isWatched);
-    if (index !== expected) return `a change of index ${index} comes, and the next one was at ${expected}`;
+    if (index !== expected) {
+      return `a change of index ${index} arrived, but the next change should have index ${expected}`;
+    }
     this.position = index;
     this.#group.push(
       event.kind === "delete"
@@ -65,6 +67,6 @@ export class WatchChecker {
   #compare(what: string, delivered: readonly TrueChange[], truth: readonly TrueChange[]): string | null {
     const text = (changes: readonly TrueChange[]): string =>
       changes.map((change) => JSON.stringify(change)).sort().join();
-    return text(delivered) === text(truth) ? null : `${what} is ${text(delivered)}, and it was ${text(truth)}`;
+    return text(delivered) === text(truth) ? null : `${what} is ${text(delivered)}, but should be ${text(truth)}`;
   }
 }

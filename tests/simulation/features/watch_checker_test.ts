@@ -53,7 +53,10 @@ Deno.test("a snapshot replaces the changes before it", () => {
   assertEquals(found([{ kind: "snapshot", entries, index: 5 }, deleted("w/a", 6)]), [null, null]);
   const [problem] = found([{ kind: "snapshot", entries, index: 4 }]);
   assertEquals(problem?.startsWith("the snapshot of index 4 is "), true);
-  assertEquals(found([...all, { kind: "snapshot", entries, index: 5 }]).at(-1), "a snapshot of index 5 goes back");
+  assertEquals(
+    found([...all, { kind: "snapshot", entries, index: 5 }]).at(-1),
+    "a snapshot of index 5 is older than events that were already delivered",
+  );
 });
 
 Deno.test("a partially delivered entry is delivered again when the watch resumes", () => {
@@ -65,11 +68,17 @@ Deno.test("a partially delivered entry is delivered again when the watch resumes
 
 Deno.test("missing, duplicated, early and split changes are detected", () => {
   const [first, second, third, last] = all;
-  if (first === undefined || second === undefined || third === undefined || last === undefined) throw new Error("few");
-  assertEquals(found([second]), ["a change of index 5 comes, and the next one was at 3"]);
-  assertEquals(found([first, last]), [null, "a change of index 6 comes, and the next one was at 5"]);
-  assertEquals(found([first, first]), [null, "a change of index 3 comes after 3"]);
-  assertEquals(found([first, second, last]), [null, null, "a change of index 6 comes, and the next one was at 5"]);
+  if (first === undefined || second === undefined || third === undefined || last === undefined) {
+    throw new Error("too few events");
+  }
+  assertEquals(found([second]), ["a change of index 5 arrived, but the next change should have index 3"]);
+  assertEquals(found([first, last]), [null, "a change of index 6 arrived, but the next change should have index 5"]);
+  assertEquals(found([first, first]), [null, "a change of index 3 arrived after index 3 was already delivered"]);
+  assertEquals(found([first, second, last]), [
+    null,
+    null,
+    "a change of index 6 arrived, but the next change should have index 5",
+  ]);
   const torn = found([first, put("w/a", "12", 2, 5)]);
   assertEquals(torn[1]?.startsWith("the delivered group of index 5 is "), true);
   const twice = found([first, second, second, third]);
@@ -77,6 +86,6 @@ Deno.test("missing, duplicated, early and split changes are detected", () => {
   assertEquals(found([put("w/a", "wrong", 1, 3)])[0]?.startsWith("the delivered group of index 3 is "), true);
   assertEquals(
     found([...all, put("w/z", "9", 1, 9)]).at(-1),
-    "a change of index 9 comes, and the next one was at Infinity",
+    "a change of index 9 arrived, but the next change should have index Infinity",
   );
 });

@@ -14,7 +14,7 @@ export interface TrueChange {
   readonly version: number;
 }
 
-/** Records the changes of each command on the first replica that executes the command. */
+/** Records the changes of each command, as observed on the first replica that executes the command. */
 export class WatchTruth {
   readonly #prefix: string;
   /** The changes of each command, by ascending index. Commands that changed nothing are omitted. */
@@ -65,7 +65,7 @@ export class WatchTruth {
     return this.#changes.get(index)?.filter(({ key }) => isWatched(key)) ?? [];
   }
 
-  /** The first command at or after `from` that changed a watched key, or Infinity. */
+  /** The index of the first command at or after `from` that changed a watched key, or Infinity. */
   next(from: number, isWatched: (key: string) => boolean): number {
     for (const [index, changes] of this.#changes) {
       if (index >= from && changes.some(({ key }) => isWatched(key))) return index;

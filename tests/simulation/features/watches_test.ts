@@ -12,7 +12,7 @@ import { CalmWorld } from "../calm_world.ts";
 import type { FeatureClient } from "./feature_context.ts";
 import { WatchesWorkload } from "./watches.ts";
 
-Deno.test("a client that has handed over a watch no longer reports its events", async () => {
+Deno.test("a client that has handed over a watch no longer reports the events of that watch", async () => {
   using world = new CalmWorld();
   const { simulation, counters, violations, cluster, monitor } = world;
   const workload = new WatchesWorkload({

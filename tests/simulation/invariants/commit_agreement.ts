@@ -1,5 +1,5 @@
 /**
- * All nodes commit the same entry at the same index, across restarts too.
+ * All nodes commit the same entry at the same index, even across restarts.
  *
  * @module
  */

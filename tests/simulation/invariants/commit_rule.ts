@@ -1,6 +1,6 @@
 /**
- * The commit rule for leaders (paper, Figure 2, last line): a leader advances its commit index only to an entry of its
- * own term that a quorum holds durably.
+ * The commit rule for leaders (paper, Figure 2, last line): a leader advances its commit index only to an entry that is
+ * from its own term and is durable on a quorum.
  *
  * @module
  */
@@ -24,7 +24,8 @@ export function commitRule(committed: CommittedLog, viewOf: (id: string) => Node
       const holds = (member: string): boolean => viewOf(member)?.holdsDurably({ index, term }) === true;
       if (isMajority(configuration.voters, holds) && isMajority(configuration.outgoing, holds)) return null;
       const names = [...configuration.voters, ...configuration.outgoing].filter(holds);
-      return `${label} commits entry ${index} of term ${term}, which only ${names.join(", ") || "no node"} has durably`;
+      return `${label} commits entry ${index} of term ${term}, which is durable only on: ` +
+        `${names.join(", ") || "no node"}`;
     },
   };
 }

@@ -34,8 +34,8 @@ export function configurationMatchesLog(committed: CommittedLog): Invariant {
     }
     // The configuration of a snapshot that was just received must also have taken effect.
     if (latest === undefined || textOf(latest.configuration) === textOf(configuration)) return activeProblem(view);
-    return `${view.label} has a snapshot at ${last.index} with members ${textOf(configuration)}: those of entry ` +
-      `${latest.index} are ${textOf(latest.configuration)}`;
+    return `${view.label} has a snapshot at ${last.index} with members ${textOf(configuration)}, but the members ` +
+      `in entry ${latest.index} are ${textOf(latest.configuration)}`;
   };
   return {
     name: "configuration-matches-log",
@@ -66,7 +66,7 @@ export function candidateIsVoter(): Invariant {
       if (role === before.role || (role !== "candidate" && role !== "leader")) return null;
       const possible = configurationsOf(state, log.commitIndex);
       if (possible.some(({ voters, outgoing }) => voters.includes(id) || outgoing.includes(id))) return null;
-      return `${label} is ${role} of term ${state.currentTerm}: the voters are ${textOf(possible.at(-1))}`;
+      return `${label} is ${role} of term ${state.currentTerm}, but is not a voter in ${textOf(possible.at(-1))}`;
     },
   };
 }
@@ -85,7 +85,9 @@ function configurationsOf({ log }: RaftState, index: LogIndex): Configuration[] 
 function activeProblem({ label, state }: NodeView): string | null {
   const active = textOf(state.log.configuration);
   const expected = textOf(configurationsOf(state, state.log.last.index).at(-1));
-  return active === expected ? null : `${label} uses members ${active}: the latest in its log are ${expected}`;
+  return active === expected
+    ? null
+    : `${label} uses members ${active}, but the latest members in its log are ${expected}`;
 }
 
 function textOf(configuration: Configuration | undefined): string {

@@ -15,15 +15,15 @@ export function durableLog(): Invariant {
       // A received snapshot holds committed state. It may have superseded the promise before the core was notified.
       if (durable.index <= state.log.snapshot.last.index) return null;
       if (state.log.last.index >= durable.index && state.log.contains(durable)) return null;
-      return `${label} starts with a log up to ${state.log.last.index} of term ${state.log.last.term}: it has promised ` +
-        `to hold entry ${durable.index} of term ${durable.term}`;
+      return `${label} starts with a log up to ${state.log.last.index} of term ${state.log.last.term}, but it has ` +
+        `promised to hold entry ${durable.index} of term ${durable.term}`;
     },
     logChanged({ label, state, promises, wasShortened }, removed) {
       const first = removed[0];
       // If the log contains a snapshot's last entry, the entries after that entry must be retained (paper, Figure 13,
       // receiver step 6).
       if (first !== undefined && wasShortened) {
-        return `${label} deletes entry ${first.index}, with which nothing conflicts`;
+        return `${label} deletes entry ${first.index}, although no entry conflicts with it`;
       }
       if (first === undefined || promises.durable.index < first.index) return null;
       // A newer leader has overruled the promise. The entries before the truncation stay promised.
@@ -34,7 +34,7 @@ export function durableLog(): Invariant {
     stepped(node) {
       const { persistedIndex } = node.state.log;
       if (!isOnDisk(node, persistedIndex)) {
-        return `${node.label} counts entry ${persistedIndex} as durable: no write that contained it has completed`;
+        return `${node.label} counts entry ${persistedIndex} as durable, but no write that contained it has completed`;
       }
       if (persistedIndex > node.promises.durable.index) promise(node, persistedIndex);
       return null;
@@ -46,7 +46,7 @@ export function durableLog(): Invariant {
       if (message.term < node.state.currentTerm) return null;
       const { matchIndex } = message;
       if (matchIndex > node.state.log.last.index) {
-        return `${node.label} acknowledges entry ${matchIndex}: its log ends at ${node.state.log.last.index}`;
+        return `${node.label} acknowledges entry ${matchIndex}, but its log ends at ${node.state.log.last.index}`;
       }
       if (matchIndex > node.promises.durable.index) promise(node, matchIndex);
       return null;

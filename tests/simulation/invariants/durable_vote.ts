@@ -11,10 +11,12 @@ export function durableVote(): Invariant {
     started({ label, state, promises }) {
       const { currentTerm, votedFor } = state;
       const { votedTerm, votes } = promises;
-      if (currentTerm < votedTerm) return `${label} starts in term ${currentTerm}: it has voted in term ${votedTerm}`;
+      if (currentTerm < votedTerm) {
+        return `${label} starts in term ${currentTerm}, but it has voted in term ${votedTerm}`;
+      }
       const promised = votes.get(currentTerm);
       if (promised === undefined || promised === votedFor) return null;
-      return `${label} starts with vote ${votedFor ?? "none"} in term ${currentTerm}: it has voted for ${promised}`;
+      return `${label} starts with vote ${votedFor ?? "none"} in term ${currentTerm}, but it has voted for ${promised}`;
     },
     sent({ label, promises }, message) {
       const { type, term, from, to } = message;
@@ -23,7 +25,7 @@ export function durableVote(): Invariant {
       const candidate = isGrant ? to : from;
       const promised = promises.votes.get(term);
       if (promised !== undefined && promised !== candidate) {
-        return `${label} votes for ${candidate} in term ${term}: it has voted for ${promised}`;
+        return `${label} votes for ${candidate} in term ${term}, but it has voted for ${promised}`;
       }
       promises.votes.set(term, candidate);
       promises.votedTerm = Math.max(promises.votedTerm, term);

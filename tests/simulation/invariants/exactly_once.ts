@@ -11,7 +11,7 @@ interface First {
   readonly answer: string;
 }
 
-/** One operation of a session's command, and its result (null if the session has discarded it). */
+/** One operation of a session's command, and its result (null if the session has discarded the result). */
 interface Write {
   readonly key: string;
   readonly outcome: Outcome | null;
@@ -43,7 +43,7 @@ export function exactlyOnce(onRepeat: () => void): Invariant {
           if (answer !== null) firsts.set(key, { index: context.index, answer });
         } else if (answer !== null) {
           if (answer !== first.answer) {
-            return `${replica} answers write ${key} with ${answer}: it was ${first.answer} at first`;
+            return `${replica} answers write ${key} with ${answer}, but the first answer was ${first.answer}`;
           }
           if (!repeats.has(context.index)) onRepeat();
           repeats.add(context.index);

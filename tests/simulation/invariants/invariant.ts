@@ -11,7 +11,7 @@ import type { StateCapture } from "../core_invariants.ts";
 import type { NodeView } from "../node_view.ts";
 import type { KvCommand, KvResult } from "../observation.ts";
 
-/** One command as a replica has just executed it. */
+/** A command that a replica has just executed. */
 export interface Execution {
   /** The replica's label, including the incarnation number. Example: `n2#3`. */
   readonly replica: string;

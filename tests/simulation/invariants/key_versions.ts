@@ -45,7 +45,9 @@ export function keyVersions(): Invariant {
         if (write !== "") done.add(write);
         if (!isEnabled || key === null || typeof version !== "number" || isRepeated) continue;
         const before = highest.get(key) ?? 0;
-        if (version <= before) return `${replica} gives ${key} version ${version} at ${index}; it has had ${before}`;
+        if (version <= before) {
+          return `${replica} gives ${key} version ${version} at index ${index}, but the key already had version ${before}`;
+        }
         highest.set(key, version);
       }
       return null;

@@ -11,7 +11,9 @@ export function leaderAppendOnly(): Invariant {
     logChanged({ label, state, before }, removed) {
       const led = before.role === "leader" && state.role === "leader" && before.currentTerm === state.currentTerm;
       const first = removed[0];
-      return led && first !== undefined ? `${label} leads term ${state.currentTerm} and deletes ${first.index}` : null;
+      return led && first !== undefined
+        ? `${label} leads term ${state.currentTerm} and deletes entry ${first.index}`
+        : null;
     },
   };
 }

@@ -27,7 +27,7 @@ export function leaderLease({ committed, holdsLease, leaseHolders }: LeaseContex
       if (before.role === "leader") {
         const { commitIndex } = state.log;
         if (commitIndex >= committed.lastIndex || !holdsLease(node)) return null;
-        return `${label} holds a lease and knows of ${commitIndex}, while ${committed.lastIndex} is committed`;
+        return `${label} holds a lease with commitIndex ${commitIndex}, while entry ${committed.lastIndex} is committed`;
       }
       const holder = leaseHolders().find((other) => other.state.currentTerm < state.currentTerm);
       if (holder === undefined) return null;
@@ -37,7 +37,7 @@ export function leaderLease({ committed, holdsLease, leaseHolders }: LeaseContex
     readByLease({ label, state }) {
       const { lastApplied } = state.log;
       if (lastApplied >= committed.lastIndex) return null;
-      return `${label} answers a read by lease at index ${lastApplied}, while ${committed.lastIndex} is committed`;
+      return `${label} answers a lease read at index ${lastApplied}, while entry ${committed.lastIndex} is committed`;
     },
   };
 }

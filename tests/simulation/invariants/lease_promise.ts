@@ -17,7 +17,7 @@ export function leasePromise(viewOf: (id: string) => NodeView | undefined): Inva
       if (leader?.state.currentTerm !== message.term || message.to !== state.config.id) return null;
       const afterRound = leader.state.leadership?.lease?.afterRound ?? Infinity;
       if (message.readRound <= afterRound || state.ticksSincePromise === 0) return null;
-      return `${label} answers round ${message.readRound} without a promise, and ${leader.label} counts it for its lease`;
+      return `${label} answers round ${message.readRound} without a promise, and ${leader.label} counts the answer toward its lease`;
     },
   };
 }

@@ -21,7 +21,7 @@ export function logBound(maxRaftState: number): Invariant {
       const boundBytes = logBoundBytes(maxRaftState, snapshotBytes);
       const bytes = logBytes + log.unpersistedBytes - entryBytes(last) - entryOverheadBytes;
       if (bytes < boundBytes) return null;
-      return `${label}: a command was accepted at index ${last.index} although the log had ${bytes} bytes of ${boundBytes}`;
+      return `${label}: a command was accepted at index ${last.index} although the log had ${bytes} bytes (the bound is ${boundBytes})`;
     },
   };
 }

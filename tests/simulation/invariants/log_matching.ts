@@ -30,10 +30,12 @@ export function logMatching(): Invariant {
           entries.set(key, { digest, previousTerm });
         }
         if (known === undefined) continue;
-        if (known.digest !== digest) return `${label} has another entry at ${entry.index} of term ${entry.term}`;
+        if (known.digest !== digest) {
+          return `${label} has an entry ${entry.index} of term ${entry.term} whose contents differ from an earlier copy`;
+        }
         if (previousTerm !== undefined && known.previousTerm !== undefined && known.previousTerm !== previousTerm) {
-          return `${label} has term ${previousTerm} before ${entry.index} of term ${entry.term}: others have ` +
-            `${known.previousTerm}`;
+          return `${label} has term ${previousTerm} before entry ${entry.index} of term ${entry.term}, but other ` +
+            `logs have term ${known.previousTerm}`;
         }
       }
       return null;

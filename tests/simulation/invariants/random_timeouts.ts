@@ -7,7 +7,9 @@
  */
 import type { Invariant } from "./invariant.ts";
 
-/** A timeout has at least three possible values, so this many equal draws have a probability below 1e-9. */
+/**
+ * A timeout has at least three possible values, so the probability that this many draws are all equal is below 1e-9.
+ */
 const draws = 20;
 
 export function randomTimeouts(): Invariant {

@@ -14,7 +14,7 @@ export function replicaState(): Invariant {
       const known = states.get(context.index);
       if (known === undefined) states.set(context.index, state);
       else if (known !== state) {
-        return `${replica} is at ${state} after entry ${context.index}; another replica: ${known}`;
+        return `${replica} has hash and result ${state} after entry ${context.index}, but another replica has ${known}`;
       }
       return null;
     },

@@ -19,7 +19,9 @@ export function stateMachineSafety(): Invariant {
       const content = `${term} ${clusterTimeMs} ${JSON.stringify(command)}`;
       const known = applied.get(index);
       if (known === undefined) applied.set(index, content);
-      else if (known !== content) return `${replica} applies at ${index}: ${content}; another replica: ${known}`;
+      else if (known !== content) {
+        return `${replica} applies ${content} at index ${index}, but another replica applied ${known}`;
+      }
       return null;
     },
   };

@@ -17,14 +17,16 @@ export function versions(versionOf: (label: string) => number, allowsDowngrades:
     executed({ replica, command, context }) {
       if (versionOf(replica) >= releases.newer || command.kind === "open" || command.kind === "tokens") return null;
       const kind = command.commands.find(isNewest)?.kind;
-      return kind === undefined ? null : `${replica} executes ${kind} at ${context.index}, and does not know it`;
+      return kind === undefined
+        ? null
+        : `${replica} executes ${kind} at index ${context.index}, but does not support that operation`;
     },
     logChanged({ label }, _removed, added) {
       if (allowsDowngrades) return null;
       const beyond = added.find((entry) =>
         entry.kind === "configuration" && entry.configuration.version > versionOf(label)
       );
-      return beyond === undefined ? null : `${label} gets a version at ${beyond.index} that it does not support`;
+      return beyond === undefined ? null : `${label} receives an unsupported cluster version in entry ${beyond.index}`;
     },
   };
 }

@@ -21,7 +21,7 @@ export interface MutantsArguments {
   readonly list: boolean;
   /** Whether to run only the mutants of the sharded store. */
   readonly shards: boolean;
-  /** Whether to also run each check alone against the mutants that name it in `provokes`. */
+  /** Whether to also run each check alone against the mutants that list that check in `provokes`. */
   readonly checks: boolean;
   /** Whether to ignore the record of which runs caught the mutants last time. */
   readonly afresh: boolean;
@@ -33,14 +33,14 @@ export interface MutantsArguments {
 export const usage = `deno task mutants [--filter NAME,…] [--seeds N] [--seed S] [--seconds T] [--workers W] [--shards]
                    [--list] [--no-checks] [--afresh] [--remember]
 
-  --filter NAME,…   only mutants whose name contains one of these
-  --seeds N         at most N seeds per mutant (default: 1000)
+  --filter NAME,…   run only mutants whose name contains one of the given strings
+  --seeds N         try at most N seeds per mutant (default: 1000)
   --seed S          start with seed S (default: 1)
-  --seconds T       at most T seconds per mutant (default: 900)
+  --seconds T       spend at most T seconds per mutant (default: 900)
   --workers W       number of mutants to run concurrently (default: 2)
-  --shards          only mutants of the sharded store
+  --shards          run only mutants of the sharded store
   --list            list the mutants without running them
-  --no-checks       do not run individual checks against the mutants written for them
+  --no-checks       skip the runs that test whether a check alone catches the mutants written for it
   --afresh          do not start with the run that last caught each mutant (last_catches.json)
   --remember        record which runs caught the mutants
 `;

@@ -1,5 +1,5 @@
 /**
- * Every mutant compiles, and the swarm catches blatant ones quickly. `catalogue_test.ts` checks that every patch
+ * Every mutant compiles, and the swarm catches blatant mutants quickly. `catalogue_test.ts` checks that every patch
  * applies.
  */
 import { assert, assertEquals } from "@std/assert";
@@ -70,7 +70,7 @@ Deno.test("blatant mutants are caught within a few seeds, and the unmodified sou
   assertEquals(verdict, { kind: "passed" });
 });
 
-Deno.test("the run that last caught a mutant is tried first; if it passes, the usual search follows", async () => {
+Deno.test("the run that last caught a mutant is tried first; if that run now passes, the usual search follows", async () => {
   await using copy = await ScratchCopy.open();
   const budget = { firstSeed: 1, seeds: 50, timeMs: 120_000 };
   const mutant = catalogue.find(({ name }) => name === "second-vote-in-a-term");

@@ -1,6 +1,6 @@
 /**
- * The catalogue matches the current sources: every patch applies. `catalogue_long_test.ts` checks that the results
- * compile.
+ * The catalogue matches the current sources: every patch applies. `catalogue_long_test.ts` checks that the patched
+ * sources compile.
  */
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { catalogue } from "./catalogue.ts";
@@ -62,7 +62,7 @@ Deno.test("the output of a swarm is parsed into a verdict", () => {
   assertEquals(verdictOf(1, "", "SyntaxError", { firstSeed: 5 }), { kind: "broken", message: "SyntaxError" });
 });
 
-Deno.test("recorded catches refer to existing mutants, and invalid ones are rejected", async () => {
+Deno.test("recorded catches refer to existing mutants, and invalid records are rejected", async () => {
   const names = new Set(
     catalogue.flatMap((mutant) => [null, ...mutant.provokes ?? []].map((only) => trialName(mutant, only))),
   );

@@ -78,7 +78,8 @@ export const electionMutants: readonly Mutant[] = [
     file: leader,
     find: "if (leadership.graceTicks === 0 && !isQuorumActive(state, leadership)) {",
     replace: "if (leadership.graceTicks < 0 && !isQuorumActive(state, leadership)) {",
-    whyItMatters: "a leader that receives no replies prevents the other nodes from electing a new leader",
+    whyItMatters:
+      "a leader that receives no replies does not step down, and prevents the other nodes from electing a new leader",
   },
   {
     name: "vote-kept-across-terms",
@@ -119,7 +120,7 @@ export const electionMutants: readonly Mutant[] = [
       find: "this.votedFor = isBehind ? null : initial.hardState.votedFor;",
       replace: "this.votedFor = null;",
     }],
-    whyItMatters: "after a crash, a node votes again in earlier terms",
+    whyItMatters: "after a crash, a node votes again in terms in which it has already voted",
   },
   {
     name: "vote-told-before-durable",
@@ -156,7 +157,7 @@ export const electionMutants: readonly Mutant[] = [
         `    invariant(this.effects.durableHardState.currentTerm === this.currentTerm, "this node's own vote is not durable");\n`,
       replace: "",
     }],
-    whyItMatters: "a leader that loses power may lead the same term again",
+    whyItMatters: "after a power loss, a leader may lead the same term again",
   },
   {
     name: "up-to-date-without-terms",

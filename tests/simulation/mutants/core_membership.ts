@@ -41,7 +41,7 @@ export const membershipMutants: readonly Mutant[] = [
       find: `  invariant(!isJoint(current), "a joint configuration must be left before the next change");\n`,
       replace: "",
     }],
-    whyItMatters: "a change is committed by a different majority than the one that started it",
+    whyItMatters: "a change is committed by a majority of a different configuration than the one in which it started",
     focus: "members",
   },
   {
@@ -79,7 +79,7 @@ export const membershipMutants: readonly Mutant[] = [
     file: leader,
     find: "if (isJoint(log.configuration)) appendConfiguration(state, leadership, leaveJoint(log.configuration), 0);",
     replace: "if (isJoint(log.configuration)) return;",
-    whyItMatters: "removed nodes are needed for a quorum forever",
+    whyItMatters: "every quorum depends on the removed nodes forever",
   },
   {
     name: "snapshot-with-an-old-configuration",

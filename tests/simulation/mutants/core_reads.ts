@@ -22,7 +22,7 @@ export const readMutants: readonly Mutant[] = [
   },
   {
     name: "read-by-lease",
-    origin: "Consul 54: a lease that assumes no bound on clock drift",
+    origin: "Consul 54: a lease that ignores clock drift",
     knownBug: 16,
     file: leader,
     find: "of leadership.reads.confirm(round)) {",
