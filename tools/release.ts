@@ -84,9 +84,25 @@ async function buildCommand(file: string): Promise<void> {
   await run(Deno.execPath(), args, root.pathname);
 }
 
-/** Empties `target` and builds a release in it. */
+/** Deletes `target` if it holds an earlier release, and throws if it holds anything else. */
+async function removeEarlierRelease(target: string): Promise<void> {
+  let names: string[];
+  try {
+    names = await Array.fromAsync(Deno.readDir(target), ({ name }) => name);
+  } catch (error) {
+    if (error instanceof Deno.errors.NotFound) return;
+    throw error;
+  }
+  const foreign = names.find((name) => !names.includes("mod.js") || !/\.js$|\.d\.ts$|^balsa\.tgz$|^site$/.test(name));
+  if (foreign !== undefined) {
+    throw new Error(`Cannot build a release in ${target}: it contains ${foreign}. Use a new or empty folder`);
+  }
+  await Deno.remove(target, { recursive: true });
+}
+
+/** Builds a release in `target`, which must be new, empty or an earlier release. */
 export async function buildRelease(target: string): Promise<void> {
-  await Deno.remove(target, { recursive: true }).catch(() => {});
+  await removeEarlierRelease(target);
   await Deno.mkdir(target, { recursive: true });
   const folder = await Deno.realPath(target);
   await buildModules(folder);

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { assert, assertEquals, assertMatch } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { buildRelease } from "../../tools/release.ts";
 import { freePorts } from "../support/free_ports.ts";
 import { serveJsr } from "./jsr.ts";
@@ -120,6 +120,13 @@ Deno.test("installation: npm install works with the git repository", async () =>
   await folder.write("app/package.json", "{}");
   await folder.do(`cd app && npm install --no-audit --no-fund 'git+file://${root.pathname.replace(/\/$/, "")}'`);
   await assertWorks(folder);
+});
+
+Deno.test("installation: a release is not built over a folder with other files", async () => {
+  await using folder = await Folder.create();
+  await folder.write("notes.md", "keep");
+  await assertRejects(() => buildRelease(folder.path), Error, "it contains notes.md");
+  assertEquals(await Deno.readTextFile(`${folder.path}/notes.md`), "keep");
 });
 
 Deno.test("installation: each artifact of a release can be installed and used", async (test) => {
