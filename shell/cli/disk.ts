@@ -156,7 +156,7 @@ function renderReport(report: DirectoryReport, colors: Palette): string {
     renderBytes(bytes),
     isIntact ? colors.good("intact") : colors.bad("damaged"),
   ]);
-  if (rows.length > 0) parts.push(renderTable(["snapshot", ">index", ">state", "bytes"], rows, colors));
+  if (rows.length > 0) parts.push(renderTable(["snapshot", ">index", ">bytes", "state"], rows, colors));
   if (otherFiles.length > 0) parts.push(`other files: ${otherFiles.join(", ")}`);
   return [...parts, ...renderProblems(report, colors), renderVerdict(report)].join("\n");
 }

@@ -22,7 +22,9 @@ export interface MemoryRun extends MemoryReport {
 export function chosenMemoryCases(filters: readonly string[]): readonly MemoryCase[] {
   return memoryCases.filter(({ suite, name }) =>
     filters.length === 0 ||
-    filters.some((filter) => filter.includes("/") ? `${suite}/${name}`.startsWith(filter) : name.includes(filter))
+    filters.some((filter) =>
+      filter.includes("/") ? `${suite}/${name}`.startsWith(filter) : `${suite}/${name}`.includes(filter)
+    )
   );
 }
 
