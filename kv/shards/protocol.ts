@@ -38,22 +38,22 @@
  * grows by one with each command that the shard executes, no matter which group owns the shard. Sessions, leases and
  * indexes are valid in one store only. See `store_identity.ts` for what a client must do when `store` changes.
  *
- * **A watch** continues at the new owner with the same index. First keep asking the former owner until it replies with
- * code 9. This is necessary because the new owner does not have the earlier changes, and answers `[6, firstIndex]` to a
- * client that has not seen all of them.
+ * **A watch** survives the move of its shard. Keep asking the former owner until it replies with code 9, then continue at
+ * the new owner with the same index. The order matters because the new owner does not have the earlier changes, and
+ * answers `[6, firstIndex]` to a client that has not seen all of them.
  *
  * The requests to a group's server:
  *
  * ```text
  * request = [16, shard, request]               for one shard; the inner request is as for a cluster
  *         | [3]                                status, as for a cluster
- *         | [21, shard, source, offset, by]    fetch: a chunk of the copy that this group has kept since it lost the shard, for
- *                                              group `by`; servers of version 5 and earlier expect no `by`
+ *         | [21, shard, source, offset, by]    fetch: group `by` requests a chunk of a shard that this group used to own;
+ *                                              servers of version 5 and earlier expect no `by`
  *         | [19, shard, source]                drop: the requesting group has installed that copy
  *         | [22]                               groupStatus
  *         | [23, view]                         view: a snapshot of the group (`shards/machine/snapshot.ts`), in chunks as for a cluster
  *
- * source = [group, frozenAt, since]            the copy of the shard that configuration frozenAt has taken from the group
+ * source = [group, frozenAt, since]            the copy that `group` kept when configuration `frozenAt` reassigned the shard
  *
  * reply = as for a cluster, and
  *       | [0, frozenAt, offset, bytes, isLast] reply to fetch
@@ -67,8 +67,8 @@
  *
  * Clients need only the first two requests. Groups send each other fetch, drop and groupStatus. Backups use view.
  *
- * A server refuses a source that names a group other than its own. `since` is the number of the configuration that
- * requires the requesting group to fetch that copy. The group that holds the copy must have applied that configuration
+ * A server refuses a source that names a group other than its own. The field `since` is the number of the
+ * configuration that assigned the shard to the requesting group. The group that holds the copy must have applied that configuration
  * too. A fetch can be answered by any server of that group that has applied the configuration, because a copy never
  * changes. Request the first chunk at offset 0, and each further chunk at the offset where the previous one ended. All
  * servers return the same bytes.
@@ -109,7 +109,7 @@ import { type BodyReading, type BodyWriter, readAnyBody } from "../../raft/wire/
 export type GroupRequest =
   /** A request for the store in one shard. */
   | { readonly kind: "shard"; readonly shard: number; readonly request: ServiceRequest<Operation, KvQuery> }
-  /** Requests a chunk of a lost shard. */
+  /** Requests a chunk of a shard that this group no longer owns. */
   | {
     readonly kind: "fetch";
     readonly shard: number;
@@ -135,7 +135,10 @@ const copyFailures = [
   "behind",
   /** The group is still fetching the shard itself. */
   "coming",
-  /** The requesting group was given up, or has not applied the latest configuration in which a group was given up. */
+  /**
+   * An operator has declared the requesting group dead (`balsa shards give-up`), or that group has not applied the latest
+   * configuration that declared any group dead.
+   */
   "givenUp",
   /** The copy was dropped, and will never exist again. */
   "gone",
@@ -156,9 +159,9 @@ export interface ShardStatus {
   readonly keys: number;
   /** Bytes of keys and values; for a shard that is still being fetched, the bytes that have arrived. */
   readonly bytes: number;
-  /** For a shard that is being gained, its former owner. For a lost shard, its next owner. 0 means no group. */
+  /** For a shard that is being gained, its former owner. For a reassigned shard, its next owner. 0 means no group. */
   readonly peer: GroupId;
-  /** The number of the configuration that took the shard from the copy's owner; 0 for a served shard. */
+  /** The number of the configuration in which the shard left its former owner; 0 if this group serves the shard. */
   readonly frozenAt: number;
 }
 

@@ -27,7 +27,7 @@ import type { Violation } from "./violation.ts";
 /** Duration of the bootstrap phase, in milliseconds. In this phase the nodes start and the early mistakes are made. */
 const bootstrapMs = 3_000;
 
-/** Fraction of the mistakes during which a process is also killed. */
+/** Probability that a process is also killed while the operator makes a mistake. */
 const killShare = 0.3;
 
 /** Maximum number of disk events (starts and completions of operations) in one write of the `meta` file. */
@@ -277,7 +277,7 @@ export class ClumsyOperator {
 
   /**
    * Moves a node to another address, with or without its directory. The other nodes' flags then still name the former
-   * address. This is harmless once the cluster's configuration has recorded the node at that former address.
+   * address. The outdated flags do no harm if the cluster's configuration recorded that address before the move.
    */
   #moveNode(recovery: Recovery): void {
     const { cluster, counters } = this.#context;

@@ -25,7 +25,7 @@
  *    only the shards that must be fetched from it.
  * 2. A command for a shard is executed only while the group serves the shard. The configuration that takes the shard
  *    away is in the same log, so no command is executed after it.
- * 3. A lost shard (one that was reassigned to another group) is frozen. The group keeps the copy, identified by the
+ * 3. A shard that is reassigned to another group (state "lost") is frozen. The group keeps the copy, identified by the
  *    number of the configuration that took the shard away. The copy is dropped when the new owner confirms, quoting
  *    that number, that it has the shard in its replicated state. Each owner derives from the configurations which copy
  *    it must fetch, and accepts no other copy, because a group may lose a shard, regain it and lose it again.
@@ -169,7 +169,7 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   /** An empty shard, used only to compute digests of results. Those digests do not depend on a shard's state. */
   readonly #blank = new HostedShard({});
   #state: GroupState = emptyGroupState();
-  /** Bytes of all keys and values, including those of lost shards. */
+  /** Bytes of all keys and values, including those of reassigned shards. */
   #storeBytes = 0;
   /** See `StateMachine.shrunkAt`. Not part of the replicated state. */
   shrunkAt = 0;
@@ -248,7 +248,7 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     return result;
   }
 
-  /** See `StateMachine.recovered`. Only served shards are affected, because copies of lost shards never change. */
+  /** See `StateMachine.recovered`. Only served shards are affected, because copies of reassigned shards never change. */
   recovered(clusterTimeMs: number): void {
     for (const hosted of this.#state.serving.values()) hosted.skipNumbers(clusterTimeMs);
   }
@@ -362,7 +362,7 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
         return accepted;
       case "versions":
         this.#state.keepsVersions = true;
-        // A lost shard never changes.
+        // A reassigned shard never changes.
         for (const { store } of this.#state.serving.values()) store.state.store.keepVersions(command.above);
         return accepted;
     }
@@ -442,7 +442,7 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     this.#arrived(shard, hosted, []);
   }
 
-  /** Removes a lost shard's copy from `lost` and returns it, so that this group can serve the shard again. */
+  /** Removes a reassigned shard's copy from `lost` and returns it, so that this group can serve the shard again. */
   #restoreLost(shard: number, { frozenAt }: CopySource): HostedShard | null {
     const { lost } = this.#state;
     const key = copyKey({ shard, frozenAt });

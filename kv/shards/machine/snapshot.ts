@@ -7,14 +7,14 @@
  * |---|---|
  * | first, exactly one | `["balsa-shards", version, group, configuration, openTerm, quotaBytes]`. The version is 4, and the configuration is null if the group has none yet. `true` is appended if the group uses monotonic key versions |
  * | a served shard | `[1, shard]`; its content follows |
- * | a lost shard | `[2, shard, frozenAt, to]`; its content follows |
+ * | a reassigned shard | `[2, shard, frozenAt, to]`; its content follows |
  * | a gained shard | `[3, shard, source, [change, …]]`; the chunks that have arrived follow |
  * | content, in any number of frames (omitted if the shard has executed no command and does not use monotonic key versions) | `[4, bytes]`: a part of the shard's own snapshot (`raft/service/server/sessions.ts`) |
  * | a copy that another group has yet to drop | `[5, shard, source]` |
  * | last, exactly one | `[6, number of frames before it]` |
  *
  * `shards/commands.ts` defines the encoding of a source. A change is `[source]` if the group gained the shard, and
- * `[frozenAt, to]` if the group lost the shard. The frames of each kind are ordered by shard, then by `frozenAt`.
+ * `[frozenAt, to]` if the shard was reassigned. The frames of each kind are ordered by shard, then by `frozenAt`.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
  * The replicated state of a group: the shards that it serves, the shards that it is gaining, and the shards that it has
- * lost. A lost shard is one that was reassigned; the group keeps it until the new owner has the data.
+ * lost. "Lost" means reassigned to another group; the group keeps it until the new owner has the data.
  *
  * Each shard is a complete key/value store, with keys, versions, locks and client sessions. It has its own command
  * sequence numbers, which move with it. So its fencing tokens keep increasing after a move, and a call that is retried
@@ -243,7 +243,7 @@ export function keepsVersionsIn(chunks: readonly Uint8Array[]): boolean {
 }
 
 /**
- * Reads the copies of lost shards, chunk by chunk. A copy never changes, so a reader can restart at any time and gets
+ * Reads the copies of reassigned shards, chunk by chunk. A copy never changes, so a reader can restart at any time and gets
  * the same bytes. Sequential reads reuse the reader, so no work is repeated.
  */
 export class CopyReaders {

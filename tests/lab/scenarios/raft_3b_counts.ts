@@ -1,5 +1,5 @@
 /**
- * Lab 3B: limits on the RPCs and bytes of an agreement, and concurrent proposals.
+ * Lab 3B: concurrent proposals, and how many RPCs and bytes it takes to commit a command.
  *
  * @module
  */

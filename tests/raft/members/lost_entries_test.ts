@@ -1,6 +1,8 @@
 /**
- * A disk acknowledges writes that a power failure then erases without a trace. The leader remembers the acknowledged
- * index, so the node detects the loss and stops. After an operator empties the node's directory, the node rejoins.
+ * A disk acknowledges writes that a power failure then erases without a trace. The leader reminds the follower
+ * of the index that it acknowledged, so the follower detects the loss and stops.
+ *
+ * After an operator empties the node's directory, the node rejoins.
  *
  * @module
  */

@@ -60,7 +60,7 @@ Deno.test("views: a snapshot expires 30 s after its last request", async () => {
   assertEquals(snapshots.held, 0);
 });
 
-Deno.test("views: a request for an excerpt cannot continue a snapshot of the whole state", async () => {
+Deno.test("views: a request for a partial snapshot cannot fetch the next chunk of a full snapshot", async () => {
   const { views } = setUp();
   const view = idOf(await views.first(undefined));
   assertRefused(await views.next(view, "prefix"), gone);

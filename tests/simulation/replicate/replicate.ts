@@ -5,11 +5,11 @@
  * | invariant | checked in |
  * |---|---|
  * | an acknowledged call ran once, any other call at most once, and a `notDone` call never | `history.ts` |
- * | each value that was read or followed is a state that existed, and is stale only in a stale read | `history.ts` |
+ * | every value from `read()` or `follow()` is a state that existed; only a stale read may be outdated | `history.ts` |
  * | a call or read fails only because of its own signal or timeout | `caller.ts` |
  * | no node stops unexpectedly, no request fails in a node, and each node restarts from its disk | `nodes.ts` |
  * | answers and the feed's history are bounded in size | `feed_monitor.ts` |
- * | after healing, all loads finish, no client reloads, and `follow()` reports an outage in time | this file |
+ * | after healing, every client downloads the state once; `follow()` reports a later outage in time | this file |
  *
  * @module
  */
@@ -145,7 +145,7 @@ class ReplicateScenario implements Scenario {
     this.#spawn(Promise.race([work, killed.then(() => isAlive = false)]));
   }
 
-  /** Starts busy, mostly idle and short-lived clients. Returns the long-lived ones. */
+  /** Starts three kinds of clients: busy, mostly idle, and short-lived. Returns the long-lived ones. */
   #startClients(): Caller[] {
     const busy = Array.from({ length: 4 }, () => this.#connect());
     for (const caller of busy) {
@@ -160,7 +160,7 @@ class ReplicateScenario implements Scenario {
       this.#spawn(this.#repeat(this.plan.isLarge ? 3_000 : 600, async () => {
         await using caller = this.#connect();
         if (this.#random.chance(0.5)) this.#slowLinkTo(caller, 30);
-        // These reads join the first load at different chunks, and some of them abandon the load.
+        // These reads start at different points of the initial state download, and some are aborted before it ends.
         const later = (): Promise<void> => this.simulation.sleep(this.#random.between(0, 60));
         const reads = [0, 1, 2].map(() => later().then(() => caller.readRandomly()));
         await Promise.all([caller.readRandomly(), caller.followBriefly(), ...reads]);
@@ -183,7 +183,8 @@ class ReplicateScenario implements Scenario {
       impatient = new AbortController();
       simulation.scheduler.after(5, () => former.abort());
     });
-    // With few entries in flight, a request and its retry wait to go into the same entry.
+    // With few entries in flight, a request can still be queued when its retry arrives, so that both land in one entry.
+    // Connection resets cause such retries.
     const resets = this.plan.thresholds["leaderRuns.maxEntries"] === 2 ? 0.5 : 0;
     for (let round = 80; round > 0; round--) {
       const caller = random.pick(callers);
@@ -269,7 +270,7 @@ class ReplicateScenario implements Scenario {
     const terms = (): string => nodes.running.map(({ app }) => app.status().term).join();
     const [leader, termsBefore] = [nodes.leader, terms()];
     const ample = { "feed.historyItems": 65_536, "feed.historyBytes": 4 * 1024 * 1024, "feed.maxWaiting": 10_000 };
-    // These thresholds are reset together with the thresholds of the whole run.
+    // No cleanup is needed here: all thresholds are restored when the run ends.
     setThresholds(ample);
     monitor.thresholds = { ...monitor.thresholds, ...ample };
     await Promise.all(callers.map((caller) => caller.call(patient)));
