@@ -185,6 +185,6 @@ Deno.test({
     assertMatch(await job.type('echo ready; read a < /dev/tty; echo "got $a"', "this\n"), /got this\r\nexit code 0$/);
     const counted =
       'trap "n=x$n" INT; echo ready; until [ -n "$n" ]; do sleep 0.1; done; sleep 0.8; echo "got $n."; exit 7';
-    assertMatch(await job.type(counted, "\x03"), /got x\.\r\n.*exit code 7\r\nexit code 7$/s);
+    assertMatch(await job.type(counted, "\x03"), /got x\.\r\n.*exited with code 7\r\nexit code 7$/s);
   },
 });
