@@ -259,7 +259,9 @@ export function checkedTimeout(timeoutMs: unknown): number {
   if (typeof timeoutMs === "number" && timeoutMs > 0) return timeoutMs;
   throw new ClerkError(
     "invalid",
-    `Invalid timeout: timeoutMs is ${describeNumber(timeoutMs)}; give a positive number of milliseconds, or Infinity`,
+    `Cannot start the call: timeoutMs is ${
+      describeNumber(timeoutMs)
+    }; give a positive number of milliseconds, or Infinity`,
   );
 }
 

@@ -100,6 +100,7 @@ export class OtherRelease implements AsyncDisposable {
   /** Copies the sources and applies `edits`. */
   protected async copySources(edits: readonly Edit[]): Promise<void> {
     for (const folder of ["raft", "kv", "mapreduce", "shell"]) await this.#copy(folder);
+    await this.write("mod.ts", await Deno.readTextFile(new URL("mod.ts", root)));
     for (const edit of edits) await this.write(edit.file, patched(await this.#read(edit.file), edit));
   }
 

@@ -75,7 +75,7 @@ Deno.test("mapreduce command: errors are reported with a non-zero exit code", as
     [["worker", ...dead, ...access, "--give-up", "1"], 1, "Cannot reach a coordinator leader"],
     [["worker", ...dead], 2, "give the input and job directories"],
     [["status", ...dead, "--timeout", "500"], 1, `127.0.0.1:${port}`],
-    [[], 2, "say mapreduce run, coordinator, worker or status"],
+    [[], 2, "use mapreduce run, coordinator, worker or status"],
   ];
   const ended = await Promise.all(cases.map(([words]) => mapreduce(...words)));
   for (const [index, [words, code, expected]] of cases.entries()) {

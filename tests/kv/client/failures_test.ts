@@ -14,7 +14,7 @@ Deno.test("clerk: a result or an answer of the wrong kind is an error, not a val
   const operation = { kind: "putIfVersion", key: "k", value: "v", version: 1 } as const;
   const leases = { kind: "leases", leases: [] } as const;
   const cases = [
-    [() => putIfVersionResult({ kind: "lockNotHeld" }, operation, true), "unexpected result lockNotHeld"],
+    [() => putIfVersionResult({ kind: "lockNotHeld" }, operation, true), "unexpected result of kind lockNotHeld"],
     [() => readResult(leases), "unexpected answer of kind leases"],
     [() => expectAnswer("range", leases), "expected an answer of kind range"],
     [() => expectAnswer("range", { value: "", version: 0 }), "expected an answer of kind range"],

@@ -48,8 +48,8 @@ Deno.test("group snapshot: a wrong header, and unknown, misplaced or missing fra
   };
   assertEquals(read([header, [serving, 0], [last, 2]]), 1);
   const cases: readonly (readonly [readonly CborValue[], string])[] = [
-    [[header.with(0, "other"), [last, 1]], "not a snapshot of a shard group"],
-    [[header.with(1, 5), [last, 1]], "later version of Balsa: 5"],
+    [[header.with(0, "other"), [last, 1]], "not a shard group's snapshot"],
+    [[header.with(1, 5), [last, 1]], "later version of Balsa: format 5"],
     [[header, [last, 1], [serving, 0]], "after its last frame"],
     [[header, [last, 2]], "should have 2 frames, but it has 1"],
     [[header, [99], [last, 2]], "kind 99 is unknown"],

@@ -28,10 +28,10 @@ Deno.test("shard server: invalid options are rejected", async () => {
   const platform = simulation.process("n1").start();
   const valid = { id: "n1", listen: "127.0.0.1:7101", dataDir: "/data", group: 1, controllers, platform };
   const cases = [
-    [{ group: 0 }, "group 0 is not from 1"],
-    [{ group: 1.5 }, "group 1.5 is not from 1"],
-    [{ group: maxGroupId + 1 }, `is not from 1 to ${maxGroupId}`],
-    [{ controllers: [] }, "no server of the controller"],
+    [{ group: 0 }, "number is 0; use 1"],
+    [{ group: 1.5 }, "number is 1.5; use 1"],
+    [{ group: maxGroupId + 1 }, `use 1 to ${maxGroupId}`],
+    [{ controllers: [] }, "no controller address"],
     [{ pollMs: 0 }, "must be positive"],
     [{ askTimeoutMs: NaN }, "must be positive"],
     [{ pieceBytes: 0 }, "pieceBytes is 0"],
@@ -49,7 +49,10 @@ Deno.test("shard clients: an invalid shard count is rejected, and an aborted sig
   const platform = simulation.process("client").start();
   for (const shardCount of [0, 1.5, 4097]) {
     const create = () => new ShardController(controllers, { ...platform, shardCount });
-    assertEquals(assertThrows(create, ClerkError, `${shardCount} shards: use 1 to 4096`).code, "invalid");
+    assertEquals(
+      assertThrows(create, ClerkError, `${shardCount} shards: the number must be from 1 to 4096`).code,
+      "invalid",
+    );
   }
   await simulation.run(async () => {
     await using clerk = new ShardClerk(controllers, { ...platform, signal: AbortSignal.abort() });

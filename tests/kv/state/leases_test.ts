@@ -227,6 +227,6 @@ Deno.test("leases: a golden snapshot of format 4 can be restored", () => {
   assertEquals(opened.history.index, 5);
   for (const version of ["03", "05"]) {
     const other = Uint8Array.fromHex(golden.replace("6b7604", `6b76${version}`));
-    assertThrows(() => restored(other), ShapeError, "this version of Balsa reads 4");
+    assertThrows(() => restored(other), ShapeError, "this version of Balsa reads format 4");
   }
 });
