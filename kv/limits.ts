@@ -24,7 +24,7 @@ export const keyOverheadBytes = 144;
 
 /**
  * The maximum quota of a store, in bytes. It is also the quota until a leader sets another value (see
- * `kv/server/leader_tasks.ts`). The quota covers the bytes of all keys and values, plus {@link keyOverheadBytes} per
+ * `kv/server/quota.ts`). The quota covers the bytes of all keys and values, plus {@link keyOverheadBytes} per
  * key. Writes that would exceed the quota fail. Replicated.
  */
 export const maxStoreBytes = 2 * 1024 * 1024 * 1024;

@@ -70,7 +70,7 @@ export interface OperationDefinition<Item extends { readonly kind: string }, Res
    */
   readonly maxResultBytes: ValueResult extends Result ? number : 0;
   /**
-   * If true, only the leader may propose the operation (see `kv/server/leader_tasks.ts`), and clients may not. False by
+   * If true, only the leader may propose the operation (see `kv/server/`), and clients may not. False by
    * default.
    */
   readonly leaderOnly?: true;

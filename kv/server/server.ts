@@ -11,8 +11,10 @@ import type { KvAnswer } from "../operations/answers.ts";
 import { type Operation, rejectInternalOperation } from "../operations/mod.ts";
 import type { KvQuery } from "../operations/queries.ts";
 import type { Outcome, Store } from "../state/store.ts";
-import { LeaseExpirer, quotaFor, QuotaUpdater, VersionUpgrader } from "./leader_tasks.ts";
+import { LeaseExpirer } from "./leader_tasks.ts";
+import { quotaFor, QuotaUpdater } from "./quota.ts";
 import { type BackupSchedule, BackupScheduler, validateSchedule } from "./scheduled_backups.ts";
+import { VersionUpgrader } from "./version_upgrader.ts";
 
 /** The options of one server; see `NodeOptions` and `MachineOptions` for details. */
 export type KvServerOptions = ServiceOptions & {

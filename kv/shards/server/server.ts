@@ -6,7 +6,9 @@
  */
 import type { Operation } from "../../operations/mod.ts";
 import { type KvStatus, kvStatusOf } from "../../protocol.ts";
-import { LeaseExpirer, quotaFor, VersionUpgrader } from "../../server/leader_tasks.ts";
+import { LeaseExpirer } from "../../server/leader_tasks.ts";
+import { quotaFor } from "../../server/quota.ts";
+import { VersionUpgrader } from "../../server/version_upgrader.ts";
 import { Connections } from "../connections.ts";
 import { ConfigurationWatch, ConfigurationWriter } from "./configuration_watch.ts";
 import { GroupAddresses } from "./addresses.ts";

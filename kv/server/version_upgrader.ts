@@ -1,0 +1,76 @@
+/**
+ * Enables monotonic key versions, which require a cluster version that older releases do not support.
+ *
+ * @module
+ */
+import { keepVersionsSince } from "../limits.ts";
+import { defaultUpgradeAfterMs, type VersionObstacle } from "../../raft/node/members_port.ts";
+import type { Clock, Timer } from "../../raft/ports/clock.ts";
+
+/** The delay before a leader retries a proposal that has not taken effect, in milliseconds. */
+const retryMs = 1_000;
+/** Interval, in milliseconds, at which a leader checks whether it can enable monotonic key versions. */
+const upgradeCheckMs = 5_000;
+
+interface VersionUpgraderOptions {
+  /** Returns the argument for {@link propose}; null if no proposal is needed. See `Store.versionToKeep`. */
+  readonly due: () => number | null;
+  readonly isLeader: () => boolean;
+  /** See `ReplicatedStateMachine.raiseVersion`. */
+  readonly raiseVersion: (version: number, understoodForMs: number) => Promise<VersionObstacle | null>;
+  /** Proposes a command that calls `Store.keepVersions` on all replicas. */
+  readonly propose: (above: number, onSettled: () => void) => void;
+  readonly clock: Clock;
+  /**
+   * How long all members must have supported the new cluster version before the cluster switches to it. Defaults to
+   * {@link defaultUpgradeAfterMs}.
+   */
+  readonly upgradeAfterMs?: number | undefined;
+}
+
+/**
+ * Enables monotonic key versions while this node is the leader. A new cluster already has the required cluster version,
+ * so the entry that enables them precedes all client writes.
+ */
+export class VersionUpgrader {
+  readonly #options: VersionUpgraderOptions;
+  #isBusy = false;
+  #timer: Timer | null = null;
+  #isClosed = false;
+
+  /** Does nothing until {@link check} is called. */
+  constructor(options: VersionUpgraderOptions) {
+    this.#options = options;
+  }
+
+  /** Enables monotonic key versions if needed. Call it when this node may have become the leader. */
+  check(): void {
+    const { due, isLeader, raiseVersion, propose, clock, upgradeAfterMs = defaultUpgradeAfterMs } = this.#options;
+    if (this.#isBusy || this.#isClosed || !isLeader() || due() === null) return;
+    this.#isBusy = true;
+    const retryAfter = (pauseMs: number): void => {
+      if (this.#isClosed) return;
+      this.#timer = clock.after(pauseMs, () => {
+        this.#isBusy = false;
+        this.check();
+      });
+    };
+    void raiseVersion(keepVersionsSince, upgradeAfterMs).then((failure) => {
+      // The next leader runs its own check.
+      if (failure === "notLeader") this.#isBusy = false;
+      else if (failure !== null) retryAfter(Math.min(upgradeCheckMs, Math.max(retryMs, upgradeAfterMs)));
+      else {
+        const above = due() ?? 0;
+        // Retry later in case the entry is lost. If keys were deleted just before the entry was applied, retry
+        // immediately.
+        propose(above, () => retryAfter(due() === above ? retryMs : 0));
+      }
+    });
+  }
+
+  /** Stops the task. */
+  close(): void {
+    this.#isClosed = true;
+    this.#timer?.cancel();
+  }
+}
