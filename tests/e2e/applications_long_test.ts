@@ -116,8 +116,8 @@ Deno.test("example limiter: ten requests are allowed across all servers, and fur
 });
 
 /** Yields the parsed JSON messages of an application's event stream. */
-async function* eventsOf(address: string, signal: AbortSignal): AsyncGenerator<unknown> {
-  const { body } = await fetch(address, { signal });
+async function* eventsOf(address: string): AsyncGenerator<unknown> {
+  const { body } = await fetch(address);
   let rest = "";
   for await (const text of body?.pipeThrough(new TextDecoderStream()) ?? []) {
     const messages = (rest + text).split("\n\n");
@@ -126,24 +126,29 @@ async function* eventsOf(address: string, signal: AbortSignal): AsyncGenerator<u
   }
 }
 
-/** Reads events until one equals `expected`. */
+/** Reads events until one equals `expected`. Fails after 30 s, even if no event arrives. */
 async function untilEvent(events: AsyncGenerator<unknown>, expected: unknown): Promise<void> {
-  const deadline = AbortSignal.timeout(30_000);
   let last: unknown;
-  while (JSON.stringify(last) !== JSON.stringify(expected)) {
-    deadline.throwIfAborted();
-    const { value, done } = await events.next();
-    assert(!done, `the event stream closed after ${JSON.stringify(last)}`);
-    last = value;
+  const timeout = Promise.withResolvers<never>();
+  const timer = setTimeout(() => {
+    timeout.reject(new Error(`Timed out waiting for ${JSON.stringify(expected)} after ${JSON.stringify(last)}`));
+  }, 30_000);
+  try {
+    while (JSON.stringify(last) !== JSON.stringify(expected)) {
+      const { value, done } = await Promise.race([events.next(), timeout.promise]);
+      assert(!done, `the event stream closed after ${JSON.stringify(last)}`);
+      last = value;
+    }
+  } finally {
+    clearTimeout(timer);
   }
 }
 
 Deno.test("example chat: a message reaches the pages of all servers, even after a node has died", async () => {
   await using application = await Application.start("chat");
   const [first = "", second = "", third = ""] = application.hosts;
-  const abort = new AbortController();
   const texts = async function* (): AsyncGenerator<unknown> {
-    for await (const messages of eventsOf(`${third}/events`, abort.signal)) {
+    for await (const messages of eventsOf(`${third}/events`)) {
       yield (messages as readonly { text: string }[]).map(({ text }) => text);
     }
   };
@@ -158,23 +163,24 @@ Deno.test("example chat: a message reaches the pages of all servers, even after 
   application.kill("n1");
   await say(second, "still here?");
   await untilEvent(events, ["hello", "still here?"]);
-  abort.abort();
-  await events.next().catch(() => {});
+  await events.return(undefined);
 });
 
 Deno.test("example flags: a flag toggled on one server reaches the pages of the other servers, even after a node has died", async () => {
   await using application = await Application.start("flags");
   const [first = "", second = "", third = ""] = application.hosts;
-  const abort = new AbortController();
-  const events = eventsOf(`${third}/events`, abort.signal);
+  const toggle = async (address: string, method: string): Promise<void> => {
+    const answer = await fetch(address, { method });
+    assertEquals([answer.status, await answer.text()], [200, ""]);
+  };
+  const events = eventsOf(`${third}/events`);
   await untilEvent(events, []);
-  await (await fetch(`${first}/dark%20mode`, { method: "PUT" })).body?.cancel();
+  await toggle(`${first}/dark%20mode`, "PUT");
   await untilEvent(events, ["dark mode"]);
   application.kill("n1");
-  await (await fetch(`${second}/new%20checkout`, { method: "PUT" })).body?.cancel();
+  await toggle(`${second}/new%20checkout`, "PUT");
   await untilEvent(events, ["dark mode", "new checkout"]);
-  await (await fetch(`${second}/dark%20mode`, { method: "DELETE" })).body?.cancel();
+  await toggle(`${second}/dark%20mode`, "DELETE");
   await untilEvent(events, ["new checkout"]);
-  abort.abort();
-  await events.next().catch(() => {});
+  await events.return(undefined);
 });
