@@ -1,7 +1,7 @@
 /**
  * `deno task test [--long] [FILE | FOLDER]… [flags of deno test]` runs the given tests, or all tests if none are given.
  * Files named `*_long_test.ts` run only with `--long`, or when such a file is given as an argument. Tests are not type
- * checked.
+ * checked, and each has a time limit.
  *
  * @module
  */
@@ -14,7 +14,14 @@ const paths = given.filter((argument, at) =>
 );
 const includesLong = Deno.args.includes("--long") || paths.some((path) => path.endsWith("_long_test.ts"));
 
-const args = ["test", ...await configFlags(), "-A", "--no-check", "--parallel"];
+const args = [
+  "test",
+  ...await configFlags(),
+  "-A",
+  "--no-check",
+  "--parallel",
+  "--preload=./tests/support/time_limit.ts",
+];
 if (!includesLong) args.push("--ignore=tests/**/*_long_test.ts");
 args.push(...paths.length > 0 ? [] : ["tests/"], ...given);
 const { code } = await new Deno.Command(Deno.execPath(), { args }).spawn().status;

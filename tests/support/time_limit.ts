@@ -1,0 +1,26 @@
+/**
+ * Gives every test a time limit, so that a hanging test fails by name instead of blocking the run. `tests/run.ts`
+ * preloads this module, because Deno has no setting for a default limit.
+ *
+ * @module
+ */
+
+/** Several times the duration of the slowest test. A test can set its own `timeout`. */
+const timeout = Number(Deno.env.get("TEST_TIMEOUT_MS") ?? 900_000);
+
+type Part = string | Partial<Deno.TestDefinition> | Deno.TestDefinition["fn"];
+
+const register = Deno.test;
+
+/** Accepts every overload of `Deno.test`: a name, options and a function, each optional, in this order. */
+function test(...parts: readonly Part[]): void {
+  const definition = { timeout } as Deno.TestDefinition;
+  for (const part of parts) {
+    if (typeof part === "string") definition.name = part;
+    else if (typeof part === "function") definition.fn = part;
+    else Object.assign(definition, part);
+  }
+  register({ ...definition, name: definition.name ?? definition.fn.name });
+}
+
+Object.assign(Deno, { test: Object.assign(test, register) });
