@@ -5,7 +5,7 @@
  */
 import { Child } from "../process/child.ts";
 import { CommandFailed } from "../common/failure.ts";
-import { choosePorts } from "../process/local_cluster.ts";
+import { choosePorts, retryIfPortTaken } from "../process/local_cluster.ts";
 import {
   coordinatorCommandLine,
   defaultMapReduceClusterName,
@@ -62,7 +62,11 @@ export class LocalCoordinators implements AsyncDisposable {
   }
 
   /** Starts the coordinators and waits until they listen. */
-  static async start(options: LocalCoordinatorsOptions): Promise<LocalCoordinators> {
+  static start(options: LocalCoordinatorsOptions): Promise<LocalCoordinators> {
+    return retryIfPortTaken(() => LocalCoordinators.#startOnce(options));
+  }
+
+  static async #startOnce(options: LocalCoordinatorsOptions): Promise<LocalCoordinators> {
     const coordinators = new LocalCoordinators(options);
     const started = coordinators.#settings.map((settings) => coordinators.#start(settings));
     try {
@@ -70,6 +74,8 @@ export class LocalCoordinators implements AsyncDisposable {
       return coordinators;
     } catch (error) {
       await coordinators[Symbol.asyncDispose]();
+      // The data directories record the addresses, which differ in the next attempt.
+      await Deno.remove(options.directory, { recursive: true }).catch(() => {});
       throw new CommandFailed(`Cannot start a coordinator: ${error instanceof Error ? error.message : error}`);
     }
   }

@@ -49,6 +49,24 @@ export function choosePorts(firstPort: number, count: number): number[] {
   }
 }
 
+/** How often a start is attempted if other processes keep taking the chosen ports. */
+const maxStartAttempts = 3;
+
+/**
+ * Runs `start`, which calls {@link choosePorts} and starts processes on those ports. If another process takes a port
+ * before the child binds it, `start` runs again. A failed `start` must stop its processes.
+ */
+export async function retryIfPortTaken<Started>(start: () => Promise<Started>): Promise<Started> {
+  for (let attempt = 1;; attempt++) {
+    try {
+      return await start();
+    } catch (error) {
+      const isTaken = error instanceof Error && error.message.includes("the port is in use");
+      if (!isTaken || attempt === maxStartAttempts) throw error;
+    }
+  }
+}
+
 function listenAnywhere(): Deno.TcpListener {
   for (let attempt = 0; attempt < searchedPorts; attempt++) {
     const position = searched++ % searchedPorts;
@@ -112,6 +130,10 @@ export class LocalCluster implements AsyncDisposable {
   /** Starts the nodes and waits until all of them are listening. If a node fails to start, all nodes are stopped. */
   static async start(options: LocalClusterOptions): Promise<LocalCluster> {
     await makeDirectory(options.dataDir);
+    return await retryIfPortTaken(() => LocalCluster.#startOnce(options));
+  }
+
+  static async #startOnce(options: LocalClusterOptions): Promise<LocalCluster> {
     const ids = Array.from({ length: nodeCount }, (_, index) => `n${index + 1}`);
     const ports = choosePorts(options.firstPort, nodeCount);
     const pages = choosePorts(options.firstPort === 0 ? 0 : options.firstPort + pageOffset, nodeCount);
