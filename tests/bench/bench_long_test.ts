@@ -10,6 +10,7 @@ import { missingPackages } from "./peers/processes.ts";
 import { tableText } from "./report.ts";
 import { benchArguments, peerNames, quickSizes } from "./sizes.ts";
 import { processesWith } from "../support/processes.ts";
+import { configFlags } from "../support/deno_config.ts";
 
 const root = new URL("../..", import.meta.url);
 
@@ -101,8 +102,7 @@ Deno.test({
   name: "bench: an interrupted run leaves no nodes or files behind",
   ignore,
   async fn() {
-    const config = new Deno.Command(Deno.execPath(), { args: ["run", "-qA", "without_jsr/config.ts"], cwd: root });
-    const options = new TextDecoder().decode((await config.output()).stdout).split(/\s+/).filter((word) => word !== "");
+    const options = await configFlags();
     const run = ["run", "-qA", ...options, "tests/bench/main.ts", "--only=log-length"];
     assertEquals(await interrupt("SIGINT", run), []);
   },

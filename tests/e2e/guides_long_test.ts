@@ -15,6 +15,7 @@
  */
 import { assert, assertEquals } from "@std/assert";
 import { freePorts } from "../support/free_ports.ts";
+import { configFlags } from "../support/deno_config.ts";
 
 const root = new URL("../../", import.meta.url).pathname;
 
@@ -91,7 +92,7 @@ async function makeClone(): Promise<string> {
   const copied = await run("sh", ["-c", `git ls-files -z | xargs -0 cp --parents -t '${clone}'`], root);
   assertEquals(copied.code, 0, copied.text);
   await Deno.mkdir(`${clone}/bin`);
-  const config = (await run(Deno.execPath(), ["run", "-qA", "without_jsr/config.ts", "shell"], clone)).text.trim();
+  const [config = ""] = await configFlags("shell");
   const flags = config.replace("=", `='${clone}/`).replace(/(?<=\/deno\.json)$/, "'");
   const script = `#!/bin/sh\nexec '${Deno.execPath()}' run -qA ${flags} '${clone}/shell/main.ts' "$@"\n`;
   await Deno.writeTextFile(`${clone}/bin/balsa`, script, { mode: 0o755 });

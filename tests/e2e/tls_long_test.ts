@@ -5,6 +5,7 @@ import { TestCertificates } from "../support/certificates.ts";
 import { freePorts } from "../support/free_ports.ts";
 import { longTimeoutCommandLine } from "./long_timeout_node.ts";
 import { ProcessCluster } from "../support/process_cluster.ts";
+import { configFlags } from "../support/deno_config.ts";
 
 const certificates = await TestCertificates.make();
 
@@ -42,11 +43,7 @@ Deno.test("tls: a port scan, plain text and 5,000 idle connections do not affect
 /** Returns a `balsa` command that resolves packages in the same way as these tests and has no standard input. */
 async function balsa(words: readonly string[], env: Readonly<Record<string, string>>): Promise<Deno.Command> {
   const root = new URL("../../", import.meta.url);
-  const config = new Deno.Command(Deno.execPath(), {
-    args: ["run", "-qA", "without_jsr/config.ts", "shell"],
-    cwd: root,
-  });
-  const flags = new TextDecoder().decode((await config.output()).stdout).split(/\s+/).filter((word) => word !== "");
+  const flags = await configFlags("shell");
   const args = ["run", "-qA", ...flags, "shell/main.ts", ...words];
   return new Deno.Command(Deno.execPath(), { args, env, cwd: root, stdin: "null", stdout: "piped", stderr: "piped" });
 }

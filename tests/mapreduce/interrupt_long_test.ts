@@ -7,6 +7,7 @@ import { eachLine } from "../../raft/encoding/text.ts";
 import { until } from "../support/until.ts";
 import { JobDirectory } from "./job_runs.ts";
 import { processesWith } from "../support/processes.ts";
+import { configFlags } from "../support/deno_config.ts";
 
 const main = new URL("../../shell/main.ts", import.meta.url).href;
 const root = new URL("../../", import.meta.url);
@@ -21,13 +22,7 @@ async function interrupted(directory: JobDirectory, body: string, signal: Deno.S
     job,
     `export async function map() { Deno.writeTextFileSync("${begun}", ""); ${body} } export const reduce = () => "x";`,
   );
-  const config = new Deno.Command(Deno.execPath(), {
-    args: ["run", "-qA", "without_jsr/config.ts", "shell"],
-    cwd: root,
-  });
-  const options = new TextDecoder().decode((await config.output()).stdout).trim().split(" ").filter((word) =>
-    word !== ""
-  );
+  const options = await configFlags("shell");
   const args = ["run", "--quiet", ...options, "-A", main, "mapreduce", "run", "--job", job];
   const process = new Deno.Command(Deno.execPath(), {
     args: [...args, "--input", `${directory.path}/books/*.txt`, "--output", directory.output],

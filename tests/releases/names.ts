@@ -16,6 +16,7 @@
  * @module
  */
 import { releases } from "./releases.ts";
+import { configFlags } from "../support/deno_config.ts";
 
 const root = new URL("../../", import.meta.url);
 
@@ -163,9 +164,8 @@ async function namesOfModules(): Promise<string[]> {
 }
 
 async function namesOfCommands(): Promise<string[]> {
-  const config = await run(["run", "-qA", "without_jsr/config.ts", "shell"]);
   const preload = ["--preload", "tests/releases/command_tree.ts"];
-  const text = await run(["run", "-qA", ...(config === "" ? [] : [config]), ...preload, "shell/main.ts"]);
+  const text = await run(["run", "-qA", ...await configFlags("shell"), ...preload, "shell/main.ts"]);
   return text.split("\n");
 }
 

@@ -3,6 +3,7 @@ import { KvServer } from "../../kv/mod.ts";
 import { Flags } from "../../shell/common/command.ts";
 import { UsageError } from "../../shell/common/failure.ts";
 import { findServers } from "../../shell/common/target.ts";
+import { configFlags } from "../support/deno_config.ts";
 
 const root = new URL("../../", import.meta.url);
 
@@ -19,8 +20,7 @@ async function runScript(script: string, words: readonly string[], configuration
 }
 
 async function balsa(...words: string[]) {
-  const { stdout } = await runScript("without_jsr/config.ts", []);
-  return await runScript("shell/main.ts", words, stdout.trim().split(/\s+/).filter((word) => word !== ""));
+  return await runScript("shell/main.ts", words, await configFlags("shell"));
 }
 
 Deno.test("the process exits with 2 and keeps standard output clean after a usage error", async () => {
@@ -49,7 +49,7 @@ Deno.test("completions are generated for bash", async () => {
 
 Deno.test("completions for bash offer commands, options, and values for arguments and options", async () => {
   const { stdout: script } = await balsa("completions", "bash");
-  const { stdout: config } = await runScript("without_jsr/config.ts", []);
+  const [config = ""] = await configFlags("shell");
   const tried: readonly (readonly [line: string, expected: string])[] = [
     ["member --servers a:1 mo", "move"],
     ["get color --js", "--json"],
@@ -81,9 +81,7 @@ Deno.test("put reads text or bytes from standard input, and rejects empty or ove
       dataDir,
     });
     await using clerk = server.clerk();
-    const config = (await runScript("without_jsr/config.ts", [])).stdout.trim().split(/\s+/).filter((word) =>
-      word !== ""
-    );
+    const config = await configFlags("shell");
     const put = async (input: Uint8Array, ...words: string[]): Promise<string> => {
       const process = new Deno.Command(Deno.execPath(), {
         args: ["run", "-qA", ...config, "shell/main.ts", ...words, "--servers", server.address],

@@ -6,21 +6,13 @@
 import { assertEquals } from "@std/assert";
 import { ProcessCluster } from "./process_cluster.ts";
 import { until } from "./until.ts";
+import { configFlags } from "./deno_config.ts";
 
 const root = new URL("../../", import.meta.url);
 const main = new URL("shell/main.ts", root).pathname;
 
-/**
- * The flag that selects the stand-in packages if JSR is unreachable (see `without_jsr/`). It is empty if JSR is
- * reachable.
- */
-const config = new TextDecoder().decode(
-  (await new Deno.Command(Deno.execPath(), { args: ["run", "-qA", "without_jsr/config.ts", "shell"], cwd: root })
-    .output())
-    .stdout,
-).trim();
 /** The arguments with which Deno runs `balsa`. The working directory must be the repository's root. */
-export const balsa: readonly string[] = ["run", "--quiet", "--no-lock", ...(config === "" ? [] : [config]), "-A", main];
+export const balsa: readonly string[] = ["run", "--quiet", "--no-lock", ...await configFlags("shell"), "-A", main];
 
 /** The exit code and output of a command. */
 export interface CommandOutcome {
