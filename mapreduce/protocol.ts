@@ -80,7 +80,7 @@ export class Fields {
 
 /** Validates and returns a string of at most `maxCharacters`. */
 export function textFrom(value: CborValue | undefined, maxCharacters: number, what: string): string {
-  if (typeof value !== "string") throw new ShapeError(`${what} must be a text`);
+  if (typeof value !== "string") throw new ShapeError(`${what} must be a string`);
   if (value.length > maxCharacters) throw new ShapeError(`${what} must have at most ${maxCharacters} characters`);
   return value;
 }

@@ -181,7 +181,7 @@ export class Monitor implements AsyncDisposable {
 
 /**
  * The default for `onEvent`: writes the events that need attention to the console. Connection events are omitted,
- * because connections close whenever a node restarts, and a caller that is refused is told the reason directly.
+ * because connections close whenever a node restarts, and a caller that is refused receives the reason directly.
  */
 function warnOnConsole(event: NodeEvent): void {
   const isRoutine = event.level === "info"

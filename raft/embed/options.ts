@@ -168,7 +168,8 @@ function validateTiming(id: string, timing: Timing): void {
     );
   }
   const areTicks = Number.isInteger(heartbeatTicks) && Number.isInteger(electionTimeoutTicks);
-  if (tickMs > 0 && areTicks && heartbeatTicks >= 1 && electionTimeoutTicks > 2 * heartbeatTicks) return;
+  const isTick = tickMs > 0 && tickMs < Infinity;
+  if (isTick && areTicks && heartbeatTicks >= 1 && electionTimeoutTicks > 2 * heartbeatTicks) return;
   throw new NodeOptionsError(
     `Cannot start node ${id}: timing is tickMs ${tickMs}, heartbeatTicks ${heartbeatTicks}, electionTimeoutTicks ` +
       `${electionTimeoutTicks}; tick counts must be positive integers, and the election timeout must exceed two ` +

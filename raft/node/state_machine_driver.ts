@@ -110,7 +110,7 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
 
   /**
    * Replaces the machine's state with a stored snapshot. If the snapshot covers the entry of a waiting caller, that
-   * caller is told that the outcome is unknown.
+   * caller's outcome is unknown.
    */
   async restore(snapshot: SnapshotMeta, chunks: AsyncIterable<Uint8Array>): Promise<void> {
     this.#isRestoring = true;

@@ -114,6 +114,7 @@ Deno.test("invalid options are refused with a message that says what to change",
     [{ listen: "[::]:7001" }, "set `insecure` if the network is trusted"],
     [{ dataDir: "" }, "`dataDir` is empty"],
     [{ timing: { heartbeatTicks: 12 } }, "the election timeout must exceed two heartbeat intervals"],
+    [{ timing: { tickMs: Infinity } }, "timing is tickMs Infinity"],
     [{ timing: { clockDriftBound: 0.9 } }, "clockDriftBound is 0.9; it must be 1 or more"],
   ];
   try {
