@@ -111,7 +111,7 @@ export class KvServer implements AsyncDisposable {
   clerk(options: ClerkOptions = {}): Clerk {
     const { id, peers, join = [], clusterName = "balsa", platform = realPlatform, tls, token } = this.#options;
     const { network, clock, random } = platform;
-    const addresses = [...Object.values({ ...peers, [id]: this.address }), ...join];
+    const addresses = [...Object.values({ ...peers, [id]: this.service.ownAddresses }).flat(), ...join];
     return new Clerk(addresses, { clusterName, network, tls, token, clock, random, ...options });
   }
 

@@ -26,7 +26,7 @@ export interface BackupSchedule {
 }
 
 /** The part of the server that the scheduler uses. */
-type SavingService = Pick<Service<unknown, unknown, unknown, unknown>, "address" | "status" | "tell" | "metrics">;
+type SavingService = Pick<Service<unknown, unknown, unknown, unknown>, "ownAddresses" | "status" | "tell" | "metrics">;
 
 /**
  * `joinPollMs` is the polling interval while the server has not joined a cluster. `maxRetryMs` is the maximum delay
@@ -127,7 +127,7 @@ export class BackupScheduler {
     const { signal } = this.#closing;
     const settings = { clusterName, tls, token, signal };
     const own = peers?.[id] ?? "";
-    const address = /:0*$/.test(own) || own === "" ? this.#service.address : own;
+    const addresses = /:0*$/.test(own) || own === "" ? this.#service.ownAddresses : [own];
     const saveFrom = async (addresses: readonly string[]): Promise<void> => {
       const { clusterId, node } = await saveBackup(path, addresses, settings);
       if (clusterId === cluster) return;
@@ -136,7 +136,7 @@ export class BackupScheduler {
         `Cannot save a backup of cluster ${cluster}: the state came from ${node} of cluster ${clusterId}; check the members' addresses`,
       );
     };
-    await saveFrom([address]).catch(async (error) => {
+    await saveFrom(addresses).catch(async (error) => {
       // The server's own address may be reachable only from other machines.
       const others = this.#service.status().peers.map(({ address }) => address);
       if (signal.aborted || others.length === 0) throw error;

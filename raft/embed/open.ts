@@ -21,7 +21,7 @@ import { contactsOf, type NodeOptions, validateNodeOptions } from "./options.ts"
 import type { Platform } from "./platform.ts";
 import { type Clock, realClock, realRandom } from "../ports/clock.ts";
 import { isDenoBefore, realNetwork } from "../ports/real_network.ts";
-import { isUnspecified, type Network, parseAddress } from "../ports/network.ts";
+import type { Network } from "../ports/network.ts";
 import { RealFileSystem } from "../ports/real_file_system.ts";
 import { networkWith } from "../ports/tls_network.ts";
 import { latestConfiguration } from "../storage/directory.ts";
@@ -145,7 +145,7 @@ async function openMonitored<Request>(
     stored: latestConfiguration(storage.initial),
     askTimeoutMs: limits.peerConnectTimeoutMs,
     authorizeOperator: (caller) => service?.authorizeOperator?.(caller) ?? null,
-    address: () => announcedAddress(peers?.[name], address),
+    addressSources: () => ({ advertise: options.advertise, peer: peers?.[name], listen, bound: address }),
   });
   const clusterClock = new ClusterClock(clock, () => members.clocks.majorityMs());
   const transport = peerTransport(members, { id, network, clock, random, limits, tell });
@@ -262,16 +262,6 @@ export async function servePort<Request>(
     onClient: (connection) => requests.accept(connection),
   });
   return { address: listener.address, [Symbol.dispose]: () => listener.close() };
-}
-
-/**
- * Returns the address that a node advertises to other members. This is the node's own entry in `--peers` if that entry
- * has a fixed port, and its listening address otherwise. If the listening address would be used but is a wildcard such
- * as 0.0.0.0, the result is an empty string.
- */
-function announcedAddress(own: string | undefined, listening: string): string {
-  if (own !== undefined && parseAddress(own).port !== 0) return own;
-  return isUnspecified(parseAddress(listening).hostname) ? "" : listening;
 }
 
 /**

@@ -12,7 +12,7 @@ import { defaultTiming, type Timing } from "../node/timing.ts";
 import type { Platform } from "./platform.ts";
 import { realNetwork } from "../ports/real_network.ts";
 import { messageOf } from "../ports/file_system.ts";
-import { type Address, isLoopback, parseAddress } from "../ports/network.ts";
+import { type Address, isLoopback, isUnspecified, parseAddress } from "../ports/network.ts";
 import { folderOf, RealFileSystem, whyNotWritable } from "../ports/real_file_system.ts";
 import { certificateExpiryOf, TlsFiles, type TlsOptions } from "../ports/tls_files.ts";
 import { problemOfHost } from "../ports/tls_network.ts";
@@ -25,8 +25,14 @@ export interface NodeOptions {
   /** The `HOST:PORT` address on which this node listens for other nodes and for clients. */
   readonly listen: string;
   /**
+   * The `HOST:PORT` address at which other nodes and clients reach this node. Port 0 stands for the port on which the
+   * node listens. Defaults to the node's own entry in `peers`, or else to `listen`. If `listen` is a wildcard such as
+   * 0.0.0.0, it defaults to the address that the cluster's log has for this node.
+   */
+  readonly advertise?: string | undefined;
+  /**
    * The nodes that bootstrap a cluster together, as a map from each node's name to the address at which *this* node
-   * dials it. This node's own entry is the address that the other nodes dial. All nodes must list the same names.
+   * dials it. This node's own entry is the default of `advertise`. All nodes must list the same names.
    *
    * After the bootstrap, these addresses are only initial contacts, because the log records the members and their
    * addresses. However, if no member has ever had one of these addresses (for example, because it belongs to a proxy),
@@ -120,6 +126,14 @@ export function validateNodeOptions(options: NodeOptions): void {
   }
   if (clusterName.length === 0 || clusterName.length > 64) fail("the cluster's name must have 1 to 64 characters");
   validateListen(listen, options.insecure === true || options.tls !== undefined);
+  const { advertise } = options;
+  if (advertise !== undefined) {
+    const { hostname } = tryParse(advertise) ??
+      fail(`\`advertise\` is ${JSON.stringify(advertise)}, which is not HOST:PORT, such as n1.example.com:7001`);
+    if (isUnspecified(hostname)) {
+      fail(`\`advertise\` is ${advertise}, which cannot be dialled; give this machine's name or IP address`);
+    }
+  }
   const { http, maxConnections = 1 } = options;
   if (http !== undefined && tryParse(http) === null) {
     fail(`\`http\` is ${JSON.stringify(http)}, which is not HOST:PORT, such as 127.0.0.1:7080`);

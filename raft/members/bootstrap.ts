@@ -49,7 +49,7 @@ export class Bootstrap {
    * `--peers`.
    */
   async promise({ round, names }: MemberRequest & { kind: "promise" }, leadsToFounder: boolean): Promise<MemberReply> {
-    const { names: expected, options: { meta: file, address } } = this.#cluster;
+    const { names: expected, address, options: { meta: file } } = this.#cluster;
     if (expected.join() !== names.join()) {
       return refused(`its --peers list the names ${expected.join(", ")}, not ${names.join(", ")}`);
     }
@@ -61,7 +61,7 @@ export class Bootstrap {
         answer = refusal;
         return null;
       }
-      answer = { kind: "promised", draft: meta.draft, address: address() };
+      answer = { kind: "promised", draft: meta.draft, address };
       return { promised: round };
     });
     return answer;
@@ -95,7 +95,7 @@ export class Bootstrap {
   async attempt(
     others: readonly NodeClient[],
   ): Promise<{ readonly clusterId: string } | { readonly failure: string }> {
-    const { id: self, names, options: { meta: file, address, random, version } } = this.#cluster;
+    const { id: self, names, address, options: { meta: file, random, version } } = this.#cluster;
     let round: Round = { number: 1, founder: self };
     await file.update(({ promised }) => {
       round = { number: (promised?.number ?? 0) + 1, founder: self };
@@ -103,7 +103,7 @@ export class Bootstrap {
     });
     const answers = await Promise.all(others.map((node) => requestOrRefusal(node, { kind: "promise", round, names })));
     const drafts = [file.meta.draft];
-    const addresses = new Map<NodeId, string>([[self, address()]]);
+    const addresses = new Map<NodeId, string>([[self, address]]);
     for (const [at, answer] of answers.entries()) {
       const id = others[at]?.hello.nodeId ?? "";
       if (answer.kind !== "promised") return await this.#refusedBy(id, answer);

@@ -234,7 +234,8 @@ export class MembersClient {
     const queue = [...this.#addresses];
     const asked = new Set<string>();
     for (let address = queue.shift(); address !== undefined; address = queue.shift()) {
-      if (asked.has(address)) continue;
+      // Earlier releases could write an empty address into the log.
+      if (address === "" || asked.has(address)) continue;
       asked.add(address);
       const node = await NodeClient.dial(address, { network, clock, hello, timeoutMs: askTimeoutMs });
       if (!(node instanceof NodeClient)) {

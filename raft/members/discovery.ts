@@ -256,7 +256,7 @@ export class Discovery {
         meta.meta,
         next,
         leads,
-        this.#cluster.options.address(),
+        this.#cluster.address,
       );
       this.#cluster.options.tell?.("twoClusters", this.#successorMessage);
     } else if (successorId !== "" && this.#successorMessage === "") {
@@ -363,7 +363,7 @@ export class Discovery {
     using _asked = asked;
     const { configuration = null } = await asked.about().catch(() => null) ?? {};
     const rows = [...configuration?.addresses ?? []];
-    const own = this.#cluster.options.address();
+    const own = this.#cluster.address;
     if (!rows.some(([id, place]) => nameOf(id) === name && place === own)) {
       this.#caller = null;
       return "";
@@ -384,7 +384,7 @@ export class Discovery {
     const { version } = this.#cluster.options;
     if (configuration.version > version) return olderText(this.#cluster.id, version, configuration);
     const cluster = `cluster ${contact.node.hello.clusterName} (${namesOf(configuration).join(", ")})`;
-    const address = this.#cluster.options.address() || "HOST:PORT";
+    const address = this.#cluster.address || "HOST:PORT";
     const former = membersOf(configuration).find((id) => nameOf(id) === name);
     if (contact.about.leader === "") {
       return `${name} waits: ${cluster} has no leader. Start more of its members; if most of their disks are lost, run this on ` +

@@ -7,6 +7,7 @@
 import { emptyConfiguration, membersOf } from "../core/configuration.ts";
 import { type Configuration, nameOf, type NodeId } from "../core/types.ts";
 import type { OpenStorageOptions } from "./open_storage.ts";
+import { type AddressSources, advertisedAddress } from "./own_address.ts";
 import { NodeClient } from "./protocol.ts";
 import type { ClusterView } from "../node/members_port.ts";
 import type { Random } from "../ports/clock.ts";
@@ -38,8 +39,8 @@ export interface MembersOptions
   readonly version: number;
   /** Addresses in `--peers` by name, including this node's; null for a node started with `--join`. */
   readonly peers: Readonly<Record<string, string>> | null;
-  /** Returns this node's own address. */
-  readonly address: () => string;
+  /** Returns what the options and the open port say about this node's address. */
+  readonly addressSources: () => AddressSources;
   /** The source of randomness for new ids. */
   readonly random: Random;
   /** The latest configuration in the node's log at startup. */
@@ -106,10 +107,16 @@ export class KnownCluster {
     return this.configuration.voters.length > 0 ? this.configuration : this.options.stored;
   }
 
+  /** The address at which other machines reach this node; empty if it knows none. See `own_address.ts`. */
+  get address(): string {
+    const logged = this.#known.addresses.get(this.id) ?? this.#reported.get(this.id);
+    return advertisedAddress(this.options.addressSources(), logged);
+  }
+
   /** Returns this node's hello. */
   hello(role: ConnectionRole, targetNodeId: NodeId): Hello {
     const { meta: { meta: { memberId: nodeId, clusterName, clusterId } }, version } = this.options;
-    const address = this.options.address();
+    const { address } = this;
     return { ...anonymousHello, version, role, nodeId, targetNodeId, clusterName, clusterId, run: this.#run, address };
   }
 
@@ -194,7 +201,7 @@ export class KnownCluster {
 
   /** Returns the address at which this node and clients reach a member, or null if it is unknown. */
   addressOf(id: NodeId): string | null {
-    if (id === this.id) return this.options.address();
+    if (id === this.id) return this.address || null;
     return this.transport?.reachedAt(id) ?? this.addressesOf(id, "")[0] ?? null;
   }
 
@@ -224,7 +231,7 @@ export class KnownCluster {
       // Try every known address. If the member has moved, both the address in --peers and the stored address may be
       // wrong.
       for (const address of [stored, this.transport?.reachedAt(id) ?? stored]) {
-        if (Object.values(contacts).includes(address)) continue;
+        if (address === "" || Object.values(contacts).includes(address)) continue;
         contacts[contacts[name] === undefined ? name : address] = address;
       }
     }

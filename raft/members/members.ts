@@ -19,6 +19,7 @@
  * | repair | a node fills holes in its log from other members' copies |
  *
  * - `known_cluster.ts`: the node's view of its cluster, shared by the other modules.
+ * - `own_address.ts`: the address that the node advertises.
  * - `bootstrap.ts`, `discovery.ts`: how a node that is in no cluster creates or finds its cluster.
  * - `continued.ts`: how a recovered or restored cluster and the nodes of the former cluster treat each other.
  * - `next_membership.ts`, `membership_manager.ts`: changes made by a leader, automatically or at an operator's request.
@@ -43,7 +44,14 @@ import { Discovery } from "./discovery.ts";
 import { KnownCluster, type MembersOptions } from "./known_cluster.ts";
 import { MembershipManager } from "./membership_manager.ts";
 import { addText, namesOf, olderText } from "./next_membership.ts";
-import { type About, type MemberReply, type MemberRequest, NodeClient, serveRequests } from "./protocol.ts";
+import {
+  type About,
+  type MemberChange,
+  type MemberReply,
+  type MemberRequest,
+  NodeClient,
+  serveRequests,
+} from "./protocol.ts";
 import { replyFrom, sourceOfRunning } from "./repair.ts";
 import type { ClusterView, ManagedNode, MembersPort, VersionObstacle } from "../node/members_port.ts";
 import type { Caller, Hello, HelloReply } from "../wire/hello.ts";
@@ -55,6 +63,9 @@ const checkAfterTimeouts = 4;
 
 /** Time after startup, in milliseconds, by which a node that follows a leader should know the latest configuration. */
 const settledMs = 1_000;
+
+/** Interval, in milliseconds, between two requests to record the address in the option `advertise`. */
+const advertiseRetryMs = 5_000;
 
 /** Manages the membership of one node. */
 export class Members extends KnownCluster implements MembersPort {
@@ -70,11 +81,15 @@ export class Members extends KnownCluster implements MembersPort {
    * the membership.
    */
   #comparePeersAtMs: number;
+  /** The monotonic time, in milliseconds, at which {@link #recordAddress} runs next. */
+  #recordAddressAtMs: number;
 
   /** The node's directory must be open. */
   constructor(options: MembersOptions) {
     super(options);
     this.#comparePeersAtMs = options.clock.monotonicMs() + settledMs;
+    // A new node gets its address from the bootstrap, or from the operator who adds it.
+    this.#recordAddressAtMs = options.stored.voters.includes(this.id) ? this.#comparePeersAtMs : Infinity;
     this.#bootstrap = options.peers === null ? null : new Bootstrap(this);
     this.#discovery = new Discovery(this, this.#bootstrap);
     this.clocks = new MemberClocks(this);
@@ -143,6 +158,7 @@ export class Members extends KnownCluster implements MembersPort {
     // Include nodes that are not members in this node's configuration, which may be outdated.
     for (const id of this.transport?.connectedIds() ?? []) this.checkAddress(id);
     void this.#sendLeaderItsAddress().catch(() => {});
+    void this.#recordAddress().catch(() => {});
     this.#comparePeers();
     this.#timeoutsWithoutLeader = this.view.leader === null ? this.#timeoutsWithoutLeader + 1 : 0;
     if (this.#timeoutsWithoutLeader % checkAfterTimeouts === checkAfterTimeouts - 1) void this.#discovery.check();
@@ -202,7 +218,9 @@ export class Members extends KnownCluster implements MembersPort {
     }
     return {
       errorCode: "runsTwice",
-      message: `${nameOf(nodeId)} is already running at ${known.hello.address}; stop one of the two processes`,
+      message: `${nameOf(nodeId)} is already running at ${
+        known.hello.address || "another address"
+      }; stop one of the two processes`,
     };
   }
 
@@ -248,11 +266,11 @@ export class Members extends KnownCluster implements MembersPort {
   }
 
   #about(): About {
-    const { peers, address } = this.options;
+    const { peers } = this.options;
     const { leader, configuration } = this.view;
     return {
       names: Object.keys(peers ?? {}).sort(),
-      address: address(),
+      address: this.address,
       leader: leader ?? "",
       configuration: configuration.voters.length === 0 ? null : configuration,
       waiting: this.waiting || (this.#manager?.pendingChange ?? ""),
@@ -273,6 +291,35 @@ export class Members extends KnownCluster implements MembersPort {
   }
 
   /**
+   * After a restart, asks the leader to record the address in the option `advertise`. The leader would not notice the
+   * change as long as the former address works. Warns if the log has no address for this node and the node knows none.
+   */
+  async #recordAddress(): Promise<void> {
+    const { view: { leader, configuration }, options: { clock, tell, addressSources } } = this;
+    if (leader === null || clock.monotonicMs() < this.#recordAddressAtMs) return;
+    const [name, address] = [nameOf(this.id), this.address];
+    if (address === "") {
+      tell?.("addressUnusable", `the cluster has no address for ${name}; restart it with --advertise HOST:PORT`);
+    }
+    const logged = configuration.addresses.get(this.id) ?? address;
+    const isDone = addressSources().advertise === undefined || logged === address;
+    this.#recordAddressAtMs = isDone ? Infinity : clock.monotonicMs() + advertiseRetryMs;
+    if (isDone) return;
+    const reply = await this.#requestMove(leader, { action: "move", name, address });
+    if (reply?.kind !== "refused" || reply.leader !== "") return;
+    tell?.("addressUnusable", `${name} advertises ${address}, but the cluster keeps it at ${logged}: ${reply.reason}`);
+  }
+
+  /** Returns the leader's reply, or undefined if the leader cannot be reached. */
+  async #requestMove(leader: NodeId, change: MemberChange): Promise<MemberReply | undefined> {
+    if (leader === this.id) return await this.#manager?.change(change, leader);
+    const asked = await this.dial(this.addressOf(leader) ?? "");
+    if (!(asked instanceof NodeClient)) return undefined;
+    using _asked = asked;
+    return await asked.request({ kind: "change", change });
+  }
+
+  /**
    * Tells the leader that its new address works. The leader cannot verify its own address, so a follower must do so.
    */
   async #sendLeaderItsAddress(): Promise<void> {
@@ -281,10 +328,7 @@ export class Members extends KnownCluster implements MembersPort {
     const address = this.transport?.connected(leader)?.hello.address ?? "";
     if (address === "" || address === configuration.addresses.get(leader)) return;
     if (this.transport?.reachedAt(leader) !== address) return;
-    const asked = await this.dial(address);
-    if (!(asked instanceof NodeClient)) return;
-    using _asked = asked;
-    await asked.request({ kind: "change", change: { action: "move", name: nameOf(leader), address } });
+    await this.#requestMove(leader, { action: "move", name: nameOf(leader), address });
   }
 }
 

@@ -8,6 +8,7 @@ import { isJoint, membersOf } from "../core/configuration.ts";
 import { type LogIndex, nameOf, type NodeId } from "../core/types.ts";
 import type { KnownCluster } from "./known_cluster.ts";
 import { changedMembership, type LeaderView, nextMembership, validateChange, withVersion } from "./next_membership.ts";
+import { hasLeft } from "./own_address.ts";
 import { type MemberChange, type MemberProgress, type MemberReply, NodeClient } from "./protocol.ts";
 import type { ManagedNode, VersionObstacle } from "../node/members_port.ts";
 import type { NodeStatus } from "../node/status.ts";
@@ -206,7 +207,7 @@ export class MembershipManager {
     const cluster = this.#cluster;
     const asked = await cluster.dial(address);
     if (!(asked instanceof NodeClient)) {
-      const start = `balsa node --id ${name} --listen ${address} --join ${cluster.options.address()} --data DIR`;
+      const start = `balsa node --id ${name} --listen ${address} --join ${cluster.address || "HOST:PORT"} --data DIR`;
       return refused(`no node answers at ${address} (${asked.reason}). Start it first: ${start}`);
     }
     using _asked = asked;
@@ -295,7 +296,10 @@ export class MembershipManager {
       newcomerInPlaceOf: (id) => this.#newcomerAt(cluster.addressOf(id) ?? "", members, configuration.version),
       confirmedAddress: (id) => {
         // Only other nodes can verify that the leader's own address works.
-        if (id === cluster.id) return members.length === 1 ? cluster.options.address() : null;
+        if (id === cluster.id) {
+          const logged = configuration.addresses.get(id) ?? "";
+          return members.length === 1 && hasLeft(logged, cluster.options.addressSources()) ? cluster.address : null;
+        }
         const announced = transport.connected(id)?.hello.address ?? "";
         return announced !== "" && transport.reachedAt(id) === announced ? announced : null;
       },

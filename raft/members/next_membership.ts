@@ -129,7 +129,9 @@ function* moved({ configuration, confirmedAddress }: LeaderView): Generator<Next
     if (address !== null && address !== addresses.get(id)) changed.set(id, address);
   }
   if (changed.size === 0) return;
-  const moves = [...changed].map(([id, address]) => `${id} is reached at ${address} now, not at ${addresses.get(id)}`);
+  const moves = [...changed].map(([id, address]) =>
+    `${id} is reached at ${address} now${addresses.get(id) ? `, not at ${addresses.get(id)}` : ""}`
+  );
   yield { reason: moves.join("; "), membership: membershipOf(configuration, voters, learners, changed) };
 }
 
@@ -236,7 +238,7 @@ export function addText(
   { addresses }: Configuration,
   ...nodes: readonly (readonly [name: string, address: string])[]
 ): string {
-  const servers = [...addresses.values()].sort().join();
+  const servers = [...addresses.values()].filter((address) => address !== "").sort().join() || "HOST:PORT";
   const commands = nodes.map(([name, address]) => `balsa member add ${name} ${address} --servers ${servers}`);
   return `run: ${commands.join("; ")} (in a program: MembersClient.add)`;
 }

@@ -22,6 +22,7 @@ export const nodeEvents = {
 
   founded: ["warn", "A new, empty cluster was bootstrapped; the message lists its nodes."],
   peersNotMembers: ["warn", "The node's `peers` list nodes that are not members; the message says how to add them."],
+  addressUnusable: ["warn", "The cluster has no address for the node, or cannot reach it at the one in `advertise`."],
   peerLost: ["warn", "A connection to or from another member was closed, or cannot be established."],
   connectionRefused: ["warn", "A connection was refused: wrong cluster, wrong protocol, or too many connections."],
   certificateProblem: [

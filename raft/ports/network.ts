@@ -122,7 +122,7 @@ export function formatAddress({ hostname, port }: Address): string {
  * connecting.
  */
 export function isUnspecified(hostname: string): boolean {
-  return hostname === "0.0.0.0" || hostname === "::";
+  return hostname === "0.0.0.0" || /^0*:[0:]+$/.test(hostname);
 }
 
 /** Whether only processes of the same machine can reach this host. */

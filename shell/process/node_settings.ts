@@ -19,6 +19,8 @@ export interface NodeSettings {
   readonly id: string;
   /** The address on which the node listens, `HOST:PORT`. */
   readonly listen: string;
+  /** See `NodeOptions.advertise`. */
+  readonly advertise?: string | undefined;
   /** The address of each node of a new cluster, including this node, keyed by name. Cannot be combined with `join`. */
   readonly peers?: Readonly<Record<string, string>> | undefined;
   /** Addresses of nodes of a running cluster, `HOST:PORT`. Cannot be combined with `peers`. */
@@ -62,6 +64,7 @@ const logFormats = ["text", "json"] as const;
 
 /** The options of every command that runs a server in the foreground. */
 export const serverOptionRows: readonly Option[] = [
+  ["--advertise <address:string>", "HOST:PORT at which others reach this node, if it differs from --listen"],
   ["--http <address:string>", "HOST:PORT that serves the status page, /livez, /readyz and /metrics"],
   ["--max-connections <count:string>", "Maximum number of open client connections; 4096 by default"],
   ["--log-format <format:string:log-format>", "Format of the log: text, or json for one object per line"],
@@ -83,10 +86,12 @@ export const serverChoices: Readonly<Record<string, readonly string[]>> = {
 /** Reads the flags of a server. Some invalid combinations are detected only later, when the server starts. */
 export function readNodeSettings(flags: Flags): NodeSettings {
   const [listen, dataDir, http] = [flags.needed("listen"), flags.directory("data"), flags.text("http")];
+  const advertise = flags.text("advertise");
   if (dataDir === "") throw new UsageError("Cannot start a node: --data is empty; write a directory");
   return {
     id: flags.needed("id"),
     listen: readAddress("--listen", listen, true),
+    advertise: advertise === null ? undefined : readAddress("--advertise", advertise, true),
     ...readContacts(flags.text("peers"), flags.text("join")),
     dataDir,
     clusterName: flags.text("cluster") ?? "",
@@ -150,6 +155,7 @@ export function toArguments(settings: NodeSettings): string[] {
   const {
     id,
     listen,
+    advertise,
     peers,
     join,
     dataDir,
@@ -167,6 +173,7 @@ export function toArguments(settings: NodeSettings): string[] {
   return [
     `--id=${id}`,
     `--listen=${listen}`,
+    ...(advertise === undefined ? [] : [`--advertise=${advertise}`]),
     `--data=${dataDir}`,
     `--cluster=${clusterName}`,
     ...(peers === undefined ? [] : [`--peers=${Object.entries(peers).map((pair) => pair.join("=")).join(",")}`]),
@@ -206,6 +213,7 @@ export function fromArguments(args: readonly string[]): NodeSettings {
 const namesWithValue = [
   "id",
   "listen",
+  "advertise",
   "peers",
   "join",
   "data",
@@ -286,8 +294,8 @@ const loopbackHosts = ["127.0.0.1", "localhost", "[::1]"];
  * It allows every port on those hosts, because members may join later on other ports. Other hosts are not needed,
  * because nodes on other machines could not reach this node anyway.
  */
-export function netPermission({ listen, peers = {}, join = [], shards }: NodeSettings): string {
-  const addresses = [listen, ...Object.values(peers), ...join, ...shards?.controllers ?? []];
+export function netPermission({ listen, advertise = listen, peers = {}, join = [], shards }: NodeSettings): string {
+  const addresses = [listen, advertise, ...Object.values(peers), ...join, ...shards?.controllers ?? []];
   const hosts = addresses.map((address) => address.replace(/:\d+$/, ""));
   return `--allow-net=${[...new Set([...loopbackHosts, ...hosts])].join(",")}`;
 }

@@ -17,6 +17,7 @@ import { Access, type AccessOptions } from "./access.ts";
 import { ServiceClient } from "../client/client.ts";
 import type { LogCommand, SpeculativeEntry } from "./changes_entry.ts";
 import type { ServiceClientOptions } from "../client/options.ts";
+import { isUnspecified, parseAddress } from "../../ports/network.ts";
 import type { ServedMachine } from "../served_machine.ts";
 import type { ServiceRequest, SessionResult } from "../protocol.ts";
 import { SpeculativeExecutor } from "./speculation.ts";
@@ -285,12 +286,23 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
     return this.#node.replica.raiseVersion(version, understoodForMs);
   }
 
+  /**
+   * The addresses at which this process reaches its own node. The bound address is not enough with TLS, because the
+   * certificate may name only the advertised host. A wildcard matches every certificate.
+   *
+   * @internal
+   */
+  get ownAddresses(): string[] {
+    const isEnough = this.#options.tls === undefined || isUnspecified(parseAddress(this.address).hostname);
+    return isEnough ? [this.address] : [...new Set([this.#node.opened.members.address, this.address])];
+  }
+
   /** Returns a client of this cluster that connects to this node first. */
   client(options: Partial<ServiceClientOptions> = {}): ServiceClient<Command, Result, Query, Answer> {
     const { clusterName = "balsa", platform = realPlatform, tls, token } = this.#options;
     const { network, clock, random } = platform;
     const { protocol } = this.#sessions.inner;
-    return new ServiceClient([this.address], protocol, {
+    return new ServiceClient(this.ownAddresses, protocol, {
       clusterName,
       network,
       tls,

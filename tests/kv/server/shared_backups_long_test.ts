@@ -60,7 +60,7 @@ async function twoClusters(): Promise<TwoClusters> {
       };
       const node = { ...options, dataDir: "", platform: { ...realPlatform, clock } };
       const scheduler = new BackupScheduler({ directory, keep: 1 }, node, {
-        address,
+        ownAddresses: [address],
         metrics: server.service.metrics,
         status: () => server.service.status(),
         tell: (event, message) => void events.push(`${event}: ${message}`),

@@ -1,12 +1,13 @@
 /** Tests what each kind of certificate permits in a cluster with TLS. Everything but the certificates is in memory. */
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
-import { Clerk, MembersClient, MemoryPlatform, type NodeEvent, replicate } from "../../../mod.ts";
+import { Clerk, KvServer, MembersClient, MemoryPlatform, type NodeEvent, replicate } from "../../../mod.ts";
 import { NodeClient } from "../../../raft/members/protocol.ts";
 import { TlsNetwork } from "../../../raft/ports/tls_network.ts";
 import { dial } from "../../../raft/wire/connection.ts";
 import { anonymousHello, type Hello } from "../../../raft/wire/hello.ts";
 import { wireLimits } from "../../../raft/wire/limits.ts";
 import { TestCertificates } from "../../support/certificates.ts";
+import { onHost } from "../../support/host_network.ts";
 import { InProcessCluster } from "../../support/in_process_cluster.ts";
 
 const certificates = await TestCertificates.make();
@@ -73,4 +74,25 @@ Deno.test("certificates: a client certificate can neither act as a node nor read
     return answer.kind === "refused" ? answer.reason : answer.kind;
   };
   assertEquals([await ask("client"), await ask("node")], ["only a node may request this", "report"]);
+});
+
+Deno.test("certificates: a node's own clients reach it although its certificate has only a host name", async () => {
+  await certificates.add({ name: "named", extensions: "subjectAltName=DNS:c1.test" });
+  const network = onHost(platform.network, "10.0.0.1", { "c1.test": "10.0.0.1" });
+  const host = { network, clock, random: platform.random, fileSystem: (path: string) => platform.fileSystem(path) };
+  const node = { id: "c1", peers: { c1: "c1.test:0" }, platform: host, onEvent() {} };
+  const tls = certificates.of("named");
+  await using counter = await replicate({
+    ...node,
+    tls,
+    listen: "10.0.0.1:5",
+    advertise: "c1.test:5",
+    dataDir: "named-object",
+    state: () => ({ visits: 0 }),
+    commands: { visit: (state, by: number) => state.visits += by },
+  });
+  assertEquals(await counter.call.visit(5), 5);
+  await using server = await KvServer.start({ ...node, tls, listen: "c1.test:6", dataDir: "named-store" });
+  await using clerk = server.clerk();
+  assertEquals(await clerk.get("color"), "");
 });

@@ -46,7 +46,7 @@ async function newNode(): Promise<NewNode> {
         version: 3,
         contacts: {},
         tell: undefined,
-        address: () => at(7002),
+        addressSources: () => ({ listen: at(7002), bound: at(7002) }),
         electionTimeoutMs: 300,
         askTimeoutMs: 1_000,
       }),

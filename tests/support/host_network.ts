@@ -1,0 +1,26 @@
+/**
+ * Host names and wildcard addresses for simulated and in-memory networks, which only know exact addresses.
+ *
+ * @module
+ */
+import { formatAddress, isUnspecified, type Network, parseAddress } from "../../raft/ports/network.ts";
+
+/**
+ * Returns the network as seen from the machine with the IP address `ip`. `names` maps host names to IP addresses. Like
+ * an operating system, a listener reports a wildcard as it was given, and a name as its IP address.
+ */
+export function onHost(network: Network, ip: string, names: Readonly<Record<string, string>> = {}): Network {
+  const resolve = (address: string): string => {
+    const { hostname, port } = parseAddress(address);
+    return formatAddress({ hostname: isUnspecified(hostname) ? ip : names[hostname] ?? hostname, port });
+  };
+  return {
+    async listen(address, accept, refuse) {
+      const listener = await network.listen(resolve(address), accept, refuse);
+      const { hostname } = parseAddress(address);
+      const wildcard = formatAddress({ hostname, port: parseAddress(listener.address).port });
+      return { address: isUnspecified(hostname) ? wildcard : listener.address, close: () => listener.close() };
+    },
+    connect: async (address, options) => await network.connect(resolve(address), options),
+  };
+}
