@@ -11,15 +11,27 @@ groups:
           description: The cluster stays available while a majority is up. Restart the node; it catches up automatically.
 
       # Nodes that push their metrics, by OpenTelemetry, have no "up": their metrics just stop.
+      # A node is identified by its name, because a pod may return under another "instance".
       - alert: BalsaNodeSilent
         expr: >-
-          last_over_time(balsa_node_info{job=~"balsa.*"}[1h]) unless on (job, instance) balsa_node_info
+          last_over_time(balsa_node_info{job=~"balsa.*"}[1h]) unless on (job, node) balsa_node_info
           unless on (job, instance) up
         for: 1m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.node }} sends no metrics"
           description: The cluster stays available while a majority is up. Restart the node; it catches up automatically.
+
+      # Without any series, BalsaNoLeader cannot fire: all pushing nodes are dead, or all pods are gone.
+      - alert: BalsaClusterSilent
+        expr: >-
+          max by (job) (last_over_time(balsa_node_info{job=~"balsa.*"}[1d])) unless on (job) balsa_node_info
+          unless on (job) up
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "No node of {{ $labels.job }} sends metrics"
+          description: All nodes are down, or their metrics do not arrive. See "balsa status".
 
       - alert: BalsaNoLeader
         expr: max by (job) (balsa_has_leader) == 0 or max by (job) (up{job=~"balsa.*"}) == 0

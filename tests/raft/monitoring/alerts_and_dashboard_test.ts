@@ -66,3 +66,16 @@ Deno.test({
     assertNotEquals((await check(new URL("monitoring/dashboard.json", docs))).code, 0);
   },
 });
+
+Deno.test({
+  name: "docs/monitoring/alerts.yml: the alerts for dead nodes fire in the scenarios of outages.yml, and only then",
+  ignore: !hasPromtool,
+  async fn() {
+    const command = new Deno.Command("promtool", {
+      args: ["test", "rules", "outages.yml"],
+      cwd: new URL(".", import.meta.url),
+    });
+    const { success, stdout, stderr } = await command.output();
+    assert(success, new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr));
+  },
+});
