@@ -7,7 +7,7 @@
 import process from "node:process";
 
 /** Defined at build time by `targets.ts`. */
-declare const oldestNode: string;
+declare const oldestNode: string, oldestBun: string;
 
 const { node, bun, deno } = process.versions;
 const isOldNode = node !== undefined && bun === undefined && deno === undefined &&
@@ -18,6 +18,11 @@ if (isOldNode || !("withResolvers" in Promise && "Iterator" in globalThis)) {
       ? "This browser is too old for Balsa: use one from 2025 or later"
       : `Balsa needs Node ${oldestNode} or later, Bun or Deno; this is Node ${node}`,
   );
+}
+
+// Clients work on older versions of Bun, so this is only a warning.
+if (bun !== undefined && bun.localeCompare(oldestBun, "en", { numeric: true }) < 0) {
+  console.warn(`Balsa needs Bun ${oldestBun} or later; on Bun ${bun}, a node may fail to open its data directory`);
 }
 
 /** The subset of the standard DisposableStack that Balsa uses, for Node 22 and browsers. */

@@ -23,7 +23,7 @@ const common: BuildOptions = {
   bundle: true,
   format: "esm",
   inject: ["tools/runtime.ts"],
-  define: { oldestNode: JSON.stringify(oldest.node) },
+  define: { oldestNode: JSON.stringify(oldest.node), oldestBun: JSON.stringify(oldest.bun) },
   logLevel: "warning",
 };
 

@@ -1,11 +1,12 @@
 /**
- * `deno task runtimes [--seeds N]`: tests the same sources on all supported runtimes, including their oldest supported
+ * `deno task test:runtimes [--seeds N] [--only PATTERN]`: tests the same sources on all supported runtimes, including their oldest supported
  * versions, and in Chromium.
  *
  * The package is built and installed as a user would install it. The runtimes are installed from the npm registry. Each
  * runtime runs the programs from the documentation, the suites in `contracts.ts`, and nodes that are killed under load.
  * Next, the task runs a cluster whose nodes switch to another runtime at every start. Finally, it checks that each
- * simulation seed produces the same trace on all runtimes.
+ * simulation seed produces the same trace on all runtimes. `--only` selects runtimes by a regular expression, such
+ * as `"bun 1"`.
  *
  * @module
  */
@@ -36,14 +37,17 @@ const work = await Deno.makeTempDir({ prefix: "balsa-runtimes-" });
 
 /** The path of each runtime's executable within its npm package. */
 const programs = { node: "bin/node", bun: "bin/bun.exe", deno: "deno" };
-const versions: readonly (readonly [kind: keyof typeof programs, version: string])[] = [
+const allVersions: readonly (readonly [kind: keyof typeof programs, version: string])[] = [
   ["deno", oldestDeno],
   ["deno", Deno.version.deno],
   ["node", oldest.node],
   ["node", "22"],
   ["node", "24"],
+  ["bun", oldest.bun],
   ["bun", "latest"],
 ];
+const only = new RegExp(Deno.args.includes("--only") ? Deno.args[Deno.args.indexOf("--only") + 1] ?? "" : "");
+const versions = allVersions.filter((version) => only.test(version.join(" ")));
 const runtimes = versions.map(([kind, version]): Runtime & { readonly source: string } => ({
   name: `${kind} ${version}`,
   program: `${work}/${kind}-${version}`,
@@ -139,6 +143,7 @@ async function tryRuntime({ name, program, supportsUsing }: Runtime): Promise<vo
   await Deno.remove(`${work}/cluster`, { recursive: true }).catch(() => {});
   record(name, contracts.success, `contracts, state machines, tokens, TLS and HTTP: ${contracts.text}`);
   await tryLock({ name, program, supportsUsing });
+  await tryDirectoryOfDeno({ name, program, supportsUsing });
   await tryUnclosedHandles({ name, program, supportsUsing });
   await killNodes(name, () => program);
 }
@@ -195,6 +200,30 @@ async function tryLock({ name, program }: Runtime): Promise<void> {
   await Deno.remove(dataDir, { recursive: true });
 }
 
+/** Checks that a data directory that Deno has created opens on this runtime, and on Deno again. */
+async function tryDirectoryOfDeno({ name, program }: Runtime): Promise<void> {
+  const [listen = ""] = freePorts(1).map((port) => `127.0.0.1:${port}`);
+  const settings = { id: "n1", listen, peers: { n1: listen }, dataDir: `${work}/portable` };
+  const append = async (value: string): Promise<string> => {
+    await using clerk = new Clerk([listen], { timeoutMs: 20_000 });
+    await clerk.append("path", value);
+    return await clerk.get("path");
+  };
+  const appendOnDeno = async (): Promise<string> => {
+    await using _server = await KvServer.start({ ...settings, onEvent: () => {} });
+    return await append("deno;");
+  };
+  await appendOnDeno();
+  {
+    const args = ["node.js", JSON.stringify(settings)];
+    await using _node = new Deno.Command(program, { args, cwd: work, stdin: "null", stdout: "null" }).spawn();
+    await append("other;").catch(() => {});
+  }
+  const path = await appendOnDeno().catch(String);
+  record(name, path === "deno;other;deno;", `a data directory moves here from Deno, and back: ${path}`);
+  await Deno.remove(settings.dataDir, { recursive: true });
+}
+
 async function killNodes(name: string, program: () => string): Promise<void> {
   const commandLine = (settings: unknown): string[] => [`${work}/node.js`, JSON.stringify(settings)];
   const report = await runCrashCampaign({ kills: 10, powerLosses: 0, seed: 1, nodes: { program, commandLine } });
@@ -247,7 +276,8 @@ async function compareSeeds(count: number): Promise<void> {
 
 async function main(): Promise<number> {
   try {
-    const seeds = new CommandLine(Deno.args, { options: ["seeds"] }).integer("seeds", 0) ?? 100;
+    const seeds = new CommandLine(Deno.args, { options: ["seeds", "only"] }).integer("seeds", 0) ?? 100;
+    if (runtimes.length === 0) throw new Error(`No runtime matches ${only}`);
     await install();
     for (const runtime of runtimes) await tryRuntime(runtime);
     let starts = 0;
@@ -260,4 +290,4 @@ async function main(): Promise<number> {
   return problems > 0 ? 1 : 0;
 }
 
-if (import.meta.main) await runProgram("Usage: deno task runtimes [--seeds N]", main);
+if (import.meta.main) await runProgram("Usage: deno task test:runtimes [--seeds N] [--only PATTERN]", main);
