@@ -13,6 +13,7 @@ import { runCoordinatorProcess } from "./mapreduce/coordinator_process.ts";
 import { runWorkerProcess } from "./mapreduce/worker_process.ts";
 import { runNodeProcess } from "./node_process.ts";
 import { standardOutput } from "./common/output.ts";
+import { exitOnSignalAsInit } from "./process/signals.ts";
 import { runProgram } from "./program.ts";
 import type { ScriptName } from "./scripts.ts";
 
@@ -25,6 +26,7 @@ const parts: Readonly<Record<ScriptName, () => Promise<never> | void>> = {
 };
 
 if (import.meta.main) {
+  exitOnSignalAsInit();
   const part = Object.entries(parts).find(([name]) => new URL(import.meta.url).hash === `#${name}`);
   if (part !== undefined) await part[1]();
   else Deno.exit(await runProgram(Deno.args, standardOutput()));

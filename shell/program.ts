@@ -20,6 +20,7 @@ import { snapshotCommands } from "./cli/snapshot.ts";
 import { shellCommand, startCommand } from "./cli/start.ts";
 import { tlsCommands } from "./cli/tls.ts";
 import { exitOk, exitUsage } from "./common/failure.ts";
+import { missingUnits } from "./common/missing_units.ts";
 import { unknownCommand } from "./common/suggestions.ts";
 import type { Output } from "./common/output.ts";
 import { type ShellCommand, withShell } from "./common/session.ts";
@@ -70,6 +71,7 @@ export async function runProgram(
   let exitCode = exitOk;
   const root = newRoot();
   addCommands(root, commands, async (command, flags, args) => {
+    for (const warning of missingUnits(flags)) output.note(warning);
     exitCode = await command.run?.(output, flags, args) ?? exitOk;
   });
   root.command("help", new HelpCommand());

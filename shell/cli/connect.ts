@@ -13,6 +13,7 @@ import { CommandFailed, exitOk, UsageError } from "../common/failure.ts";
 import type { Command, Flags } from "../common/command.ts";
 import type { Output } from "../common/output.ts";
 import { runGuarded } from "../process/run_guarded.ts";
+import { listen as listenForSignals } from "../process/signals.ts";
 import { readIdentity } from "../common/target.ts";
 import { describeReason } from "../common/waiting.ts";
 
@@ -94,9 +95,8 @@ async function run(output: Output, flags: Flags, words: readonly string[]): Prom
     await server.finished;
     return code;
   }
-  for (const signal of ["SIGINT", "SIGTERM"] as const) Deno.addSignalListener(signal, shutDown);
+  using _listener = listenForSignals(["SIGINT", "SIGTERM"], shutDown);
   await server.finished;
-  for (const signal of ["SIGINT", "SIGTERM"] as const) Deno.removeSignalListener(signal, shutDown);
   return exitOk;
 }
 

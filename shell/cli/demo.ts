@@ -18,6 +18,7 @@ import {
 import { exitFailed, exitOk } from "../common/failure.ts";
 import type { Output } from "../common/output.ts";
 import { renderDuration } from "../common/render.ts";
+import { interruptible, unlessAborted } from "../process/signals.ts";
 
 const chapters = [
   electLeader,
@@ -33,11 +34,11 @@ const chapters = [
 export const demoCommand: Command<Output> = {
   name: "demo",
   description: "A guided tour: a cluster of five nodes survives a leader crash and a partition without losing data.",
-  run: (output) => runDemo(output),
+  run: (output) => interruptible("the tour's files were deleted", (signal) => runDemo(output, signal)),
 };
 
 /** Runs the tour. Returns {@link exitFailed} if one of the claims that the tour checks is false. */
-export async function runDemo(output: Output): Promise<number> {
+export async function runDemo(output: Output, signal: AbortSignal = new AbortController().signal): Promise<number> {
   const start = performance.now();
   const narrator = new Narrator(output);
   output.result(
@@ -46,7 +47,7 @@ export async function runDemo(output: Output): Promise<number> {
   {
     await using cluster = await DemoCluster.start(5);
     await using clerk = cluster.clerk();
-    for (const chapter of chapters) await chapter({ narrator, cluster, clerk });
+    for (const chapter of chapters) await unlessAborted(signal, chapter({ narrator, cluster, clerk }));
   }
   const tookMs = renderDuration(performance.now() - start);
   if (narrator.failed > 0) {

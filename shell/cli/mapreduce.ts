@@ -23,14 +23,15 @@ import {
   type Option,
   seconds,
 } from "../common/command.ts";
-import { CommandFailed, exitFailed, exitOk, UsageError } from "../common/failure.ts";
+import { exitFailed, exitOk, UsageError } from "../common/failure.ts";
 import { hasOutput, readParameters } from "../mapreduce/job_files.ts";
 import { countersOf, LocalJob, notifyCoordinators, ProgressBar, renderTaskCounts } from "../mapreduce/local_job.ts";
 import { describeExit, isKilledByJob } from "../mapreduce/local_processes.ts";
 import { type ClusterSettings, defaultMapReduceClusterName, workerCommandLine } from "../mapreduce/settings.ts";
 import { readNodeSettings, serverChoices, serverOptionRows } from "../process/node_settings.ts";
 import type { Output } from "../common/output.ts";
-import { runInForeground, terminationSignals } from "../process/run_server.ts";
+import { runInForeground } from "../process/run_server.ts";
+import { onTermination, Termination } from "../process/signals.ts";
 import { readTimeout, readTls } from "../common/target.ts";
 
 const clusterOption: Option = [
@@ -140,7 +141,7 @@ export const mapReduceCommands: readonly Command<Output>[] = [
 /** Runs a job from its input files to its output directory; returns the exit code. */
 async function runJob(output: Output, flags: Flags): Promise<number> {
   const bar = new ProgressBar(output);
-  using interrupt = new Interrupt();
+  using termination = new Termination();
   const note = (text: string): void => {
     bar.clear();
     output.note(text);
@@ -172,7 +173,7 @@ async function runJob(output: Output, flags: Flags): Promise<number> {
     onOutput: note,
     onProblem: note,
     onStatus: (status: JobStatus) => bar.show(status),
-    signal: interrupt.signal,
+    signal: termination.signal,
   };
   try {
     await using job = await LocalJob.start({ ...options, parameters: readParameters(flags.texts("parameter")) });
@@ -184,47 +185,15 @@ async function runJob(output: Output, flags: Flags): Promise<number> {
     return exitOk;
   } catch (error) {
     bar.clear();
-    interrupt.throwIfAny(directory);
+    if (termination.signal.aborted) {
+      // The output is either complete or absent, because a single rename creates its directory.
+      throw termination.failure(
+        hasOutput(directory) ? `the output in ${directory} was already complete` : "no output was written",
+      );
+    }
     if (!(error instanceof JobError || error instanceof CoordinatorUnreachableError)) throw error;
     output.note(`balsa: ${error.message}`);
     return exitFailed;
-  }
-}
-
-/** Catches termination signals while a job runs. */
-class Interrupt implements Disposable {
-  readonly #abort = new AbortController();
-  readonly #listeners = new DisposableStack();
-  #exitCode: number = exitFailed;
-
-  constructor() {
-    for (const [signal, number] of terminationSignals) {
-      const listener = (): void => {
-        this.#exitCode = 128 + number;
-        this.#abort.abort();
-      };
-      Deno.addSignalListener(signal, listener);
-      this.#listeners.defer(() => Deno.removeSignalListener(signal, listener));
-    }
-  }
-
-  /** Aborted when a signal arrives. */
-  get signal(): AbortSignal {
-    return this.#abort.signal;
-  }
-
-  /**
-   * Throws if a signal has arrived. The job's output is either complete or absent, because a single rename creates the
-   * output directory.
-   */
-  throwIfAny(output: string): void {
-    if (!this.signal.aborted) return;
-    const outcome = hasOutput(output) ? `the output in ${output} was already complete` : "no output was written";
-    throw new CommandFailed(`Interrupted: ${outcome}`, this.#exitCode);
-  }
-
-  [Symbol.dispose](): void {
-    this.#listeners.dispose();
   }
 }
 
@@ -255,21 +224,21 @@ async function runWorker(output: Output, flags: Flags): Promise<number> {
   };
   let isStopping = false;
   let process: Deno.ChildProcess | null = null;
-  for (const [signal] of terminationSignals) {
-    Deno.addSignalListener(signal, () => {
-      isStopping = true;
-      process?.kill("SIGTERM");
-    });
-  }
+  using _listener = onTermination(() => {
+    isStopping = true;
+    process?.kill("SIGTERM");
+  });
   for (;;) {
     const worker = `${crypto.randomUUID().slice(0, 8)}-${Deno.pid}`;
     const args = workerCommandLine({ ...settings, worker }, access, Math.ceil(heapBytes / 1024 ** 2));
     // The worker exits when its standard input closes, so it cannot outlive this process.
     process = new Deno.Command(Deno.execPath(), { args, stdin: "piped", stdout: "inherit", stderr: "inherit" }).spawn();
     const { code } = await process.status;
+    process = null;
     if (isStopping || !isKilledByJob(code)) return code;
     output.note(`${describeExit(code)}; starting a replacement`);
     await notifyCoordinators(cluster, { kind: "gone", worker, message: describeExit(code) });
+    if (isStopping) return exitOk;
   }
 }
 

@@ -16,6 +16,7 @@ import type { Output } from "../common/output.ts";
 import { palette, renderDuration, renderShards } from "../common/render.ts";
 import { Announcer } from "../repl/repl.ts";
 import { runInForeground } from "../process/run_server.ts";
+import { interruptible, unlessAborted } from "../process/signals.ts";
 import { type ShellCommand, withShell } from "../common/session.ts";
 import { findServers, localShards, readIdentity, readTarget, readTimeout, timeoutOption } from "../common/target.ts";
 import { changeShards, type ControllerTarget, giveUpGroup, recoverController, showShards } from "./shards_changes.ts";
@@ -59,7 +60,7 @@ export const shardCommands: readonly Command<Output>[] = [
   {
     name: "shards demo",
     description: "Show groups joining and leaving while clients write, with no failed call and no lost data.",
-    run: demonstrate,
+    run: (output) => interruptible("the demo's files were deleted", (signal) => demonstrate(output, signal)),
   },
   {
     name: "shards node",
@@ -263,7 +264,7 @@ async function client(servers: readonly string[], number: number, load: Load): P
 }
 
 /** Runs the demo. Returns {@link exitFailed} if one of the claims that the demo checks is false. */
-async function demonstrate(output: Output): Promise<number> {
+async function demonstrate(output: Output, signal: AbortSignal): Promise<number> {
   const narrator = new Narrator(output);
   const dataDir = await Deno.makeTempDir({ prefix: "balsa-shards-demo-" });
   try {
@@ -275,7 +276,7 @@ async function demonstrate(output: Output): Promise<number> {
       shardCount,
       onLost: () => {},
     });
-    await narrate(narrator, shards, output);
+    await unlessAborted(signal, narrate(narrator, shards, output));
   } finally {
     await Deno.remove(dataDir, { recursive: true });
   }

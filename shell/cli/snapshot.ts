@@ -23,6 +23,7 @@ import { readPeers, readServers } from "../common/addresses.ts";
 import { type Command, type Flags, jsonOption, type Option } from "../common/command.ts";
 import { CommandFailed, UsageError } from "../common/failure.ts";
 import { defaultClusterName } from "../process/node_settings.ts";
+import { interruptible } from "../process/signals.ts";
 import type { Output } from "../common/output.ts";
 import { renderBytes, waitingText } from "../common/render.ts";
 import { localShards, readTarget, targetOptions } from "../common/target.ts";
@@ -131,21 +132,28 @@ export const shardSnapshotCommands: readonly Command<Output>[] = [
 
 async function save(output: Output, flags: Flags, [file = ""]: readonly string[]): Promise<void> {
   const { servers, clusterName = "", tls, token } = await readTarget(flags, output);
-  const saved = await withProgress(output, (onProgress) => {
-    return saveBackup(file, servers, { clusterName, tls, token, onProgress });
-  });
+  const saved = await saving(
+    output,
+    file,
+    (options) => saveBackup(file, servers, { clusterName, tls, token, ...options }),
+  );
   if (flags.isSet("json")) output.result(JSON.stringify({ file, ...saved }));
   else output.result(`Saved ${describe(saved)} from ${saved.node} in ${file}`);
 }
 
-/** Calls `run`, and shows the number of bytes saved so far if standard error is a terminal. */
-async function withProgress<Result>(
+/**
+ * Calls `run` to save `file`, and shows the number of bytes saved so far if standard error is a terminal. A termination
+ * signal cancels the save, which then deletes its temporary file.
+ */
+async function saving<Result>(
   output: Output,
-  run: (onProgress: (bytes: number) => void) => Promise<Result>,
+  file: string,
+  run: (options: { readonly signal: AbortSignal; readonly onProgress: (bytes: number) => void }) => Promise<Result>,
 ): Promise<Result> {
   const clear = "\r\x1b[K";
   const show = (text: string): void => void (output.isAttended && output.control(clear + text));
-  return await run((bytes) => show(`${renderBytes(bytes)} saved …`)).finally(() => show(""));
+  const onProgress = (bytes: number): void => show(`${renderBytes(bytes)} saved …`);
+  return await interruptible(`${file} was not saved`, (signal) => run({ signal, onProgress })).finally(() => show(""));
 }
 
 async function verify(output: Output, flags: Flags, [file = ""]: readonly string[]): Promise<void> {
@@ -214,7 +222,11 @@ async function restore(output: Output, flags: Flags, [file = ""]: readonly strin
   const [id, dataDir] = [flags.needed("id"), flags.directory("data")];
   const peers = readPeers(flags.needed("peers"));
   const backup = await openClusterBackup(file);
-  await restoreBackup(backup, { id, peers, dataDir, clusterName: flags.needed("cluster") });
+  const options = { id, peers, dataDir, clusterName: flags.needed("cluster") };
+  await interruptible(
+    `nothing was restored into ${dataDir}`,
+    (signal) => restoreBackup(cancellable(backup, signal), options),
+  );
   const others = Object.keys(peers).filter((name) => name !== id);
   const next = others.length === 0
     ? ""
@@ -228,6 +240,19 @@ async function restore(output: Output, flags: Flags, [file = ""]: readonly strin
   );
 }
 
+/** Returns a backup whose reads fail once `signal` is aborted. A restore that fails deletes its files. */
+function cancellable({ info, chunks }: Backup, signal: AbortSignal): Backup {
+  return {
+    info,
+    async *chunks(from) {
+      for await (const chunk of chunks(from)) {
+        signal.throwIfAborted();
+        yield chunk;
+      }
+    },
+  };
+}
+
 function describe({ clusterName, last, clusterTimeMs, bytes }: BackupInfo): string {
   return `cluster ${clusterName} as of entry ${last.index}${timeOf(clusterTimeMs)} (${renderBytes(bytes)})`;
 }
@@ -238,7 +263,7 @@ function timeOf(clusterTimeMs: number): string {
 
 async function saveShards(output: Output, flags: Flags, [file = ""]: readonly string[]): Promise<void> {
   const { servers, tls, token } = await readTarget(flags, output, localShards);
-  await withProgress(output, (onProgress) => saveShardsBackup(file, servers, { tls, token, onProgress }));
+  await saving(output, file, (options) => saveShardsBackup(file, servers, { tls, token, ...options }));
   const backup = await openShardsBackup(file);
   if (flags.isSet("json")) output.result(JSON.stringify({ file, ...summaryOf(backup) }));
   else output.result(`Saved ${describeShards(backup)} in ${file}`);

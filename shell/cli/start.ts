@@ -9,7 +9,7 @@ import { LocalCluster } from "../process/local_cluster.ts";
 import type { Output } from "../common/output.ts";
 import { palette } from "../common/render.ts";
 import { Announcer, History, historyFile, type ReplEvents, runRepl } from "../repl/repl.ts";
-import { terminationSignals } from "../process/run_server.ts";
+import { onTermination } from "../process/signals.ts";
 import { withShell } from "../common/session.ts";
 import {
   type ClusterTarget,
@@ -61,12 +61,10 @@ export const shellCommand: Command<Output> = {
  */
 export function stopOnSignal(cluster: { stop(): Promise<void> }): AbortSignal {
   const leave = new AbortController();
-  for (const [signal, number] of terminationSignals) {
-    Deno.addSignalListener(signal, () => {
-      leave.abort();
-      void cluster.stop().finally(() => Deno.exit(128 + number));
-    });
-  }
+  onTermination((exitCode) => {
+    leave.abort();
+    void cluster.stop().finally(() => Deno.exit(exitCode));
+  });
   return leave.signal;
 }
 

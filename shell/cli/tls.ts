@@ -5,11 +5,13 @@
  *
  * @module
  */
+import { rm } from "node:fs/promises";
 import { isIP } from "node:net";
 import { readPeers, splitAddress } from "../common/addresses.ts";
 import { type Command, days } from "../common/command.ts";
 import { CommandFailed } from "../common/failure.ts";
 import type { Output } from "../common/output.ts";
+import { interruptible } from "../process/signals.ts";
 
 /** The `tls` commands. */
 export const tlsCommands: readonly Command<Output>[] = [
@@ -25,7 +27,11 @@ export const tlsCommands: readonly Command<Output>[] = [
     async run(output, flags) {
       const directory = flags.directory("out");
       const valid = flags.neededAmount("days", days, 1, 36_500);
-      const made = await makeCertificates({ directory, peers: readPeers(flags.needed("peers")), days: valid });
+      const peers = readPeers(flags.needed("peers"));
+      const made = await interruptible(
+        `some certificates are missing in ${directory}; run the command again`,
+        (signal) => makeCertificates({ directory, peers, days: valid, signal }),
+      );
       if (made.length === 0) {
         return output.note(
           `All certificates are already in ${directory}; to renew a certificate, delete its .crt and .key files`,
@@ -48,6 +54,8 @@ interface CertificateOptions {
   readonly peers: Readonly<Record<string, string>>;
   /** Validity in days. */
   readonly days: number;
+  /** Cancels the work when aborted. Certificates that are complete are kept. */
+  readonly signal?: AbortSignal;
 }
 
 /**
@@ -63,7 +71,7 @@ const localNames = ["DNS:localhost", "IP:127.0.0.1", "IP:::1"];
  * Creates a `.crt` file and a `.key` file for `ca`, for each node, and for `client`. Keeps existing files, so that a
  * node can be added later. Returns the names of the certificates that were created.
  */
-export async function makeCertificates({ directory, peers, days }: CertificateOptions): Promise<string[]> {
+export async function makeCertificates({ directory, peers, days, signal }: CertificateOptions): Promise<string[]> {
   await Deno.mkdir(directory, { recursive: true, mode: 0o700 });
   const made: string[] = [];
   const make = async (name: string, extensions: string): Promise<void> => {
@@ -71,11 +79,19 @@ export async function makeCertificates({ directory, peers, days }: CertificateOp
     const isAuthority = name === "ca";
     const newKey = ["-newkey", "ec", ...curve, "-nodes", "-keyout", `${name}.key`];
     const subject = ["-subj", isAuthority ? "/CN=balsa authority" : `/CN=${name}`];
-    await runOpenssl(directory, ["req", "-new", ...newKey, ...subject, "-out", `${name}.csr`]);
     const signer = isAuthority ? ["-signkey", "ca.key"] : ["-CA", "ca.crt", "-CAkey", "ca.key", "-CAcreateserial"];
     const files = ["-in", `${name}.csr`, "-extfile", "/dev/stdin", "-out", `${name}.crt`];
-    await runOpenssl(directory, ["x509", "-req", ...signer, "-days", `${days}`, ...files], extensions);
-    await Deno.remove(`${directory}/${name}.csr`);
+    const remove = (extension: string): Promise<void> => rm(`${directory}/${name}.${extension}`, { force: true });
+    try {
+      await runOpenssl(directory, ["req", "-new", ...newKey, ...subject, "-out", `${name}.csr`], "", signal);
+      await runOpenssl(directory, ["x509", "-req", ...signer, "-days", `${days}`, ...files], extensions, signal);
+    } catch (error) {
+      // Half a pair would make the next run fail.
+      await Promise.all(["key", "crt"].map(remove));
+      throw error;
+    } finally {
+      await remove("csr");
+    }
     made.push(name);
   };
   await make("ca", "basicConstraints=critical,CA:TRUE\nkeyUsage=critical,keyCertSign,cRLSign\n");
@@ -107,12 +123,19 @@ function alternativeName(address: string): string {
   return `${isIP(parts.host) === 0 ? "DNS" : "IP"}:${parts.host}`;
 }
 
-async function runOpenssl(directory: string, args: readonly string[], input = ""): Promise<void> {
+async function runOpenssl(
+  directory: string,
+  args: readonly string[],
+  input: string,
+  signal?: AbortSignal,
+): Promise<void> {
+  signal?.throwIfAborted();
   let process: Deno.ChildProcess;
   try {
     process = new Deno.Command("openssl", {
       args: [...args],
       cwd: directory,
+      ...(signal && { signal }),
       stdin: "piped",
       stdout: "null",
       stderr: "piped",

@@ -7,6 +7,7 @@ import { Clerk } from "../../mod.ts";
 import type { LeaseState } from "../../kv/internal.ts";
 import { CommandFailed, UsageError } from "../common/failure.ts";
 import { type Flags, jsonOption, milliseconds, readAmount } from "../common/command.ts";
+import { missingUnit } from "../common/missing_units.ts";
 import { palette, renderDuration, renderTable } from "../common/render.ts";
 import { call, printDone, type ShellCommand, type ShellContext } from "../common/session.ts";
 
@@ -50,6 +51,7 @@ async function run(context: ShellContext, flags: Flags, words: readonly string[]
   const asJson = flags.isSet("json");
   switch (action) {
     case "grant":
+      for (const warning of missingUnit("lease grant", rest[0] ?? "", "lease")) context.output.note(warning);
       return await grant(
         context,
         readAmount("the time", rest[0] ?? "", milliseconds, 100, Number.MAX_SAFE_INTEGER),

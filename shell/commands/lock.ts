@@ -7,6 +7,7 @@ import { Lock } from "../../mod.ts";
 import { CommandFailed, UsageError } from "../common/failure.ts";
 import { type Flags, milliseconds } from "../common/command.ts";
 import { runGuarded } from "../process/run_guarded.ts";
+import { Termination } from "../process/signals.ts";
 import { call, type ShellCommand, type ShellContext } from "../common/session.ts";
 
 /** The `lock` command. */
@@ -39,7 +40,18 @@ async function run(context: ShellContext, flags: Flags, words: readonly string[]
   }
   const leaseMs = flags.amount("lease", milliseconds, 100, Number.MAX_SAFE_INTEGER) ?? defaultLeaseMs;
   const lock = new Lock(context.clerk, name, { leaseMs });
-  await using held = await call(context, "lock", name, (options) => lock.acquire(options));
+  // A signal cancels the wait, so that this client does not delay the next one. Later signals go to the program.
+  using termination = new Termination();
+  termination.signal.addEventListener("abort", () => context.isLeaving = true);
+  const interrupted = (): CommandFailed => termination.failure(`${program} was not started`);
+  await using held = await call(context, "lock", name, async ({ signal = context.signal }) => {
+    try {
+      return await lock.acquire({ signal: AbortSignal.any([signal, termination.signal]) });
+    } catch (error) {
+      throw termination.signal.aborted ? interrupted() : error;
+    }
+  });
+  if (termination.signal.aborted) throw interrupted();
   const { code, isLeaseExpiring } = await runGuarded(program, args, {
     env: { [tokenVariable]: String(held.token) },
     stdinIsFree: context.stdinIsFree,

@@ -184,11 +184,11 @@ export function toArguments(settings: NodeSettings): string[] {
     ...(log?.format === undefined ? [] : [`--log-format=${log.format}`]),
     ...(log?.level === undefined ? [] : [`--log-level=${log.level}`]),
     ...(tls === undefined ? [] : [`--tls-cert=${tls.cert}`, `--tls-key=${tls.key}`, `--tls-ca=${tls.ca}`]),
-    ...(maxRaftState === undefined ? [] : [`--max-raft-state=${maxRaftState}`]),
+    ...(maxRaftState === undefined ? [] : [`--max-raft-state=${maxRaftState}B`]),
     ...(backups === undefined ? [] : [`--backups=${backups.directory}`]),
-    ...(backups?.everyMs === undefined ? [] : [`--backup-every=${backups.everyMs}`]),
+    ...(backups?.everyMs === undefined ? [] : [`--backup-every=${backups.everyMs}ms`]),
     ...(backups?.keep === undefined ? [] : [`--backup-keep=${backups.keep}`]),
-    ...(upgradeAfterMs === undefined ? [] : [`--upgrade-after=${upgradeAfterMs}`]),
+    ...(upgradeAfterMs === undefined ? [] : [`--upgrade-after=${upgradeAfterMs}ms`]),
     ...(shards === undefined ? [] : [`--group=${shards.group}`, `--controllers=${shards.controllers.join(",")}`]),
     untilInputEndsFlag,
   ];
@@ -235,7 +235,7 @@ const namesWithValue = [
 ];
 
 /** Parses flags without Cliffy, which a node process does not load. */
-function readFlags(args: readonly string[]): Readonly<Record<string, unknown>> {
+export function readFlags(args: readonly string[]): Readonly<Record<string, unknown>> {
   const options = {
     ...Object.fromEntries(namesWithValue.map((name) => [dashed(name), { type: "string" } as const])),
     insecure: { type: "boolean" } as const,

@@ -7,7 +7,10 @@
 import type { KvServerOptions } from "../../mod.ts";
 import { consoleLog, EventLog, realClock, type Tell } from "../../raft/internal.ts";
 import { describeFailure, exitFailed, exitOk } from "../common/failure.ts";
-import { fromArguments, type NodeSettings, untilInputEndsFlag } from "./node_settings.ts";
+import { Flags } from "../common/command.ts";
+import { missingUnits } from "../common/missing_units.ts";
+import { fromArguments, type NodeSettings, readFlags, untilInputEndsFlag } from "./node_settings.ts";
+import { listen } from "./signals.ts";
 
 /** Resolves when the parent process closes this process's standard input. */
 export async function untilInputEnds(): Promise<void> {
@@ -38,7 +41,7 @@ export type StartServer = (options: KvServerOptions) => Promise<AsyncDisposable 
 /** Runs a server until Ctrl-C or SIGTERM; returns the exit code. */
 export async function runInForeground(settings: NodeSettings, start: StartServer): Promise<number> {
   const stop = new AbortController();
-  Deno.addSignalListener("SIGINT", () => stop.abort());
+  using _listener = listen(["SIGINT"], () => stop.abort());
   return await runServer(settings, start, stop.signal);
 }
 
@@ -46,6 +49,7 @@ export async function runInForeground(settings: NodeSettings, start: StartServer
 export async function runAsChild(start: StartServer): Promise<never> {
   const run = Deno.args.includes(untilInputEndsFlag) ? runUntilInputEnds : runInForeground;
   try {
+    for (const warning of missingUnits(new Flags(readFlags(Deno.args)))) console.error(warning);
     Deno.exit(await run(fromArguments(Deno.args), start));
   } catch (error) {
     const failure = describeFailure(error);
@@ -58,7 +62,7 @@ async function runUntilInputEnds(settings: NodeSettings, start: StartServer): Pr
   const stop = new AbortController();
   void untilInputEnds().then(() => stop.abort());
   // The terminal sends these signals to child processes as well. The shell handles them and stops its servers itself.
-  for (const signal of ["SIGINT", "SIGHUP"] as const) Deno.addSignalListener(signal, () => {});
+  listen(["SIGINT", "SIGHUP"], () => {});
   return await runServer(settings, start, stop.signal);
 }
 
@@ -66,16 +70,11 @@ async function runUntilInputEnds(settings: NodeSettings, start: StartServer): Pr
 export async function runServer(settings: NodeSettings, start: StartServer, stop: AbortSignal): Promise<number> {
   const { tell: emit } = new EventLog({ node: settings.id, clock: realClock, onEvent: consoleLog(settings.log) });
   const terminated = new AbortController();
-  const onTerminated = (): void => terminated.abort();
-  Deno.addSignalListener("SIGTERM", onTerminated);
-  try {
-    const reason = await runOnce(settings, start, AbortSignal.any([stop, terminated.signal]), emit);
-    if (reason === null) emit("stopping", "has stopped on request");
-    else emit("failed", `takes no further part: ${reason.message}`);
-    return reason === null ? exitOk : exitFailed;
-  } finally {
-    Deno.removeSignalListener("SIGTERM", onTerminated);
-  }
+  using _listener = listen(["SIGTERM"], () => terminated.abort());
+  const reason = await runOnce(settings, start, AbortSignal.any([stop, terminated.signal]), emit);
+  if (reason === null) emit("stopping", "has stopped on request");
+  else emit("failed", `takes no further part: ${reason.message}`);
+  return reason === null ? exitOk : exitFailed;
 }
 
 /** Runs a server. Returns null if `stop` ended it. Otherwise, returns the error with which the server failed. */
@@ -105,9 +104,3 @@ async function runOnce(
 function waitMs(durationMs: number): Promise<void> {
   return new Promise((resolve) => Deno.unrefTimer(setTimeout(resolve, durationMs)));
 }
-
-/**
- * The termination signals (Ctrl-C, SIGTERM and a closed terminal) and their numbers. The exit code is 128 plus the
- * signal's number.
- */
-export const terminationSignals = [["SIGINT", 2], ["SIGTERM", 15], ["SIGHUP", 1]] as const;

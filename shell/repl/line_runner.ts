@@ -9,6 +9,7 @@ import { promptCommands, usageOf } from "../commands/table.ts";
 import { addCommands, explain, findCommand, hideWord, markValues } from "./parser.ts";
 import { eachLine, TextError } from "../../raft/internal.ts";
 import { CommandFailed, exitFailed, exitOk, exitUnknown, exitUsage } from "../common/failure.ts";
+import { missingUnits } from "../common/missing_units.ts";
 import { normalizeWords, suggestionFor, unknownCommand } from "../common/suggestions.ts";
 import { palette, wrap } from "../common/render.ts";
 import { Interrupted, type ShellContext } from "../common/session.ts";
@@ -25,6 +26,7 @@ export class LineRunner {
   constructor(context: ShellContext) {
     this.#context = context;
     addCommands(this.#tree, promptCommands, async (command, flags, words) => {
+      for (const warning of missingUnits(flags)) context.output.note(warning);
       await command.run?.(context, flags, words);
     });
   }

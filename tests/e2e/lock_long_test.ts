@@ -121,20 +121,31 @@ Deno.test("lock: a signal to balsa terminates the program and its children befor
   }
 });
 
-Deno.test("lock: if sh is not on the PATH or there is no temporary directory, a signal still terminates the program and its children", async () => {
+Deno.test("lock: without the tools for a guard, balsa warns, and a signal still terminates the program and its children", async () => {
   await using job = await Job.make();
   const path = `${job.machines.directory}/bin`;
   await Deno.mkdir(path);
   await Deno.symlink("/bin/sleep", `${path}/sleep`);
   const files = `${job.machines.directory}/files`;
   await Deno.mkdir(files);
-  for (const env of [{ PATH: path, TMPDIR: files }, { TMPDIR: "/nowhere" }]) {
-    const { process, work } = await job.run(many, env);
+  for (const missing of ["sh", "cat"]) {
+    const { process, work } = await job.run(many, { PATH: path, TMPDIR: files });
     process.kill("SIGTERM");
     await job.next(work);
-    assertEquals((await process.output()).code, 143);
+    const { code, stderr } = await process.output();
+    assertEquals(code, 143);
+    assertStringIncludes(new TextDecoder().decode(stderr), `Cannot guard /bin/sh: ${missing} is not on the PATH`);
+    if (missing === "sh") await Deno.symlink("/bin/sh", `${path}/sh`);
   }
   assertEquals([...Deno.readDirSync(files)], []);
+});
+
+Deno.test("lock: the guard works although TMPDIR is not writable", async () => {
+  await using job = await Job.make();
+  const { process, work } = await job.run(many, { TMPDIR: "/nowhere" });
+  process.kill("SIGKILL");
+  await job.next(work);
+  assertEquals(new TextDecoder().decode((await process.output()).stderr), "");
 });
 
 Deno.test("lock: if balsa is killed or paused, the program is terminated before the lease expires", async () => {

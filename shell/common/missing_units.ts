@@ -1,0 +1,36 @@
+/**
+ * Warnings about plain numbers that were probably meant in a larger unit. `--upgrade-after 60` means 60 ms. Such
+ * numbers stay valid, because scripts rely on them.
+ *
+ * @module
+ */
+import { dashed, type Flags } from "./command.ts";
+
+/** The unit of a plain number, the unit that the user may have meant, and the number from which there is no doubt. */
+type Doubt = readonly [plain: string, meant: string, below: number];
+
+/** The doubtful amounts, by option name. */
+const doubts = {
+  upgradeAfter: ["ms", "s", Infinity],
+  backupEvery: ["ms", "s", Infinity],
+  lease: ["ms", "s", 1_000],
+  timeout: ["ms", "s", 100],
+  maxRaftState: ["B", "MiB", 1_000],
+} as const satisfies Record<string, Doubt>;
+
+/** Returns the warning, if any, about `text` as an amount of the given kind. `what` names it in the message. */
+export function missingUnit(what: string, text: string, kind: keyof typeof doubts): string[] {
+  const [plain, meant, below] = doubts[kind];
+  const number = Number(text.replaceAll("_", ""));
+  if (!(number > 0 && number < below)) return [];
+  const risk = kind === "upgradeAfter" ? ", after which the upgrade cannot be undone" : "";
+  return [
+    `balsa: ${what} ${text} has no unit, so it means ${text} ${plain}${risk}; write ${text}${meant} or ${text}${plain}`,
+  ];
+}
+
+/** Returns the warnings about a command's options. */
+export function missingUnits(flags: Flags): string[] {
+  const kinds = Object.keys(doubts) as (keyof typeof doubts)[];
+  return kinds.flatMap((kind) => missingUnit(`--${dashed(kind)}`, flags.text(kind) ?? "", kind));
+}

@@ -1,0 +1,265 @@
+/**
+ * The guard of a program that runs under `runGuarded`: a small shell script in a separate session. It receives a
+ * deadline, and kills the program unless the deadline is extended in time. It also terminates the program when this
+ * process exits.
+ *
+ * @module
+ */
+import { existsSync } from "node:fs";
+import { resolve } from "node:path";
+import { CommandFailed } from "../common/failure.ts";
+import { throughShell } from "./environment.ts";
+import { ignoredSignals } from "./signals.ts";
+
+/**
+ * The script that starts the program. It waits until a file named after its own process id exists, and then execs the
+ * program given in its arguments. The program therefore never runs before the guard knows its process id and this
+ * process is listening for signals. If this process dies first, the guard removes the directory, and the script exits.
+ *
+ * `$0` is that directory, `$1` is the program's name, and the remaining arguments are the command line to exec.
+ */
+const startScript = `
+command -v "$1" >/dev/null || { : >"$0/missing"; exit 127; }
+until [ -e "$0/$$" ]; do [ -d "$0" ] || exit 1; sleep 0.01 2>/dev/null; done
+shift
+exec "$@"
+`;
+
+/**
+ * The guard's script. It reads one command per line. A command is a signal to send, the number of seconds until the
+ * program is killed, or `dismissed`.
+ *
+ * The script takes three arguments: the directory that holds the program's process id, the word `group` if the program
+ * leads a process group, and the initial deadline in seconds.
+ *
+ * The script uses only POSIX features, except for fractional `sleep` and `pgrep`, both of which macOS supports. On
+ * Linux, it reads a process's children from `/proc`. The guard is not a child of this process, so it survives if the
+ * process tree is killed.
+ */
+const guardScript = `
+children() { cat "/proc/$1/task/"*/children 2>/dev/null || pgrep -P "$1"; }
+tree() { echo "$1"; for child in $(children "$1"); do tree "$child"; done; }
+send() {
+  program=$(ls "$directory")
+  if [ "$kind" = group ]; then kill -s "$1" -- "-$program"; return; fi
+  all=$(tree "$program")
+  if [ "$1" = KILL ]; then # Stop the tree first, so that no new child escapes.
+    stopped=
+    while [ "$all" != "$stopped" ]; do kill -s STOP $all; stopped=$all; all=$(tree "$program"); done
+  fi
+  kill -s "$1" $all
+}
+allow() {
+  [ -n "$timer" ] && kill -s KILL "$timer"
+  (sleep "$1" && send KILL) &
+  timer=$!
+}
+end() { rm -rf "$directory"; kill -s KILL 0; } # The guard's own group.
+guard() {
+  trap '' HUP INT TERM # A signal to the whole service reaches the program directly.
+  directory=$1 kind=$2 timer=
+  [ "$3" = forever ] || allow "$3"
+  while read -r order; do
+    case $order in
+    dismissed) end ;;
+    [0-9]*) allow "$order" ;;
+    *) send "$order" ;;
+    esac
+  done
+  send TERM
+  while [ -n "$timer" ] && kill -s 0 "$timer" && send 0; do sleep 1; done
+  end
+}
+exec 3<&0
+guard "$@" <&3 3<&- &
+`;
+
+/** Prints the name of a tool that the scripts need and that is missing. */
+const checkScript = `for tool in cat ls rm sleep; do command -v $tool >/dev/null || { echo $tool; break; }; done`;
+
+/** Where the guard's directory is created, in order of preference. `/dev/shm` is writable under a read-only root. */
+const directoryPlaces: readonly Deno.MakeTempOptions[] = [{}, { dir: "/tmp" }, { dir: "/dev/shm" }];
+
+/** The resources of a running guard. */
+interface GuardParts {
+  /** Contains a file named after the program's process id, and a file `missing` if the program does not exist. */
+  readonly directory: string;
+  readonly orders: WritableStreamDefaultWriter<Uint8Array>;
+}
+
+/** Options of a {@link Guard}. */
+interface GuardOptions {
+  /** Whether the program leads its own process group. */
+  readonly hasGroup: boolean;
+  /** The initial deadline, in milliseconds from now; Infinity for none. */
+  readonly allowedMs: number;
+  /** Called at most once, if no guard can be started or the guard is found dead. */
+  readonly onUnguarded: (reason: string) => void;
+}
+
+/** Options of {@link Guard.start}. */
+interface StartOptions {
+  /** Variables that are added to the program's environment. */
+  readonly env: Readonly<Record<string, string>>;
+  /** Whether the program may read standard input. */
+  readonly stdinIsFree: boolean;
+}
+
+/** Starts a program, and sends signals to the program and its descendants, even after this process has died. */
+export class Guard {
+  readonly #options: GuardOptions;
+  /**
+   * The guard's resources, or null if no guard could be started. Without a guard, signals reach only the program or its
+   * process group, and only while this process is alive.
+   */
+  readonly #parts: GuardParts | null = null;
+  #isGuarding = true;
+  #child: Deno.ChildProcess | null = null;
+
+  constructor(options: GuardOptions) {
+    this.#options = options;
+    const started = startGuard(options);
+    if (typeof started === "string") this.#reportUnguarded(started);
+    else this.#parts = started;
+  }
+
+  /** Starts the program's process. If there is a guard, the program does not run until {@link letRun} is called. */
+  start(program: string, args: readonly string[], { env, stdinIsFree }: StartOptions): Deno.ChildProcess {
+    try {
+      const { words: [command = "", ...words], env: carried } = this.#invocation(program, args);
+      return this.#child = new Deno.Command(command, {
+        args: words,
+        env: { ...carried, ...env },
+        stdin: stdinIsFree ? "inherit" : "null",
+        stdout: "inherit",
+        stderr: "inherit",
+        detached: this.#options.hasGroup,
+      }).spawn();
+    } catch (error) {
+      void this.dismiss();
+      if (error instanceof Deno.errors.NotFound) throw missingError(program);
+      throw new CommandFailed(`Cannot run ${JSON.stringify(program)}: ${error}`);
+    }
+  }
+
+  #invocation(program: string, args: readonly string[]): ReturnType<typeof throughShell> {
+    if (this.#parts === null) return { words: [program, ...args], env: {} };
+    // A signal that has a listener here is no longer ignored in a child process, as nohup requires it to be.
+    const traps = ignoredSignals().map((signal) => `trap '' ${signal.slice("SIG".length)};`).join("");
+    const { words, env } = throughShell([program, ...args]);
+    return { words: ["sh", "-c", traps + startScript, this.#parts.directory, program, ...words], env };
+  }
+
+  /**
+   * Passes the program's process id to the guard, and thereby lets the program run. The id is passed as the name of an
+   * empty file, because that works even on a full disk.
+   */
+  letRun(): void {
+    if (this.#parts !== null) Deno.writeTextFileSync(`${this.#parts.directory}/${this.#child?.pid}`, "");
+  }
+
+  /** Returns whether the program was not found. */
+  isProgramMissing(): boolean {
+    return this.#parts !== null && existsSync(`${this.#parts.directory}/missing`);
+  }
+
+  /** Sends a signal to the program and its descendants. */
+  send(signal: Deno.Signal): void {
+    void this.#order(signal.slice("SIG".length)).then((isSent) => isSent || this.#sendDirectly(signal));
+  }
+
+  #sendDirectly(signal: Deno.Signal): void {
+    const child = this.#child;
+    if (child === null) return;
+    try {
+      if (Deno.build.os === "windows") terminateOnWindows(child);
+      else if (this.#options.hasGroup) Deno.kill(-child.pid, signal);
+      else child.kill(signal);
+    } catch {
+      // The program has already exited.
+    }
+  }
+
+  /** Sets the deadline at which the guard kills the program to `durationMs` from now. */
+  allow(durationMs: number): void {
+    void this.#order(inSeconds(durationMs));
+  }
+
+  /** Stops the guard. The program must have exited. */
+  async dismiss(): Promise<void> {
+    this.#isGuarding = false;
+    if (this.#parts === null) return;
+    const isAlive = await this.#order("dismissed");
+    await this.#parts.orders.close().catch(() => {});
+    if (!isAlive) await Deno.remove(this.#parts.directory, { recursive: true }).catch(() => {});
+  }
+
+  /** Sends a command to the guard. Returns false if there is no guard. */
+  async #order(line: string): Promise<boolean> {
+    if (this.#parts === null) return false;
+    try {
+      await this.#parts.orders.write(new TextEncoder().encode(`${line}\n`));
+      return true;
+    } catch {
+      this.#reportUnguarded("the guard process was killed");
+      return false;
+    }
+  }
+
+  #reportUnguarded(reason: string): void {
+    if (this.#isGuarding) this.#options.onUnguarded(reason);
+    this.#isGuarding = false;
+  }
+}
+
+/** Starts the guard's process, or returns the reason why that is impossible. */
+function startGuard({ hasGroup, allowedMs }: GuardOptions): GuardParts | string {
+  if (Deno.build.os === "windows") return "there is no guard on Windows";
+  let directory: string | null = null;
+  try {
+    const check = new Deno.Command("sh", { args: ["-c", checkScript] }).outputSync();
+    const missing = new TextDecoder().decode(check.stdout).trim();
+    if (missing !== "") return `${missing} is not on the PATH`;
+    directory = makeDirectory();
+    if (directory === null) return "no temporary directory is writable (set TMPDIR)";
+    const first = allowedMs === Infinity ? "forever" : inSeconds(allowedMs);
+    const args = ["-c", guardScript, "balsa-guard", directory, hasGroup ? "group" : "tree", first];
+    const options = { stdin: "piped", stdout: "null", stderr: "null", cwd: "/", detached: true } as const;
+    return { directory, orders: new Deno.Command("sh", { args, ...options }).spawn().stdin.getWriter() };
+  } catch (error) {
+    if (directory !== null) Deno.removeSync(directory);
+    return error instanceof Deno.errors.NotFound ? "sh is not on the PATH" : `sh does not start (${error})`;
+  }
+}
+
+/** Creates the guard's directory and returns its absolute path, or null if no place is writable. */
+function makeDirectory(): string | null {
+  for (const place of directoryPlaces) {
+    try {
+      return resolve(Deno.makeTempDirSync({ ...place, prefix: "balsa-program-" }));
+    } catch {
+      // Try the next place.
+    }
+  }
+  return null;
+}
+
+/** Terminates a process and, if `taskkill` is available, its descendants. Windows has no graceful way to do so. */
+function terminateOnWindows(child: Deno.ChildProcess): void {
+  try {
+    new Deno.Command("taskkill", { args: ["/PID", `${child.pid}`, "/T", "/F"] }).outputSync();
+  } catch {
+    // The program itself is still terminated.
+  }
+  child.kill("SIGKILL");
+}
+
+/** Returns the error for a program that does not exist. */
+export function missingError(program: string): CommandFailed {
+  return new CommandFailed(`Cannot run ${JSON.stringify(program)}: there is no such program`);
+}
+
+/** Formats a duration for `sleep`. */
+function inSeconds(ms: number): string {
+  return (Math.max(0, ms) / 1000).toFixed(3);
+}

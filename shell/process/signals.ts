@@ -1,0 +1,152 @@
+/**
+ * How `balsa` reacts to termination signals.
+ *
+ * A command with nothing to clean up has no listener, so a signal ends it even while it is blocked on a full pipe. Other
+ * commands listen through this module, which handles three special cases:
+ *
+ * - **PID 1** has no default reaction to a signal, and Deno crashes when it tries to fall back on one.
+ * - **nohup**: Deno stops ignoring SIGHUP as soon as any signal has a listener.
+ * - **Windows** lacks some signals.
+ *
+ * @module
+ */
+import { CommandFailed } from "../common/failure.ts";
+
+/** The exit code for each termination signal: 128 plus the signal's number. */
+const exitCodes = { SIGINT: 130, SIGTERM: 143, SIGHUP: 129 } as const;
+type TerminationSignal = keyof typeof exitCodes;
+const terminationSignals = Object.keys(exitCodes) as readonly TerminationSignal[];
+
+/** The listeners that commands have installed. */
+const listening = new Set<{ readonly signal: Deno.Signal }>();
+let ignored: readonly Deno.Signal[] | null = null;
+
+/**
+ * Returns those of SIGHUP and SIGINT that this process was started to ignore, by `nohup` or by `&` in a script. The
+ * first call asks a child process, which inherits that state, so it must precede the first listener.
+ */
+export function ignoredSignals(): readonly Deno.Signal[] {
+  if (ignored !== null) return ignored;
+  const canAsk = Deno.build.os !== "windows" && Deno.permissions.querySync({ name: "run" }).state === "granted";
+  ignored = canAsk ? (["SIGHUP", "SIGINT"] as const).filter(isSurvived) : [];
+  return ignored;
+}
+
+function isSurvived(signal: Deno.Signal): boolean {
+  try {
+    return new Deno.Command("/bin/sh", { args: ["-c", `kill -s ${signal.slice("SIG".length)} $$`] }).outputSync()
+      .success;
+  } catch {
+    return false; // There is no shell.
+  }
+}
+
+function ignore(): void {}
+
+function addListener(signal: Deno.Signal, listener: () => void): boolean {
+  // Adding the same function again has no effect.
+  if (ignoredSignals().includes("SIGHUP")) Deno.addSignalListener("SIGHUP", ignore);
+  try {
+    Deno.addSignalListener(signal, listener);
+    return true;
+  } catch (error) {
+    if (Deno.build.os !== "windows") throw error;
+    return false;
+  }
+}
+
+/** Calls `onSignal` whenever one of `signals` arrives, until the result is disposed of. */
+export function listen<Signal extends Deno.Signal>(
+  signals: readonly Signal[],
+  onSignal: (signal: Signal) => void,
+): Disposable {
+  const listeners = new DisposableStack();
+  for (const signal of signals) {
+    const entry = { signal, listener: () => onSignal(signal) };
+    if (!addListener(signal, entry.listener)) continue;
+    listening.add(entry);
+    listeners.defer(() => {
+      listening.delete(entry);
+      Deno.removeSignalListener(signal, entry.listener);
+    });
+  }
+  return listeners;
+}
+
+/** Returns the signals that should end this process: Ctrl-C, SIGTERM and, except under `nohup`, a closed terminal. */
+function endingSignals(): readonly TerminationSignal[] {
+  return terminationSignals.filter((signal) => signal !== "SIGHUP" || !ignoredSignals().includes(signal));
+}
+
+/** Calls `onSignal` with the conventional exit code whenever a termination signal arrives. */
+export function onTermination(onSignal: (exitCode: number) => void): Disposable {
+  return listen(endingSignals(), (signal) => onSignal(exitCodes[signal]));
+}
+
+/** In the first process of a container, exits on each termination signal for which no command is listening. */
+export function exitOnSignalAsInit(): void {
+  if (Deno.pid !== 1) return;
+  for (const signal of endingSignals()) {
+    addListener(signal, () => {
+      if (![...listening].some((entry) => entry.signal === signal)) Deno.exit(exitCodes[signal]);
+    });
+  }
+}
+
+/** Catches termination signals until it is disposed of. */
+export class Termination implements Disposable {
+  readonly #abort = new AbortController();
+  #exitCode = 0;
+  readonly #listener = onTermination((exitCode) => {
+    this.#exitCode ||= exitCode;
+    this.#abort.abort();
+  });
+
+  /** Aborted when a signal arrives. */
+  get signal(): AbortSignal {
+    return this.#abort.signal;
+  }
+
+  /** Returns the error with which the command ends after a signal. `outcome` says what became of its work. */
+  failure(outcome: string): CommandFailed {
+    return new CommandFailed(`Interrupted: ${outcome}`, this.#exitCode);
+  }
+
+  [Symbol.dispose](): void {
+    this.#listener[Symbol.dispose]();
+  }
+}
+
+/** Time, in milliseconds, that interrupted work gets to clean up. Docker sends SIGKILL after 10 seconds. */
+const cleanUpTimeoutMs = 8_000;
+
+/**
+ * Runs work that must clean up after a termination signal, such as work that writes a file. When its `AbortSignal`
+ * fires, `run` must undo its work and reject; the command then fails with `outcome` as the explanation. If the work
+ * completes regardless, its result counts.
+ */
+export async function interruptible<Result>(
+  outcome: string,
+  run: (signal: AbortSignal) => Promise<Result>,
+): Promise<Result> {
+  using termination = new Termination();
+  const { signal } = termination;
+  const stuck = Promise.withResolvers<never>();
+  let timer: ReturnType<typeof setTimeout> | undefined;
+  signal.addEventListener("abort", () => {
+    const failure = termination.failure("the clean-up did not finish in time, so temporary files may be left");
+    timer = setTimeout(() => stuck.reject(failure), cleanUpTimeoutMs);
+  });
+  const running = run(signal).catch((error) => Promise.reject(signal.aborted ? termination.failure(outcome) : error));
+  return await Promise.race([running, stuck.promise]).finally(() => clearTimeout(timer));
+}
+
+/** Waits for work that cannot be cancelled, but rejects as soon as `signal` is aborted. */
+export function unlessAborted<Result>(signal: AbortSignal, work: Promise<Result>): Promise<Result> {
+  return new Promise((resolve, reject) => {
+    const abort = (): void => reject(signal.reason);
+    if (signal.aborted) abort();
+    signal.addEventListener("abort", abort, { once: true });
+    work.then(resolve, reject).finally(() => signal.removeEventListener("abort", abort));
+  });
+}
