@@ -93,7 +93,7 @@ Deno.test("mistakes: a map with an endless loop fails the job, and the message n
   await Deno.writeTextFile(`${directory.path}/in.txt`, "one\ntwo\nthree\n");
   const job = await writeJob(directory, 'export function mapLine(line) { while (line === "two"); return []; }');
   const words = ["--job", job, "--input", `${directory.path}/in.txt`, "--output", directory.output];
-  const ended = await mapreduce("run", ...words, "--lease", "500");
+  const ended = await mapreduce("run", ...words, "--lease", "500ms");
   assertEquals([ended.code, ended.stdout], [1, ""]);
   assertMatch(
     ended.stderr,
