@@ -205,8 +205,10 @@ export class Leadership implements AsyncDisposable {
     for (;;) {
       if (!this.#held.isHeld) throw this.#lost();
       const former = await this.#clerk.getValue(key, options);
-      // Never overwrite a later leader's value.
-      if ((parse(former.value)?.token ?? 0) > this.token) throw this.#lost();
+      // Never overwrite a later leader's value. But a greater token may also have been imported from another cluster. If
+      // this client still holds the lock after reading the key, no later leader has written it.
+      const isGreater = (parse(former.value)?.token ?? 0) > this.token;
+      if (isGreater && (await this.#clerk.lockState(key, options)).token !== this.token) throw this.#lost();
       const { kind } = await this.#clerk.putIfVersion(key, `${this.token} ${value}`, former.version, options);
       if (kind === "maybe") {
         throw new ClerkError(

@@ -59,9 +59,19 @@ Deno.test("Election: a delayed value from a former leader is not mistaken for th
     await leadership.proclaim("b");
     assertEquals((await election.leader())?.value, "b");
     // A former leader does not overwrite a later leader's key.
+    await first.releaseLock("election/e", leadership.token);
     await first.put("election/e", `${leadership.token + 1} later`);
     await assertCode(leadership.proclaim("c"), "lockLost");
     assertEquals(await first.get("election/e"), `${leadership.token + 1} later`);
+  });
+});
+
+Deno.test("Election: a key with a greater token, imported from another cluster, does not prevent an election", async () => {
+  await withClerks(async (_cluster, first, second) => {
+    await first.put("election/e", `${2 ** 47} former`);
+    assertEquals(await new Election(second, "e").leader(), null);
+    await using leadership = await new Election(first, "e").campaign("a");
+    assertEquals(await new Election(second, "e").leader(), { value: "a", token: leadership.token });
   });
 });
 
