@@ -21,6 +21,7 @@ import {
   selectionOf,
   type SnapshotOptions,
 } from "./options.ts";
+import { isRenewal, sendRenewal } from "./renewals.ts";
 import { HeldLease } from "./renewed_lease.ts";
 import { fromNow, readWatched, type WatchSource } from "./watch.ts";
 import { type OpenKvEntry, setMutationOf } from "../state/open_kv/table.ts";
@@ -40,6 +41,7 @@ import type { Network } from "../../raft/ports/network.ts";
 import { networkWith } from "../../raft/ports/tls_network.ts";
 import { ServiceClient } from "../../raft/service/client/client.ts";
 import { ClusterScope } from "../../raft/service/client/cluster_scope.ts";
+import type { Connect } from "../../raft/service/client/options.ts";
 import { excerptRequest } from "../../raft/service/protocol.ts";
 import { innerSlices } from "../../raft/service/session_snapshot.ts";
 import { askStatus } from "../../raft/service/status.ts";
@@ -60,6 +62,12 @@ export interface StoreCallsOptions extends Pick<ClerkOptions, "connect" | "onWai
   readonly clock: Clock;
   /** See {@link ClerkOptions}. */
   readonly random: Random;
+  /**
+   * See `ServiceClientOptions`.
+   *
+   * @internal
+   */
+  readonly connectSpare?: Connect | undefined;
 }
 
 /** The client methods for one replicated store, which is either a whole cluster or a single shard. */
@@ -87,6 +95,7 @@ export class StoreCalls extends KeyCalls {
       timeoutMs,
       attemptTimeoutMs,
       connect,
+      connectSpare: options.connectSpare,
       onWaiting,
       sessions: this.#hasSessions,
       explain: callFailure,
@@ -171,7 +180,13 @@ export class StoreCalls extends KeyCalls {
       const reason = "a Clerk without sessions can only read and call putIfVersion; create a Clerk with sessions";
       return Promise.reject(new ClerkError("invalid", `Cannot ${operationText(operation)}: ${reason}`));
     }
-    return this.#service.execute(operation, options, toResult);
+    if (!isRenewal(operation)) return this.#service.execute(operation, options, toResult);
+    return sendRenewal(
+      this.clock,
+      options,
+      (limits) => this.#service.execute(operation, limits),
+      (limits) => this.#service.spare.execute(operation, limits),
+    ).then((outcome) => toResult(outcome, operation, false));
   }
 
   /** @internal */

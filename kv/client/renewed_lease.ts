@@ -14,6 +14,9 @@ import type { ClusterScope } from "../../raft/service/client/cluster_scope.ts";
 /** A lease is renewed once this fraction of its duration has passed. The remaining time is left for retries. */
 const renewalShare = 1 / 3;
 
+/** The pause before a renewal with an unknown outcome is repeated, in milliseconds. */
+const retryMs = 20;
+
 interface RenewedLeaseOptions {
   readonly clock: Clock;
   /** The duration of the lease, in milliseconds. Each renewal restarts it. */
@@ -123,8 +126,11 @@ export abstract class RenewedLease implements AsyncDisposable {
     } catch (error) {
       // The new cluster may already have granted the lock to another client.
       if (scope?.isReplaced) this.#expiresAtMs = -Infinity;
-      // `renew` was given all the remaining time as its timeout, so there is no time left to retry.
-      if (!this.#isReleased) this.#lose(error instanceof Error ? error.message : String(error));
+      if (this.#isReleased) return;
+      // The outcome is unknown before the timeout if the session has expired, for example after a step of the clock.
+      if (error instanceof ClerkError && error.code === "unknown" && this.remainingMs > retryMs) {
+        this.#timer = clock.after(retryMs, () => void this.#renew());
+      } else this.#lose(error instanceof Error ? error.message : String(error));
     }
   }
 

@@ -76,6 +76,8 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
   readonly #options: StoreCallsOptions;
   readonly #configurations: ConfigurationReader;
   readonly #connections: Connections;
+  /** Connections for renewals that are stuck behind other calls; see `kv/client/renewals.ts`. */
+  readonly #spareConnections: Connections;
   readonly #router: ShardRouter;
   readonly #controllerClerk: Clerk;
   readonly #shards = new Map<number, SingleShardClient>();
@@ -103,11 +105,11 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
     );
     this.#configurations = new ConfigurationReader(controllers, { connect, ...rest, ...ports });
     this.#controllerClerk = new Clerk(controllers, { ...ports, attemptTimeoutMs, sessions: false });
-    this.#connections = new Connections({ network, clock, connectTimeoutMs: attemptTimeoutMs, token: rest.token });
-    const [configurations, connections] = [this.#configurations, this.#connections];
+    const pool = { network, clock, connectTimeoutMs: attemptTimeoutMs, token: rest.token };
+    this.#connections = new Connections(pool);
+    this.#spareConnections = new Connections(pool);
     this.#router = new ShardRouter({
-      configurations,
-      connections,
+      configurations: this.#configurations,
       clock,
       random,
       refreshTimeoutMs: attemptTimeoutMs,
@@ -198,7 +200,8 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
     this.#isClosed = true;
     this.#signal?.removeEventListener("abort", this.#onSignal);
     const clients = [...this.#shards.values(), this.#controllerClerk].map((client) => client.close());
-    await Promise.all([this.#connections.close(), this.#configurations[Symbol.asyncDispose](), ...clients]);
+    const pools = [this.#connections.close(), this.#spareConnections.close()];
+    await Promise.all([...pools, this.#configurations[Symbol.asyncDispose](), ...clients]);
   }
 
   /** Same as {@link close}. */
@@ -269,7 +272,11 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
   #shard(number: number): SingleShardClient {
     let shard = this.#shards.get(number);
     if (shard === undefined) {
-      shard = new SingleShardClient(number, { ...this.#options, connect: this.#router.connector(number) });
+      shard = new SingleShardClient(number, {
+        ...this.#options,
+        connect: this.#router.connector(number, this.#connections),
+        connectSpare: this.#router.connector(number, this.#spareConnections),
+      });
       this.#shards.set(number, shard);
       if (this.#isClosed) void shard.close();
     }

@@ -27,8 +27,6 @@ import type { RpcOutcome } from "../../../raft/wire/rpc_client.ts";
 interface ShardRouterOptions {
   /** Reads configurations from the controller. */
   readonly configurations: ConfigurationReader;
-  /** Connections to the servers of groups. */
-  readonly connections: Connections;
   readonly clock: Clock;
   readonly random: Random;
   /**
@@ -92,10 +90,10 @@ export class ShardRouter {
   }
 
   /**
-   * Returns the function that connects the client of a shard. If the address passed to that function is not a server of
-   * the shard's owner, the router chooses one of the owner's servers.
+   * Returns the function that connects the client of a shard through the pool `connections`. If the address passed to
+   * that function is not a server of the shard's owner, the router chooses one of the owner's servers.
    */
-  connector(shard: number): Connect {
+  connector(shard: number, connections: Connections): Connect {
     return async (address, { onClosed }) => {
       await this.#refreshIfSuspect();
       const group = this.#configuration?.shards[shard] ?? noGroup;
@@ -107,7 +105,7 @@ export class ShardRouter {
       const target = servers.includes(address) ? address : this.#leaders.get(group) ?? this.#nextInTurn(group, servers);
       const clusterId = this.#configuration?.known[group]?.clusterId;
       try {
-        const shared = await this.#options.connections.open({
+        const shared = await connections.open({
           address: target,
           clusterName: clusterNameOf(group),
           clusterId,

@@ -74,6 +74,8 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   readonly #scanner: TimeoutScanner;
   /** A separate client for {@link wait}; created on first use. */
   #longPollClient: ServiceClient<Command, Result, Query, Answer> | null = null;
+  /** See {@link spare}. */
+  #spare: ServiceClient<Command, Result, Query, Answer> | null = null;
   readonly #queue = new BatchQueue();
   /** The number of calls that have no outcome yet. */
   #pendingCalls = 0;
@@ -159,12 +161,29 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     >;
   }
 
+  /**
+   * A client of the same cluster with its own queue, session and connection, for small calls that must not wait behind
+   * this client's calls. It is created on first use, and closed with this client.
+   *
+   * @internal
+   */
+  get spare(): ServiceClient<Command, Result, Query, Answer> {
+    if (this.#isClosed) return this;
+    const { connect, connectSpare = connect } = this.#options;
+    const options = { ...this.#options, connect: connectSpare, onWaiting: undefined };
+    return this.#spare ??= new ServiceClient(this.#addresses, this.#protocol, options);
+  }
+
   /** Fails all pending calls and closes all connections. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#isClosed = true;
     this.#scanner.close();
     for (const call of this.#calls()) call.fail("closed", "the client was closed");
-    await Promise.all([this.#link.close(), this.#longPollClient?.[Symbol.asyncDispose]()]);
+    await Promise.all([
+      this.#link.close(),
+      this.#longPollClient?.[Symbol.asyncDispose](),
+      this.#spare?.[Symbol.asyncDispose](),
+    ]);
   }
 
   #call<Item, Out>(

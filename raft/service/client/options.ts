@@ -176,6 +176,12 @@ export interface ServiceClientOptions {
    * @internal
    */
   readonly connect?: Connect | undefined;
+  /**
+   * Connects `ServiceClient.spare`; default: {@link connect}. Set this if `connect` returns shared connections.
+   *
+   * @internal
+   */
+  readonly connectSpare?: Connect | undefined;
 }
 
 /** The options of a client, with defaults filled in. */
