@@ -87,8 +87,17 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
     this.history.begin(context.sequence);
     const outcome = execute(state, operation, context);
     this.history.end();
+    state.noteApplied();
     this.#notifyExpirer();
     return outcome;
+  }
+
+  /** See {@link ServedMachine}. Keys of `Deno.openKv` are not postponed, because they expire at a wall-clock time. */
+  postpone(byMs: number): void {
+    const state = this.#state;
+    state.clusterTimeMs += byMs;
+    state.locks.postpone(byMs);
+    state.leases.postpone(byMs);
   }
 
   /** Invalidates all watch positions, because clients may have seen changes that were lost. */
@@ -192,6 +201,7 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
         const { index, ...restored } = reader.end();
         Object.assign(this.#state, restored, { table: tableReader?.end() ?? new ConnectTable() });
         restored.store.changes = this.history;
+        this.#state.noteApplied();
         // When a backup is restored, clients may have seen changes that the backup does not contain, so their watches
         // must not resume.
         this.history.restart(sequence - index < skippedNumbers ? index : sequence);
@@ -228,6 +238,8 @@ class State implements ReadableState {
   leases: LeaseTable;
   table = new ConnectTable();
   clusterTimeMs = 0;
+  /** When this replica applied the last command, in monotonic milliseconds. Valid while there are locks or leases. */
+  #appliedAtMs = 0;
 
   constructor(history: WatchHistory, options: KvMachineOptions) {
     this.history = history;
@@ -237,8 +249,13 @@ class State implements ReadableState {
     this.leases = new LeaseTable(options);
   }
 
+  noteApplied(): void {
+    if (this.locks.size > 0 || this.leases.size > 0) this.#appliedAtMs = this.clock.monotonicMs();
+  }
+
   get nowMs(): number {
-    return Math.max(this.clusterTimeMs, this.clock.wallMs());
+    const measuredMs = this.clusterTimeMs + Math.floor(this.clock.monotonicMs() - this.#appliedAtMs);
+    return Math.max(this.clusterTimeMs, Math.min(measuredMs, this.clock.wallMs()));
   }
 }
 

@@ -31,7 +31,10 @@ export interface ReadableState extends KvState {
   readonly history: WatchHistory;
   /** Cluster time of the last command, in milliseconds. */
   readonly clusterTimeMs: number;
-  /** The current cluster time as estimated with this node's clock, in milliseconds. Informational only. */
+  /**
+   * A lower bound on the current cluster time, in milliseconds, which a step of the wall clock does not advance. A lease
+   * that has expired by this time has also expired for its holder. A new leader may still accept its renewal.
+   */
   readonly nowMs: number;
 }
 
@@ -176,8 +179,9 @@ const lease: QueryDefinition<LeaseQuery> = {
   verb: "get the state of lease",
   names: "lease",
   fields: (io, it) => ({ kind: "lease", lease: io.integer(it.lease, leaseId) }),
-  answer({ leases, nowMs }, it) {
-    const found = leases.alive(it.lease, nowMs);
+  answer({ leases, clusterTimeMs, nowMs }, it) {
+    // Only the log decides that a lease has ended. Otherwise it could come back under a new leader.
+    const found = leases.alive(it.lease, clusterTimeMs);
     return { kind: "leases", leases: found === null ? [] : [stateOf(found, nowMs)] };
   },
 };
@@ -200,9 +204,9 @@ const leases: QueryDefinition<LeasesQuery> = {
     after: io.integer(it.after, { ...leaseId, name: "after", least: 0 }),
     limit: io.integer(it.limit, { name: "limit", least: 1, most: maxPageLeases }),
   }),
-  answer({ leases, nowMs }, { after, limit }) {
+  answer({ leases, clusterTimeMs, nowMs }, { after, limit }) {
     const found: LeaseState[] = [];
-    for (const one of leases.list(after, nowMs)) {
+    for (const one of leases.list(after, clusterTimeMs)) {
       if (found.length === limit) break;
       found.push(stateOf(one, nowMs));
     }
@@ -343,5 +347,5 @@ function groupOf(key: string, prefix: string, separators: string): string {
 }
 
 function stateOf({ id, ttlMs, expiresAtMs, keyCount }: Lease, nowMs: number): LeaseState {
-  return { id, ttlMs, remainingMs: Math.min(ttlMs, expiresAtMs - nowMs), keys: keyCount };
+  return { id, ttlMs, remainingMs: Math.max(1, Math.min(ttlMs, expiresAtMs - nowMs)), keys: keyCount };
 }

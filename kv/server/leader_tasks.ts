@@ -10,6 +10,11 @@ import type { Clock, Timer } from "../../raft/ports/clock.ts";
 const maxCheckIntervalMs = 1000;
 /** Interval between two checks, in milliseconds, while an expired lease has not been removed yet. */
 const overdueIntervalMs = 50;
+/**
+ * Maximum time without an entry while anything can expire, in milliseconds. A restarted node cannot tell how much time
+ * has passed since the last entry, so a restart extends a lease by at most this much plus the downtime.
+ */
+const checkpointMs = 60_000;
 
 interface LeaseExpirerOptions {
   /** The state machine with the leases. */
@@ -69,7 +74,8 @@ export class LeaseExpirer {
       };
       return;
     }
-    if (nowMs >= expiryMs && service.node.leader === service.node.id) this.#propose();
+    const isDue = nowMs >= Math.min(expiryMs, service.clusterTimeMs + checkpointMs);
+    if (isDue && service.node.leader === service.node.id) this.#propose();
     const delayMs = nowMs >= expiryMs ? overdueIntervalMs : Math.min(expiryMs - nowMs, maxCheckIntervalMs);
     this.#timer = clock.after(delayMs, () => this.#check());
   }

@@ -184,6 +184,12 @@ export class LeaseTable {
     return this.#firstExpiryMs;
   }
 
+  /** Moves every expiry time `byMs` later, because cluster time has jumped by that much. */
+  postpone(byMs: number): void {
+    for (const lease of this.#leases.values()) lease.expiresAtMs += byMs;
+    this.#firstExpiryMs += byMs;
+  }
+
   /** Returns an immutable view. Takes a few milliseconds for 100,000 leases, regardless of the number of keys. */
   freeze(): FrozenLeases {
     const numbers = new Float64Array(3 * this.#leases.size);

@@ -95,6 +95,14 @@ export class LockTable {
     return 0;
   }
 
+  /** Moves every expiry time `byMs` later, because cluster time has jumped by that much. */
+  postpone(byMs: number): void {
+    for (const [name, lock] of [...this.#locks.range()]) {
+      this.#locks.set(name, { ...lock, expiresAtMs: lock.expiresAtMs + byMs });
+    }
+    this.#firstExpiryMs += byMs;
+  }
+
   /** Returns an immutable view of the locks held at this cluster time, ordered by name. Creating the view is O(1). */
   freeze(nowMs: number): Iterable<LockEntry> {
     const view = this.#locks.snapshotView();

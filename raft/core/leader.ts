@@ -28,15 +28,24 @@ function leadershipOf(state: RaftState): LeaderState {
 }
 
 /** "If command received from client: append entry to local log" (Figure 2). */
-export function propose(state: RaftState, command: Uint8Array, clusterTimeMs: number): ProposalOutcome {
+export function propose(
+  state: RaftState,
+  command: Uint8Array,
+  clusterTimeMs: number,
+  elapsedMs?: number,
+): ProposalOutcome {
   const { log, leadership, currentTerm: term } = state;
   if (leadership === null) return "notLeader";
   if (leadership.transfer !== null) return "transferringLeadership";
   if (leadership.uncommittedBytes >= state.config.maxUncommittedBytes) return "overloaded";
   const index = log.last.index + 1;
-  log.append({ kind: "command", index, term, clusterTimeMs, data: command });
+  log.append(withElapsed({ kind: "command", index, term, clusterTimeMs, data: command }, elapsedMs));
   leadership.uncommittedBytes += command.length;
   return { index, term };
+}
+
+function withElapsed(entry: Entry, elapsedMs: number | undefined): Entry {
+  return elapsedMs === undefined ? entry : { ...entry, elapsedMs };
 }
 
 /**
@@ -309,13 +318,19 @@ function confirmReads(state: RaftState, leadership: LeaderState): void {
  * is committed, because an earlier leader's change may still be undecided (Ongaro, "bug in single-server membership
  * changes", raft-dev 2015).
  */
-export function changeConfiguration(state: RaftState, membership: Membership, clusterTimeMs: number): ProposalOutcome {
+export function changeConfiguration(
+  state: RaftState,
+  membership: Membership,
+  clusterTimeMs: number,
+  elapsedMs?: number,
+): ProposalOutcome {
   const { log, leadership } = state;
   if (leadership === null) return "notLeader";
   if (leadership.transfer !== null) return "transferringLeadership";
   const isUndecided = log.configurationIndex > log.commitIndex || log.commitIndex < leadership.firstIndex;
   if (isUndecided || isJoint(log.configuration)) return "configurationChangeInProgress";
-  return appendConfiguration(state, leadership, jointConfiguration(log.configuration, membership), clusterTimeMs);
+  const joint = jointConfiguration(log.configuration, membership);
+  return appendConfiguration(state, leadership, joint, clusterTimeMs, elapsedMs);
 }
 
 /**
@@ -335,10 +350,11 @@ function appendConfiguration(
   { progress }: LeaderState,
   configuration: Configuration,
   clusterTimeMs: number,
+  elapsedMs?: number,
 ): EntryId {
   const { log, currentTerm: term } = state;
   const index = log.last.index + 1;
-  log.append({ kind: "configuration", index, term, clusterTimeMs, configuration });
+  log.append(withElapsed({ kind: "configuration", index, term, clusterTimeMs, configuration }, elapsedMs));
   const members = new Set(state.others);
   for (const id of progress.keys()) if (!members.has(id)) progress.delete(id);
   for (const id of members) if (!progress.has(id)) progress.set(id, new Progress(id, index));

@@ -84,13 +84,13 @@ export class Raft {
   }
 
   /** Appends a command to the leader's log. */
-  propose(command: Uint8Array, clusterTimeMs: number): ProposalOutcome {
-    return leader.propose(this.#state, command, clusterTimeMs);
+  propose(command: Uint8Array, clusterTimeMs: number, elapsedMs?: number): ProposalOutcome {
+    return leader.propose(this.#state, command, clusterTimeMs, elapsedMs);
   }
 
   /** Starts a membership change through joint consensus. */
-  changeConfiguration(membership: Membership, clusterTimeMs: number): ProposalOutcome {
-    return leader.changeConfiguration(this.#state, membership, clusterTimeMs);
+  changeConfiguration(membership: Membership, clusterTimeMs: number, elapsedMs?: number): ProposalOutcome {
+    return leader.changeConfiguration(this.#state, membership, clusterTimeMs, elapsedMs);
   }
 
   /** Whether {@link takeReady} would return any effect. */

@@ -84,6 +84,11 @@ export interface EntryHeader extends EntryId {
    * The state machine takes the running maximum, so that cluster time never goes backwards.
    */
   readonly clusterTimeMs: number;
+  /**
+   * Present if the wall clock may have stepped since the previous timestamp in the log: a lower bound on the real time
+   * between the two, in milliseconds. Added in cluster version 7.
+   */
+  readonly elapsedMs?: number;
 }
 
 /** An entry that carries a command of the state machine. */

@@ -46,5 +46,8 @@ export const partsVersion = 5;
  */
 export const scopedIdsVersion = 7;
 
+/** Since this version, entries mark steps of cluster time, and leases do not count them. See `node/timestamps.ts`. */
+export const timeStepsVersion = 7;
+
 /** The oldest version that can share a cluster with {@link currentVersion}. */
 export const firstVersion = 3;

@@ -10,15 +10,16 @@
  *                        4 for a voter of C_old that is a learner in C_new
  *                 version: omitted if it is 3; see `core/version.ts`
  * SnapshotMeta  = [EntryId, Configuration]
- * Entry         = [index, term, kind, clusterTimeMs, payload]
+ * Entry         = [index, term, kind, clusterTimeMs, payload, elapsedMs]
  *                 kind 0, a command:         payload is the command's byte string
  *                 kind 1, a no-op:           payload is null
  *                 kind 2, a configuration:   payload is a Configuration
  *                 kind 3, a recovery:        payload is the Configuration of the recovered cluster; since version 5
  *                 kind 4, a dated recovery:  payload is [recoveredAtMs, Configuration]; since version 7
+ *                 elapsedMs: omitted unless the clock may have stepped; since version 7
  * ```
  *
- * The index, term and clusterTimeMs are unsigned. The index and term are at most 2^52, and in an entry they are at
+ * All numbers are unsigned. The index and term are at most 2^52, and in an entry they are at
  * least 1. Member ids have 1 to 64 UTF-16 code units and are sorted by code unit. Addresses have at most 261
  * characters.
  *
@@ -52,7 +53,12 @@ export function isNodeId(text: string): boolean {
 
 /** Writes an entry. */
 export function writeEntry(writer: CborWriter, entry: Entry): void {
-  writer.array(5);
+  writer.array(entry.elapsedMs === undefined ? 5 : 6);
+  writeRequiredFields(writer, entry);
+  if (entry.elapsedMs !== undefined) writer.integer(entry.elapsedMs);
+}
+
+function writeRequiredFields(writer: CborWriter, entry: Entry): void {
   writer.integer(entry.index);
   writer.integer(entry.term);
   switch (entry.kind) {
@@ -81,7 +87,13 @@ export function writeEntry(writer: CborWriter, entry: Entry): void {
  * {@link CborError} if the entry is invalid.
  */
 export function readEntry(reader: CborReader): Entry {
-  reader.expectArray(5);
+  const count = reader.array();
+  if (count === 5) return readRequiredFields(reader);
+  if (count === 6) return { ...readRequiredFields(reader), elapsedMs: reader.unsigned() };
+  throw new CborError(`Cannot decode an entry: an array of 5 or 6 items expected, found ${count}`);
+}
+
+function readRequiredFields(reader: CborReader): Entry {
   const index = readPosition(reader);
   const term = readPosition(reader);
   if (index === 0 || term === 0) {

@@ -36,6 +36,7 @@ import { type ReadIndexCallback, Reads } from "./reads.ts";
 import { DivergenceError, ReplicaCheck } from "./replica_check.ts";
 import { SnapshotExchange } from "./snapshots.ts";
 import { Ticker } from "./ticker.ts";
+import { Timestamps } from "./timestamps.ts";
 import type { Timer } from "../ports/clock.ts";
 import type { StorageStatus } from "../storage/storage.ts";
 
@@ -62,6 +63,7 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
   readonly #raft: Raft;
   readonly #contact: LeaderContact;
   readonly #ticker: Ticker;
+  readonly #timestamps: Timestamps;
   readonly #commands: NodeCommands;
   readonly #reads: Reads;
   readonly #applyQueue: ApplyQueue;
@@ -113,6 +115,7 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
     this.#writer = new LogWriter(context);
     this.#exchange = new SnapshotExchange(context);
     this.#replicaCheck = new ReplicaCheck(context);
+    this.#timestamps = new Timestamps(clock);
     this.#commands = options.commands ?? new Commands(clock);
     this.#commands.attach(this);
     options.members?.attach(this);
@@ -258,7 +261,9 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
     if (this.#state !== "running") return callback({ kind: "refused", reason: "stopped", leader: null });
     let outcome: ProposalOutcome;
     try {
-      outcome = this.#raft.changeConfiguration(membership, this.#options.clock.wallMs());
+      const { clusterTimeMs, elapsedMs } = this.#timestamps.next(this.#raft.currentTerm, this.clusterVersion);
+      outcome = this.#raft.changeConfiguration(membership, clusterTimeMs, elapsedMs);
+      if (typeof outcome !== "string") this.#timestamps.appended(outcome.term);
     } catch (error) {
       this.fail(error);
       return callback({ kind: "unknown" });
@@ -477,7 +482,10 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
     const events = this.#inbox;
     this.#inbox = [];
     const step = (event: RaftEvent): void => this.#raft.step(event);
-    for (const event of events) step(event);
+    for (const event of events) {
+      this.#timestamps.observe(event);
+      step(event);
+    }
     if (this.isElecting) return;
     if (this.#commands.hasWaiting) this.#propose();
     if (this.#reads.hasWaiting) this.#reads.stepAll(step, this.#options.clock.monotonicMs());
@@ -502,7 +510,16 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
     const { logQuota, clock } = this.#options;
     const { role, log } = this.#raft;
     const quota = role === "leader" ? logQuota : undefined;
-    const usedBytes = this.#commands.append(this.#raft, clock.wallMs(), quota?.bytes(log.unpersistedBytes) ?? Infinity);
+    let { clusterTimeMs, elapsedMs } = this.#timestamps.next(this.#raft.currentTerm, this.clusterVersion);
+    const propose = (command: Uint8Array): ProposalOutcome => {
+      const outcome = this.#raft.propose(command, clusterTimeMs, elapsedMs);
+      if (typeof outcome === "string") return outcome;
+      this.#timestamps.appended(outcome.term);
+      // The other commands of this turn have the same timestamp.
+      elapsedMs = undefined;
+      return outcome;
+    };
+    const usedBytes = this.#commands.append({ propose }, clusterTimeMs, quota?.bytes(log.unpersistedBytes) ?? Infinity);
     quota?.fill(usedBytes);
     if (!this.#commands.hasWaiting) return;
     this.#paceTimer ??= clock.after(paceMs, () => {

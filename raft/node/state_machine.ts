@@ -94,6 +94,18 @@ export interface StateMachine<Command, Result, Query = never, Answer = never> {
    * hold ids or versions from another cluster that had the same addresses.
    */
   bootstrapped?(clusterTimeMs: number): void;
+  /**
+   * Called on every node before an entry at which cluster time jumps from `fromMs` to `toMs`, although that time may not
+   * have passed: a clock was set, the leader changed, or the cluster was down. A machine that measures durations in
+   * cluster time should postpone its deadlines by the difference. Never called before cluster version 7.
+   */
+  timeStepped?(fromMs: number, toMs: number): void;
+  /**
+   * Called with the cluster version of the following commands, after each configuration entry and each restore.
+   *
+   * @internal
+   */
+  usesVersion?(clusterVersion: number): void;
   /** Answers a query without changing the state. */
   query?(query: Query): Answer;
   /**

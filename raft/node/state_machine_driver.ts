@@ -93,7 +93,7 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
     const { commands, clock, machine } = this.#options;
     commands.begin();
     for (const entry of entries) {
-      if (entry.clusterTimeMs > this.#clusterTimeMs) this.#advanceTime(entry.clusterTimeMs);
+      if (entry.clusterTimeMs > this.#clusterTimeMs) this.#advanceTime(entry);
       this.#appliedIndex = entry.index;
       this.#digest?.entry(entry);
       if (entry.kind === "command") {
@@ -128,6 +128,7 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
     this.#restoreDigest(header);
     this.#clusterTimeMs = header.clusterTimeMs;
     this.#clusterVersion = snapshot.configuration.version;
+    this.#options.machine.usesVersion?.(this.#clusterVersion);
     this.#options.clock.follow?.(header.clusterTimeMs);
     this.#appliedIndex = index;
     this.#isRestoring = false;
@@ -171,15 +172,18 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
     for (const read of reads) read();
   }
 
-  #advanceTime(clusterTimeMs: number): void {
+  #advanceTime({ clusterTimeMs, elapsedMs = Infinity }: Entry): void {
     // The bootstrap configuration has no timestamp, but every command does.
     const isFirst = this.#clusterTimeMs === 0;
+    const measuredMs = this.#clusterTimeMs + elapsedMs;
+    if (!isFirst && measuredMs < clusterTimeMs) this.#options.machine.timeStepped?.(measuredMs, clusterTimeMs);
     this.#clusterTimeMs = clusterTimeMs;
     if (isFirst && this.#clusterVersion >= scopedIdsVersion) this.#options.machine.bootstrapped?.(clusterTimeMs);
   }
 
   #configure({ configuration, isRecovery, recoveredAtMs }: ConfigurationEntry): void {
     this.#clusterVersion = configuration.version;
+    this.#options.machine.usesVersion?.(this.#clusterVersion);
     if (isRecovery) this.#options.machine.recovered?.(this.#clusterTimeMs, recoveredAtMs);
   }
 

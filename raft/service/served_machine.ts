@@ -124,6 +124,8 @@ export interface ServedMachine<Command, Result, Query, Answer> {
   skipped?(sequence: number): void;
   /** Called before the first command of a new cluster. Numbers up to `sequence` may have been issued by other clusters. */
   bootstrapped?(sequence: number): void;
+  /** Postpones all leases by `byMs` milliseconds, because cluster time has jumped by that much. */
+  postpone?(byMs: number): void;
   /** Answers a query without changing the state. */
   query(query: Query): Answer;
   /**

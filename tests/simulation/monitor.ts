@@ -61,6 +61,8 @@ export interface Operated {
   readonly context: CommandContext;
   /** The command's result. */
   readonly outcome: Outcome;
+  /** Cluster time of the store's previous command, plus the steps of cluster time since then. */
+  readonly previousMs: number;
 }
 
 /** Called when a store has executed an operation. */
@@ -263,11 +265,17 @@ export class Monitor implements Observer {
   }
 
   /** See {@link Observer.operated}. */
-  operated(store: KvMachine, operation: Operation, context: CommandContext, outcome: Outcome): void {
+  operated(
+    store: KvMachine,
+    operation: Operation,
+    context: CommandContext,
+    outcome: Outcome,
+    previousMs: number,
+  ): void {
     const machine = this.#machineOf.get(nameOf(this.#current));
     const isDisregarded = machine?.inner === store && this.#disregarded.has(machine);
     if (isDisregarded || this.#disregarded.has(nameOf(this.#current)) || isOutsider(this.#current)) return;
-    for (const listener of this.operationListeners) listener({ store, operation, context, outcome });
+    for (const listener of this.operationListeners) listener({ store, operation, context, outcome, previousMs });
   }
 
   /** See {@link Observer.restoring}. */

@@ -269,7 +269,12 @@ export class Nemesis implements Recovery {
     const { cluster, counters, random } = this.#context;
     // The jump is up to three hours, which is enough to make sessions expire. Usually it is much smaller.
     const byMs = 10_800_000 * random.next() ** 3;
-    cluster.process(id).time.jumpWall(random.chance(0.5) ? byMs : -byMs);
+    const stepMs = random.chance(0.5) ? byMs : -byMs;
+    // The members outvote a single wrong clock, so sometimes all clocks step, including those of nodes that are down.
+    const kind = random.next();
+    const ids = kind < 0.6 ? [id] : cluster.ids;
+    if (kind > 0.9) { for (const awake of cluster.awake) this.#kill(awake); }
+    for (const one of ids) cluster.process(one).time.jumpWall(stepMs);
     counters.add("wall clock jump");
   }
 

@@ -54,12 +54,15 @@ export interface Observer {
   /** A batch has become durable; the caller has not been notified yet. */
   written(storage: FileStorage, batch: WriteBatch): void;
   /** A store has executed an operation. */
-  operated(store: KvMachine, operation: Operation, context: CommandContext, outcome: Outcome): void;
+  operated(store: KvMachine, operation: Operation, context: CommandContext, outcome: Outcome, previousMs: number): void;
   /** A machine has executed the command of an entry. */
   executed(machine: KvReplica, command: KvCommand, context: ApplyContext, result: KvResult): void;
   /** A machine's state is about to be replaced by a snapshot. */
   restoring(machine: KvReplica): void;
 }
+
+/** The timestamp of a proposed entry. */
+type Time = [clusterTimeMs: number, elapsedMs?: number];
 
 /** Installs an observer until it is disposed of. Only one can be installed at a time. */
 export function observe(observer: Observer): Disposable {
@@ -78,11 +81,11 @@ export function observe(observer: Observer): Disposable {
   Raft.prototype.step = function (event: RaftEvent): void {
     observed(this, event, () => step.call(this, event));
   };
-  Raft.prototype.propose = function (command: Uint8Array, clusterTimeMs: number): ProposalOutcome {
-    return observed(this, { type: "propose" }, () => propose.call(this, command, clusterTimeMs));
+  Raft.prototype.propose = function (command: Uint8Array, ...time: Time): ProposalOutcome {
+    return observed(this, { type: "propose" }, () => propose.call(this, command, ...time));
   };
-  Raft.prototype.changeConfiguration = function (membership: Membership, clusterTimeMs: number): ProposalOutcome {
-    const change = (): ProposalOutcome => changeConfiguration.call(this, membership, clusterTimeMs);
+  Raft.prototype.changeConfiguration = function (membership: Membership, ...time: Time): ProposalOutcome {
+    const change = (): ProposalOutcome => changeConfiguration.call(this, membership, ...time);
     return observed(this, { type: "changeConfiguration" }, change);
   };
   Raft.prototype.hasReady = function (): boolean {
@@ -106,8 +109,9 @@ export function observe(observer: Observer): Disposable {
     observer.written(this, batch);
   };
   KvMachine.prototype.apply = function (operation: Operation, context: CommandContext): Outcome {
+    const previousMs = this.state.clusterTimeMs;
     const outcome = operate.call(this, operation, context);
-    observer.operated(this, operation, context, outcome);
+    observer.operated(this, operation, context, outcome, previousMs);
     return outcome;
   };
   const replica: Pick<KvReplica, "apply" | "restore"> = {

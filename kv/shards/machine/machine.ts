@@ -91,6 +91,7 @@ import {
 } from "./state.ts";
 import type { CopyFailure } from "../protocol.ts";
 import { firstShardSequence } from "../store_identity.ts";
+import { timeStepsVersion } from "../../../raft/core/version.ts";
 import { finishMix, mixWord } from "../../../raft/encoding/checksums.ts";
 import {
   type ApplyContext,
@@ -175,6 +176,8 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   shrunkAt = 0;
   /** Bytes of the copies dropped since `shrunkAt`. Not part of the replicated state. */
   #droppedBytes = 0;
+  /** The version of the group's cluster as of the last applied entry. */
+  #clusterVersion = 0;
   /** Number of checks for memory errors so far; not part of the replicated state. */
   #scrubTurn = 0;
 
@@ -242,7 +245,12 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
       return result;
     }
     const bytesBefore = this.#storeBytes;
+    const { clusterTimeMs } = context;
+    // Groups have different clocks. So a shard leaves with its leases counted up to now, and the time from then until
+    // it arrives is a step.
+    this.timeStepped(clusterTimeMs, clusterTimeMs);
     const result = this.#step(command, context);
+    this.timeStepped(0, clusterTimeMs);
     this.#changed();
     if (command.kind === "drop") this.#noteDropped(bytesBefore - this.#storeBytes, context.index);
     return result;
@@ -251,6 +259,17 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   /** See `StateMachine.recovered`. Only served shards are affected, because copies of reassigned shards never change. */
   recovered(clusterTimeMs: number): void {
     for (const hosted of this.#state.serving.values()) hosted.skipNumbers(clusterTimeMs);
+  }
+
+  /** See `StateMachine.timeStepped`. Only served shards are affected. */
+  timeStepped(fromMs: number, toMs: number): void {
+    if (this.#clusterVersion < timeStepsVersion) return;
+    for (const hosted of this.#state.serving.values()) hosted.timeStepped(fromMs, toMs);
+  }
+
+  /** See `StateMachine.usesVersion`. */
+  usesVersion(clusterVersion: number): void {
+    this.#clusterVersion = clusterVersion;
   }
 
   /** Returns the cluster time before which no lease of a served shard expires; Infinity if there are no leases. */

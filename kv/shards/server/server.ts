@@ -236,7 +236,10 @@ function startLeaseExpirer(machine: ShardGroupMachine, replica: GroupReplica, cl
     const nowMs = Math.max(clock.wallMs(), replica.clusterTimeMs);
     // The group would not execute the command until it is open in this term.
     const isOpen = machine.isOpenIn(replica.node.readableState.currentTerm);
-    const due = isOpen ? [...machine.state.serving].filter(([, { store }]) => store.nextExpiryMs(nowMs) <= nowMs) : [];
+    const serving = isOpen ? [...machine.state.serving] : [];
+    const expired = serving.filter(([, { store }]) => store.nextExpiryMs(nowMs) <= nowMs);
+    // If nothing has expired, the expirer only wants to record the time, and any shard will do.
+    const due = expired.length > 0 ? expired : serving.slice(0, 1);
     let inFlight = due.length;
     if (inFlight === 0) return onEnded();
     for (const [shard] of due) {

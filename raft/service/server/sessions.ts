@@ -117,6 +117,14 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
     this.inner.skipped?.(this.#sequence);
   }
 
+  /** See `StateMachine.timeStepped`. A shard that came from another group may already be past `fromMs`. */
+  timeStepped(fromMs: number, toMs: number): void {
+    if (this.inner.postpone === undefined || toMs <= this.#clusterTimeMs) return;
+    const byMs = toMs - Math.max(fromMs, this.#clusterTimeMs);
+    if (byMs > 0) this.inner.postpone(byMs);
+    this.#clusterTimeMs = toMs;
+  }
+
   /** The inner machine's statistics and the number of sessions. */
   figures(): StateFigures {
     return { ...this.inner.figures?.(), sessions: this.size };

@@ -89,7 +89,7 @@ Deno.test("LeaseExpirer: the leader proposes expireLeases when a lease expires, 
   const machine = new KvMachine({ clock });
   const service = {
     node: { id: "n1", leader: "n2", state: "running" },
-    clusterTimeMs: 0,
+    clusterTimeMs: clock.wallMs(),
     proposed: 0,
     propose(_operation: unknown, callback: () => void): void {
       this.proposed++;

@@ -19,11 +19,15 @@ class TimedMachine {
   #wallMs = 0;
 
   constructor(options: KvMachineOptions = {}) {
-    this.#options = { ...options, clock: { ...realClock, wallMs: () => this.#wallMs } };
+    this.#options = {
+      ...options,
+      clock: { ...realClock, wallMs: () => this.#wallMs, monotonicMs: () => this.#wallMs },
+    };
     this.machine = new KvMachine(this.#options);
   }
 
   write(atMs: number, operation: Operation): Outcome {
+    this.#wallMs = startMs + atMs;
     return this.machine.apply(operation, { sequence: ++this.sequence, clusterTimeMs: startMs + atMs });
   }
 

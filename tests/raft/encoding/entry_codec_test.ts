@@ -37,6 +37,8 @@ const entries: readonly Entry[] = [
   { kind: "noop", index: 1, term: 1, clusterTimeMs: 9 },
   { kind: "configuration", index: 7, term: 3, clusterTimeMs: 10, configuration: joint },
   { kind: "configuration", index: 8, term: 4, clusterTimeMs: 0, configuration: joint, isRecovery: true },
+  { kind: "command", index: 9, term: 5, clusterTimeMs: 900, elapsedMs: 0, data: Uint8Array.of(4) },
+  { kind: "configuration", index: 10, term: 6, clusterTimeMs: 990, elapsedMs: 70, configuration: joint },
 ];
 
 function written(write: (writer: CborWriter) => void): Uint8Array {
@@ -71,6 +73,8 @@ Deno.test("entry codec: the bytes match the documented format", () => {
     [1, 1, 1, 9, null],
     [7, 3, 2, 10, jointFields],
     [8, 4, 3, 0, jointFields],
+    [9, 5, 0, 900, Uint8Array.of(4), 0],
+    [10, 6, 2, 990, jointFields, 70],
   ];
   for (const [at, entry] of entries.entries()) {
     assertEquals(written((writer) => writeEntry(writer, entry)), encodeCbor(golden[at] ?? null));
@@ -100,7 +104,8 @@ Deno.test("entry codec: entries that no leader could have written are refused", 
   refuse(readEntry, [1, 1, 1, 0, data]);
   refuse(readEntry, [1, 1, 2, 0, null]);
   refuse(readEntry, [1, 1, 0, 0]);
-  refuse(readEntry, [1, 1, 0, 0, data, 0]);
+  refuse(readEntry, [1, 1, 0, 0, data, -1]);
+  refuse(readEntry, [1, 1, 0, 0, data, 0, 0]);
 });
 
 Deno.test("entry codec: a configuration has the same bytes for any order of its members", () => {

@@ -25,7 +25,7 @@ export interface FeatureContext {
   readonly onViolation: (violation: Violation) => void;
   /** Registers a listener that is called whenever a replica has executed a command. */
   readonly onExecuted: (listener: OperationListener) => void;
-  /** Whether all clocks are accurate, so that a lease's holder and the cluster agree on when the lease expires. */
+  /** Whether clocks measure durations accurately, so that a lease must not expire before its holder expects it. */
   readonly hasAccurateClocks: boolean;
 }
 

@@ -69,7 +69,8 @@ export class Features {
       ? this.#random.shuffle(features.names).slice(0, 1 + this.#random.integer(features.maxCount))
       : [];
     this.#thinkMs = this.#random.between(400, 1_400);
-    const hasAccurateClocks = faults.clockRates === 0 && faults.wallJumps === 0;
+    // Steps of wall clocks matter only to clusters that run an earlier release.
+    const hasAccurateClocks = faults.clockRates === 0 && (faults.wallJumps === 0 || faults.upgrades === 0);
     const onExecuted: FeatureContext["onExecuted"] = (listener) => context.monitor.operationListeners.push(listener);
     const featureContext = { ...context, hasAccurateClocks, onExecuted };
     this.#workloads = names.map((name) => [name, new workloads[name](featureContext)] as const);

@@ -35,6 +35,7 @@ export class LeaseTruth {
   readonly #leases = new Map<number, TrueLease>();
   #keys = new Map<string, TrueKey>();
   #lastIndex = 0;
+  #lastMs = 0;
   /** Number of keys deleted because their lease expired. */
   expiredKeys = 0;
 
@@ -44,10 +45,13 @@ export class LeaseTruth {
   }
 
   /** Checks an operation that a store has just executed. Returns the problem, or null. */
-  executed({ store, operation, context, outcome }: Operated): string | null {
+  executed({ store, operation, context, outcome, previousMs }: Operated): string | null {
     const { sequence, clusterTimeMs: nowMs } = context;
     if (sequence <= this.#lastIndex) return null;
     this.#lastIndex = sequence;
+    // Steps of cluster time do not count. The clients check that the steps have the right size.
+    for (const lease of this.#leases.values()) lease.endMs += previousMs - this.#lastMs;
+    this.#lastMs = nowMs;
     if (operation.kind === "expireLeases") {
       const ended = [...this.#leases].filter(([, { endMs }]) => nowMs >= endMs).map(([id]) => id);
       const isShared = ended.some((id) => this.#leases.get(id)?.isShared);

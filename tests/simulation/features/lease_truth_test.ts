@@ -15,8 +15,9 @@ class Scene {
 
   write(clusterTimeMs: number, operation: Operation, change = (outcome: Outcome) => outcome): string | null {
     const context = { sequence: ++this.#sequence, clusterTimeMs };
+    const previousMs = this.store.state.clusterTimeMs;
     const outcome = change(this.store.apply(operation, context));
-    return this.truth.executed({ store: this.store, operation, context, outcome });
+    return this.truth.executed({ store: this.store, operation, context, outcome, previousMs });
   }
 }
 

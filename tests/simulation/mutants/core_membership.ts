@@ -14,10 +14,8 @@ export const membershipMutants: readonly Mutant[] = [
     origin: "thesis 4.3; Ongaro, raft-dev 2015",
     knownBug: 1,
     file: leader,
-    find:
-      "return appendConfiguration(state, leadership, jointConfiguration(log.configuration, membership), clusterTimeMs);",
-    replace: `const joint = jointConfiguration(log.configuration, membership);
-  return appendConfiguration(state, leadership, { ...joint, outgoing: [] }, clusterTimeMs);`,
+    find: "return appendConfiguration(state, leadership, joint, clusterTimeMs, elapsedMs);",
+    replace: "return appendConfiguration(state, leadership, { ...joint, outgoing: [] }, clusterTimeMs, elapsedMs);",
     whyItMatters: "the old and the new voters each elect a leader",
   },
   {

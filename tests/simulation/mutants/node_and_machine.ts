@@ -85,8 +85,8 @@ export const nodeMutants: readonly Mutant[] = [
     name: "cluster-time-goes-back",
     origin: "time in a replicated machine must be a function of the log, and monotonic",
     file: driver,
-    find: "if (entry.clusterTimeMs > this.#clusterTimeMs) this.#advanceTime(entry.clusterTimeMs);",
-    replace: "if (entry.clusterTimeMs > 0) this.#advanceTime(entry.clusterTimeMs);",
+    find: "if (entry.clusterTimeMs > this.#clusterTimeMs) this.#advanceTime(entry);",
+    replace: "if (entry.clusterTimeMs > 0) this.#advanceTime(entry);",
     // The session layer has its own guard against time going back, because shards move between groups.
     also: [{
       file: sessions,
