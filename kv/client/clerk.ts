@@ -170,6 +170,15 @@ export class StoreCalls extends KeyCalls {
     await this.#service[Symbol.asyncDispose]();
   }
 
+  /**
+   * The given addresses, followed by those of the other members that the cluster has reported.
+   *
+   * @internal
+   */
+  protected get servers(): readonly string[] {
+    return this.#service.servers;
+  }
+
   /** @internal */
   protected override execute<Result>(
     operation: Operation,
@@ -262,7 +271,6 @@ export class StoreCalls extends KeyCalls {
  * ```
  */
 export class Clerk extends StoreCalls implements AsyncDisposable {
-  readonly #addresses: readonly string[];
   readonly #network: Network;
   readonly #clusterName: string;
   readonly #token: string | undefined;
@@ -283,7 +291,6 @@ export class Clerk extends StoreCalls implements AsyncDisposable {
     const timeoutMs = checkedTimeout(options.timeoutMs ?? defaultTimeoutMs);
     const attemptTimeoutMs = checkedTimeout(options.attemptTimeoutMs ?? defaultAttemptTimeoutMs);
     super(checkedServers(addresses), { ...options, network, clock, random, clusterName, timeoutMs, attemptTimeoutMs });
-    this.#addresses = [...addresses];
     this.#network = network;
     this.#clusterName = clusterName;
     this.#token = options.token;
@@ -312,7 +319,7 @@ export class Clerk extends StoreCalls implements AsyncDisposable {
     } as const;
     const excerpt = (view: number): BodyWriter => excerptRequest<KvQuery>(view, query, kvProtocol.query);
     try {
-      const { isWhole, chunks } = await fetchView(this.#addresses, {
+      const { isWhole, chunks } = await fetchView(this.servers, {
         ...limits,
         network: this.#network,
         clock: this.clock,

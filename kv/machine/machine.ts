@@ -10,7 +10,8 @@ import { ConnectTable, TableReader, tableSlices } from "../state/open_kv/table.t
 import { LeaseTable, type LeaseTableOptions } from "../state/leases.ts";
 import { LockTable, type LockTableOptions } from "../state/locks.ts";
 import { type Outcome, Store, type StoreOptions } from "../state/store.ts";
-import { WatchHistory, type WatchHistoryOptions, WatchRegistry } from "../state/watches.ts";
+import { WatchRegistry } from "../state/watch_registry.ts";
+import { WatchHistory, type WatchHistoryOptions } from "../state/watches.ts";
 import type { KvAnswer, RangeEntry } from "../operations/answers.ts";
 import { execute, type Operation } from "../operations/mod.ts";
 import { answerOf, boundsOf, type KvQuery, type ReadableState } from "../operations/queries.ts";
@@ -84,7 +85,7 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
   apply(operation: Operation, context: CommandContext): Outcome {
     const state = this.#state;
     state.clusterTimeMs = context.clusterTimeMs;
-    this.history.begin(context.sequence);
+    this.history.begin(context.sequence, context.clusterTimeMs);
     const outcome = execute(state, operation, context);
     this.history.end();
     state.noteApplied();
@@ -165,6 +166,8 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
    * number of keys, because the slices are encoded lazily.
    */
   snapshot(): Iterable<Uint8Array> {
+    // After a restart, the history begins at this snapshot.
+    this.history.listener?.reportProgress();
     const { store, locks, leases, table, clusterTimeMs } = this.#state;
     const slices = snapshotSlices({
       entries: store.view(),

@@ -1,24 +1,26 @@
 /**
- * The history of recent key changes, and the registry of watches that wait for changes.
+ * The history of recent key changes, from which watches read.
  *
  * The history is not part of the replicated state. Each node keeps as much as its limits allow, and where the histories
  * of two nodes overlap, they are identical. Snapshots do not contain the history, so a node that restores a snapshot
- * has no earlier changes. A request for older changes is answered with "compacted".
+ * has no earlier changes. Changes that no longer fit go to the archive (`watch_archive.ts`). A request for changes that
+ * neither of them has is answered with "compacted".
  *
  * A transaction reports at most one change per key, even if it writes the key several times. Every write adds a change,
  * whether or not its key is watched, so recording must be cheap. A change takes one slot in a ring buffer, and refers
- * to a key and an entry that already exist. Keeping old values still has a cost. With many old values, garbage
- * collection makes a put about 10% slower, and large values take memory. A node therefore keeps only a small history
- * until it serves its first watch.
+ * to a key and an entry that already exist. Keeping old values still costs memory and garbage collection time. A node
+ * keeps them even if it serves no watch, because it must be able to take over the watches of a node that dies.
  *
  * @module
  */
-import { maxAnswerChanges, maxWaitingWatches } from "../limits.ts";
+import { maxAnswerChanges } from "../limits.ts";
 import type { StoreChanges, StoreEntry } from "./store.ts";
+import { selects, WatchArchive, type WatchPosition, type WatchSelection } from "./watch_archive.ts";
 import type { Value } from "../values.ts";
 import { utf8Bytes } from "../../raft/encoding/fields.ts";
-import type { Clock, Timer } from "../../raft/ports/clock.ts";
 import { defineThresholds } from "../../raft/ports/thresholds.ts";
+
+export type { WatchPosition, WatchSelection };
 
 /** These thresholds are not replicated, so they may differ between nodes. */
 const thresholds = defineThresholds("kvWatches", {
@@ -26,30 +28,22 @@ const thresholds = defineThresholds("kvWatches", {
   historyChanges: { normal: 65_536, tiny: 4 },
   /** Maximum bytes of changes that a node keeps, including their full values. */
   historyBytes: { normal: 32 * 1024 * 1024, tiny: 512 },
-  /** `idleChanges` and `idleBytes` replace the two limits above until the node serves its first watch. */
-  idleChanges: { normal: 1_024, tiny: 1 },
-  idleBytes: { normal: 1024 * 1024, tiny: 128 },
+  /** Maximum bytes of one generation of the archive. */
+  archiveBytes: { normal: 4 * 1024 * 1024, tiny: 32 * 1024 },
   /** The initial capacity of the ring buffer. */
   firstCapacity: { normal: 256, tiny: 1 },
   /** Maximum number of changes in one answer. */
   answerChanges: { normal: maxAnswerChanges, tiny: 1 },
 });
 
-/** The keys of a watch: a single key, or all keys with a prefix. */
-export interface WatchSelection {
-  /** Whether `key` is a prefix. */
-  readonly isPrefix: boolean;
-  /** The key or the prefix; a prefix may be "". */
-  readonly key: string;
-}
+/** The shards of a group share this many times `historyBytes`. */
+const historiesPerGroup = 2;
 
-/** The position after the last change that was read. It is valid on every node. */
-export interface WatchPosition {
-  /** The command to resume from; the changes of all earlier commands have been read. */
-  readonly index: number;
-  /** The number of changes to skip in the command at `index`, including changes to keys that are not watched. */
-  readonly offset: number;
-}
+/** A history that shares memory gets at least this part of its normal size. */
+const minHistoryShare = 1 / 32;
+
+/** Waiting watches get their new position whenever this part of the history has been replaced. */
+const progressShare = 1 / 4;
 
 /** The state of a key after a command changed it. */
 export interface KeyChange {
@@ -71,19 +65,27 @@ export type WatchReading =
   | { readonly kind: "compacted"; readonly firstIndex: number };
 
 /** A listener that is notified, after each command, of the keys that the command has changed. */
-interface WatchListener {
+export interface WatchListener {
   /** Called when the command with the sequence number `index` has changed `key`. */
   changed(key: string, index: number): void;
   /** Called when the history was cleared. Watches that are waiting may have missed changes. */
   restarted(): void;
+  /** Called when waiting watches should get the current position. Returns false if it should be called again later. */
+  reportProgress(): boolean;
 }
 
-/** Settings of a {@link WatchHistory}; only tests change the defaults. */
+/** Settings of a {@link WatchHistory}. */
 export interface WatchHistoryOptions {
   /** Maximum number of changes in the history; a power of two. */
   readonly maxEvents?: number;
   /** Maximum bytes of changes in the history. */
   readonly maxHistoryBytes?: number;
+  /** Maximum bytes of one generation of the archive. */
+  readonly maxArchiveBytes?: number;
+  /** The number of bytes of keys and values that fit into memory. A history takes at most an eighth of that. */
+  readonly fitBytes?: number;
+  /** Returns the number of shards that this process serves. Their histories share memory. */
+  readonly shardCount?: () => number;
 }
 
 /** The overhead in bytes that is counted for each change, in addition to its key and value. */
@@ -99,11 +101,12 @@ export class WatchHistory implements StoreChanges {
    */
   foreignUpTo = 0;
   readonly #maxEvents: number;
-  /** The current limit on the capacity, at most `#maxEvents`. */
-  #limitEvents: number;
   readonly #maxBytes: number;
-  /** The current limit on the bytes of all changes, at most `#maxBytes`. */
-  #limitBytes: number;
+  readonly #maxArchiveBytes: number;
+  readonly #shardCount: (() => number) | undefined;
+  /** The part of `#maxBytes` and `#maxArchiveBytes` that this history may use; at most 1. */
+  #share = 1;
+  #archive = new WatchArchive(0);
   /**
    * The capacity of the ring buffer, a power of two. Changes are numbered consecutively, and change number `n` is
    * stored in slot `n % capacity`.
@@ -118,24 +121,31 @@ export class WatchHistory implements StoreChanges {
    */
   #first = 0;
   #next = 0;
-  /** Total bytes of the changes in the ring buffer, at most `#limitBytes`. */
+  /** Total bytes of the changes in the ring buffer, at most its share of `#maxBytes`. */
   #bytes = 0;
   /**
    * The buffer has all changes of the commands after this index. Changes of earlier commands, and of this one, may be
    * missing.
    */
   #floor = 0;
+  /** The number of the first change made by the command `#floor`, if a change of that command was dropped. */
+  #floorMark = 0;
   /** Sequence number of the current or last command. */
   #index = 0;
   /** The number of the first change made by the command `#index`. */
   #mark = 0;
+  #clusterTimeMs = 0;
+  /** The number and the bytes of the changes since waiting watches last got their position. */
+  #unreportedChanges = 0;
+  #unreportedBytes = 0;
 
   /** Creates an empty history. */
   constructor(options: WatchHistoryOptions = {}) {
     this.#maxEvents = options.maxEvents ?? thresholds.historyChanges;
-    this.#maxBytes = options.maxHistoryBytes ?? thresholds.historyBytes;
-    this.#limitEvents = Math.min(thresholds.idleChanges, this.#maxEvents);
-    this.#limitBytes = Math.min(thresholds.idleBytes, this.#maxBytes);
+    this.#maxBytes = options.maxHistoryBytes ?? Math.min(thresholds.historyBytes, (options.fitBytes ?? Infinity) / 8);
+    this.#maxArchiveBytes = options.maxArchiveBytes ??
+      Math.min(thresholds.archiveBytes, (options.fitBytes ?? Infinity) / 64);
+    this.#shardCount = options.shardCount;
     this.#capacity = 1;
     while (this.#capacity < Math.min(thresholds.firstCapacity, this.#maxEvents)) this.#capacity *= 2;
     this.#indexes = new Float64Array(this.#capacity);
@@ -150,16 +160,21 @@ export class WatchHistory implements StoreChanges {
 
   /** Clears the history, which then covers only the commands after `index`. */
   restart(index: number): void {
-    while (this.#first < this.#next) this.#drop();
+    while (this.#first < this.#next) this.#clear(this.#first++ & (this.#capacity - 1));
+    this.#bytes = 0;
     this.#index = this.#floor = index;
+    this.#archive = new WatchArchive(index);
     this.#mark = this.#next;
     this.listener?.restarted();
   }
 
   /** Called before a command is executed. */
-  begin(index: number): void {
+  begin(index: number, clusterTimeMs: number = this.#clusterTimeMs): void {
     this.#index = index;
     this.#mark = this.#next;
+    this.#clusterTimeMs = clusterTimeMs;
+    if (this.#shardCount === undefined) return;
+    this.#share = Math.max(minHistoryShare, Math.min(1, historiesPerGroup / this.#shardCount()));
   }
 
   /** Called after a command was executed. */
@@ -169,6 +184,9 @@ export class WatchHistory implements StoreChanges {
     for (let at = Math.max(this.#mark, this.#first); at < this.#next; at++) {
       listener.changed(this.#keys[at & (this.#capacity - 1)] ?? "", this.#index);
     }
+    const isDue = this.#unreportedChanges >= progressShare * this.#maxEvents ||
+      this.#unreportedBytes >= progressShare * this.#share * this.#maxBytes;
+    if (isDue && listener.reportProgress()) this.#unreportedChanges = this.#unreportedBytes = 0;
   }
 
   /** See {@link StoreChanges}. */
@@ -178,8 +196,11 @@ export class WatchHistory implements StoreChanges {
     this.#indexes[slot] = this.#index;
     this.#keys[slot] = key;
     this.#entries[slot] = entry;
-    this.#bytes += changeBytes(key, entry);
-    while (this.#bytes > this.#limitBytes) this.#drop();
+    const bytes = changeBytes(key, entry);
+    this.#bytes += bytes;
+    this.#unreportedChanges++;
+    this.#unreportedBytes += bytes;
+    while (this.#bytes > this.#share * this.#maxBytes) this.#drop();
   }
 
   /** See {@link StoreChanges}. */
@@ -194,6 +215,9 @@ export class WatchHistory implements StoreChanges {
       this.#bytes -= changeBytes(this.#keys[slot] ?? "", this.#entries[slot]);
       this.#clear(slot);
     }
+    if (this.#next === count) return;
+    this.#archive.rollBack({ index: this.#index, offset: count - this.#mark });
+    this.#first = this.#next = count;
   }
 
   /**
@@ -201,31 +225,39 @@ export class WatchHistory implements StoreChanges {
    * its size.
    */
   read(selection: WatchSelection, from: WatchPosition, maxBytes: number): WatchReading {
-    this.#limitEvents = this.#maxEvents;
-    this.#limitBytes = this.#maxBytes;
-    if (from.index <= this.#floor) return { kind: "compacted", firstIndex: this.#floor + 1 };
     if (from.index > 1 && from.index <= this.foreignUpTo) {
-      return { kind: "compacted", firstIndex: this.foreignUpTo + 1 };
+      return { kind: "compacted", firstIndex: Math.max(this.#floor, this.foreignUpTo) + 1 };
     }
+    const archived = from.index > this.#floor ? [] : this.#archive.read(selection, from);
+    if (archived === null) return { kind: "compacted", firstIndex: this.#floor + 1 };
     const changes: KeyChange[] = [];
     let bytes = 0;
-    for (let at = this.#firstOf(from.index) + from.offset; at < this.#next; at++) {
+    /** Adds a change to the answer. Returns false if the answer is full. */
+    const add = (index: number, key: string, entry: StoreEntry | undefined): boolean => {
+      bytes += utf8Bytes(key) + (entry?.bytes ?? 0) + changeOverheadBytes;
+      if (changes.length === thresholds.answerChanges || (bytes > maxBytes && changes.length > 0)) return false;
+      changes.push({ index, key, version: entry?.version ?? 0, value: entry?.value ?? "" });
+      return true;
+    };
+    for (const { index, offset, key, entry } of archived) {
+      if (!add(index, key, entry)) return { kind: "changes", changes, index, offset, isAll: false };
+    }
+    const start = from.index < this.#floor ? this.#first : this.#markOf(from.index) + from.offset;
+    for (let at = Math.max(start, this.#first); at < this.#next; at++) {
       const slot = at & (this.#capacity - 1);
       const key = this.#keys[slot] ?? "";
-      if (selection.isPrefix ? !key.startsWith(selection.key) : key !== selection.key) continue;
+      if (!selects(selection, key)) continue;
       const index = this.#indexes[slot] ?? 0;
-      const entry = this.#entries[slot];
-      bytes += utf8Bytes(key) + (entry?.bytes ?? 0) + changeOverheadBytes;
-      if (changes.length === thresholds.answerChanges || (bytes > maxBytes && changes.length > 0)) {
-        return { kind: "changes", changes, index, offset: at - this.#firstOf(index), isAll: false };
+      if (!add(index, key, this.#entries[slot])) {
+        return { kind: "changes", changes, index, offset: at - this.#markOf(index), isAll: false };
       }
-      changes.push({ index, key, version: entry?.version ?? 0, value: entry?.value ?? "" });
     }
     return { kind: "changes", changes, index: Math.max(from.index, this.#index + 1), offset: 0, isAll: true };
   }
 
-  /** Returns the number of the first change whose command is `index` or later. */
-  #firstOf(index: number): number {
+  /** Returns the number of the first change whose command is `index` or later. `index` is at least `#floor`. */
+  #markOf(index: number): number {
+    if (index === this.#floor) return this.#floorMark;
     let low = this.#first;
     let high = this.#next;
     while (low < high) {
@@ -236,14 +268,19 @@ export class WatchHistory implements StoreChanges {
     return low;
   }
 
-  /** Drops the oldest change. The history of the command that made this change is then incomplete. */
+  /** Moves the oldest change to the archive. */
   #drop(): void {
     const isFromCurrentCommand = this.#first >= this.#mark;
-    const slot = this.#first++ & (this.#capacity - 1);
+    const at = this.#first++;
+    const slot = at & (this.#capacity - 1);
     // A command may make more changes than the history holds. `end` will not see this key, so notify its watches now.
     if (isFromCurrentCommand) this.listener?.changed(this.#keys[slot] ?? "", this.#index);
-    this.#floor = this.#indexes[slot] ?? 0;
-    this.#bytes -= changeBytes(this.#keys[slot] ?? "", this.#entries[slot]);
+    const index = this.#indexes[slot] ?? 0;
+    if (index !== this.#floor) this.#floorMark = at;
+    this.#floor = index;
+    const change = { index, offset: at - this.#floorMark, key: this.#keys[slot] ?? "", entry: this.#entries[slot] };
+    this.#archive.add(change, this.#clusterTimeMs, this.#share * this.#maxArchiveBytes);
+    this.#bytes -= changeBytes(change.key, change.entry);
     this.#clear(slot);
   }
 
@@ -253,7 +290,7 @@ export class WatchHistory implements StoreChanges {
   }
 
   #growOrDrop(): void {
-    if (this.#capacity >= this.#limitEvents) return this.#drop();
+    if (this.#capacity >= this.#maxEvents) return this.#drop();
     const [indexes, keys, entries] = [this.#indexes, this.#keys, this.#entries];
     const mask = this.#capacity - 1;
     this.#capacity *= 2;
@@ -275,170 +312,4 @@ export class WatchHistory implements StoreChanges {
  */
 function changeBytes(key: string, entry: StoreEntry | undefined): number {
   return key.length + (entry?.bytes ?? 0) + changeOverheadBytes;
-}
-
-/** A watch that waits for changes. */
-export interface WaitingWatch {
-  /** The watched keys. */
-  readonly selection: WatchSelection;
-  /** The first position that the client has not seen. */
-  readonly from: WatchPosition;
-  /** The long-poll timeout, in milliseconds. */
-  readonly waitMs: number;
-  /** Maximum bytes of changes in the answer. An answer with a single change may exceed it. */
-  readonly maxBytes: number;
-  /** Called once, with the changes. */
-  readonly answer: (answer: WatchReading) => void;
-  /** Returns whether the client still waits for the answer. */
-  readonly isWanted: () => boolean;
-}
-
-interface WatchRegistryOptions {
-  readonly history: WatchHistory;
-  readonly clock: Clock;
-  /** See `maxWaitingWatches` in `kv/limits.ts`. */
-  readonly maxWaiting?: number;
-}
-
-interface Waiter {
-  readonly watch: WaitingWatch;
-  readonly timer: Timer;
-  /** The client has seen all changes before this position. */
-  from: WatchPosition;
-}
-
-/**
- * Holds watches on a server until one of their keys changes, they time out, or the server stops.
- *
- * A change costs nothing for watches of other keys. The registry looks up watches by the changed key, and by one prefix
- * of that key for each prefix length that is being watched. All changes from one turn of the event loop are sent
- * together. A waiting watch costs a timer and a few hundred bytes, so the number of watches is limited.
- */
-export class WatchRegistry implements WatchListener {
-  readonly #history: WatchHistory;
-  readonly #clock: Clock;
-  readonly #maxWaiting: number;
-  readonly #waiters = new Set<Waiter>();
-  /** The waiters, indexed by watched key and by watched prefix. No set is empty. */
-  readonly #byKey = new Map<string, Set<Waiter>>();
-  readonly #byPrefix = new Map<string, Set<Waiter>>();
-  /** The number of distinct watched prefixes of each length. */
-  readonly #prefixLengths = new Map<number, number>();
-  /** Watches whose keys have changed in this turn of the event loop. */
-  #affected = new Set<Waiter>();
-
-  constructor(options: WatchRegistryOptions) {
-    this.#history = options.history;
-    this.#clock = options.clock;
-    this.#maxWaiting = options.maxWaiting ?? maxWaitingWatches;
-  }
-
-  /** Number of waiting watches. */
-  get size(): number {
-    return this.#waiters.size;
-  }
-
-  /** Adds a watch whose client has seen all changes so far; returns false if there are too many watches. */
-  wait(watch: WaitingWatch): boolean {
-    if (this.#waiters.size >= this.#maxWaiting) this.#removeAbandoned();
-    if (this.#waiters.size >= this.#maxWaiting) return false;
-    const timer = this.#clock.after(watch.waitMs, () => this.#timeOut(waiter));
-    const waiter: Waiter = { watch, timer, from: watch.from };
-    this.#waiters.add(waiter);
-    const { isPrefix, key } = watch.selection;
-    const groups = isPrefix ? this.#byPrefix : this.#byKey;
-    const group = groups.get(key);
-    if (group !== undefined) group.add(waiter);
-    else {
-      groups.set(key, new Set([waiter]));
-      if (isPrefix) this.#prefixLengths.set(key.length, (this.#prefixLengths.get(key.length) ?? 0) + 1);
-    }
-    this.#history.listener = this;
-    return true;
-  }
-
-  /** See {@link WatchListener}. */
-  changed(key: string, index: number): void {
-    this.#affect(this.#byKey.get(key), index);
-    for (const length of this.#prefixLengths.keys()) {
-      if (length <= key.length) this.#affect(this.#byPrefix.get(key.slice(0, length)), index);
-    }
-  }
-
-  /** See {@link WatchListener}. */
-  restarted(): void {
-    for (const waiter of this.#waiters) this.#add(waiter);
-  }
-
-  /**
-   * Answers all waiting watches when the server stops. Each answer contains the current position, so the client can
-   * resume without a gap even on a server whose history starts at that position.
-   */
-  close(): void {
-    for (const waiter of [...this.#waiters]) this.#timeOut(waiter);
-  }
-
-  #affect(group: Set<Waiter> | undefined, index: number): void {
-    if (group === undefined) return;
-    for (const waiter of group) {
-      if (this.#affected.has(waiter) || index < waiter.from.index) continue;
-      // All changes between `waiter.from` and `index` were to other keys. Skip them, since the history may have dropped
-      // them.
-      waiter.from = { index, offset: 0 };
-      this.#add(waiter);
-    }
-  }
-
-  #add(waiter: Waiter): void {
-    if (this.#affected.size === 0) queueMicrotask(() => this.#answerAffected());
-    this.#affected.add(waiter);
-  }
-
-  #answerAffected(): void {
-    const affected = this.#affected;
-    this.#affected = new Set();
-    for (const waiter of affected) {
-      if (!this.#waiters.has(waiter)) continue;
-      const { watch, from } = waiter;
-      const reading = this.#history.read(watch.selection, from, watch.maxBytes);
-      // If the history was cleared, there may be no change for this watch.
-      if (reading.kind === "changes" && reading.changes.length === 0) continue;
-      this.#remove(waiter);
-      watch.answer(reading);
-    }
-  }
-
-  #timeOut(waiter: Waiter): void {
-    const { watch, from } = waiter;
-    this.#remove(waiter);
-    if (this.#affected.delete(waiter)) {
-      return watch.answer(this.#history.read(watch.selection, from, watch.maxBytes));
-    }
-    const index = Math.max(from.index, this.#history.index + 1);
-    watch.answer({ kind: "changes", changes: [], index, offset: 0, isAll: true });
-  }
-
-  #removeAbandoned(): void {
-    for (const waiter of [...this.#waiters]) {
-      if (!waiter.watch.isWanted()) this.#remove(waiter);
-    }
-  }
-
-  #remove(waiter: Waiter): void {
-    waiter.timer.cancel();
-    this.#waiters.delete(waiter);
-    const { isPrefix, key } = waiter.watch.selection;
-    const groups = isPrefix ? this.#byPrefix : this.#byKey;
-    const group = groups.get(key);
-    group?.delete(waiter);
-    if (group?.size === 0) {
-      groups.delete(key);
-      if (isPrefix) {
-        const left = (this.#prefixLengths.get(key.length) ?? 1) - 1;
-        if (left > 0) this.#prefixLengths.set(key.length, left);
-        else this.#prefixLengths.delete(key.length);
-      }
-    }
-    if (this.#waiters.size === 0) this.#history.listener = null;
-  }
 }

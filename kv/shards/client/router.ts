@@ -110,7 +110,7 @@ export class ShardRouter {
           clusterName: clusterNameOf(group),
           clusterId,
         });
-        return new ShardConnection(shard, shared, this.#options.clock, {
+        return new ShardConnection(shard, { server: target, servers }, shared, this.#options.clock, {
           onReply: (reply) => this.#observeReply(group, servers, target, reply),
           onLost: () => this.#failed(group, target),
           onClosed,
@@ -207,6 +207,7 @@ interface ShardConnectionEvents {
 
 /** A logical connection for one shard, on top of a shared connection. */
 class ShardConnection implements ServerConnection {
+  readonly group: ServerConnection["group"];
   readonly #shard: number;
   readonly #shared: SharedConnection;
   readonly #clock: Clock;
@@ -224,7 +225,14 @@ class ShardConnection implements ServerConnection {
   /** When the connection last went from idle to having a call in flight. */
   #waitingSinceMs = 0;
 
-  constructor(shard: number, shared: SharedConnection, clock: Clock, events: ShardConnectionEvents) {
+  constructor(
+    shard: number,
+    group: ServerConnection["group"],
+    shared: SharedConnection,
+    clock: Clock,
+    events: ShardConnectionEvents,
+  ) {
+    this.group = group;
     this.#shard = shard;
     this.#shared = shared;
     this.#clock = clock;

@@ -185,7 +185,7 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   constructor(group: GroupId, onChanged: () => void = () => {}, options: KvMachineOptions = {}) {
     this.group = group;
     this.#onChanged = onChanged;
-    this.#options = options;
+    this.#options = { ...options, shardCount: () => this.#state.serving.size };
   }
 
   /** The current state, for synchronous reads. */

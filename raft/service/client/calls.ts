@@ -42,6 +42,8 @@ export class Call {
   lastRefusal = "";
   /** Maps each server that could not serve this long-poll query to the answer or error that the server returned. */
   refusals: Map<string, unknown> | null = null;
+  /** How often this long-poll query has returned to a server that had already refused it. */
+  redirects = 0;
   #settle: ((outcome: unknown, isRepeated: boolean) => void) | null;
 
   /** `settle` is called once, with a result or an error. */

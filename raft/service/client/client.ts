@@ -45,6 +45,7 @@ import {
 } from "./options.ts";
 import { ClusterScope, replacedMessage } from "./cluster_scope.ts";
 import { LeaderLink, type Link } from "./leader_link.ts";
+import { KnownMembers } from "./server_choice.ts";
 import { executeRequest, openRequest, readRequest, waitRequest } from "../protocol.ts";
 import type { Protocol } from "../served_machine.ts";
 import { itemReader, itemsReader, type Refusal, type Reply, type ReplyItem, replyReader } from "../replies.ts";
@@ -61,6 +62,9 @@ const overloadPauseMs = 50;
 /** Reads the reply to {@link openRequest}. */
 const readOpened = replyReader((reader) => reader.unsigned());
 
+/** Maps the options of a long-poll client to what its parent knows about the cluster. */
+const sharedMembers = new WeakMap<ServiceClientOptions, KnownMembers>();
+
 /** Sends commands and queries to the current leader. */
 export class ServiceClient<Command, Result, Query, Answer> implements AsyncDisposable {
   readonly #addresses: readonly string[];
@@ -70,6 +74,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   readonly #readResults: BodyReader<Reply<readonly ReplyItem<Result>[]>>;
   readonly #readAnswers: BodyReader<Reply<readonly ReplyItem<Answer>[]>>;
   readonly #readAnswer: BodyReader<Reply<readonly ReplyItem<Answer>[]>>;
+  readonly #members: KnownMembers;
   readonly #link: LeaderLink;
   readonly #scanner: TimeoutScanner;
   /** A separate client for {@link wait}; created on first use. */
@@ -99,6 +104,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     options: ServiceClientOptions,
   ) {
     expectAddresses(addresses);
+    this.#members = sharedMembers.get(options) ?? new KnownMembers();
     this.#addresses = addresses;
     this.#protocol = protocol;
     this.#options = settingsOf(options);
@@ -110,7 +116,17 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     this.#link = new LeaderLink(addresses, this.#options, {
       isWanted: () => this.#pendingCalls > 0,
       onOpen: (link) => this.#connected(link),
+      members: this.#members,
     });
+  }
+
+  /**
+   * The given addresses, followed by those of the other members that the cluster has reported.
+   *
+   * @internal
+   */
+  get servers(): readonly string[] {
+    return [...new Set([...this.#addresses, ...this.#members.reported])];
   }
 
   /** Executes a command exactly once. Rejects with a {@link CallError}. */
@@ -154,7 +170,11 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   wait(query: Query, options: ServiceWaitOptions): Promise<Answer> {
     // Long polls use separate connections, because a node stops reading from a connection that has too many open
     // requests or unread replies.
-    if (!this.#isClosed) this.#longPollClient ??= new ServiceClient(this.#addresses, this.#protocol, this.#options);
+    if (!this.#isClosed && this.#longPollClient === null) {
+      const settings = { ...this.#options };
+      sharedMembers.set(settings, this.#members);
+      this.#longPollClient = new ServiceClient(this.#addresses, this.#protocol, settings);
+    }
     const call = { ...options, timeoutMs: Infinity };
     return (this.#longPollClient ?? this).#call("wait", this.#protocol.query, query, call, undefined, true) as Promise<
       Answer
@@ -433,19 +453,26 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
    * failed to answer in time.
    */
   #tryOtherServers(link: Link, batch: Batch, refusal: unknown): void {
+    const { server = link.address, servers = this.servers } = link.client.group ?? {};
+    let next: string | null = null;
     for (const call of batch.calls) {
-      if (call.refusals === null) this.#setRefusalDeadline(call, this.#clock.monotonicMs());
-      call.refusals ??= new Map();
-      call.refusals.set(link.address, refusal);
-      if (this.#addresses.every((address) => call.refusals?.has(address))) call.settle(refusal);
+      const refusals = call.refusals ??= new Map();
+      const isNew = !refusals.has(server);
+      refusals.set(server, refusal);
+      const others = servers.filter((address) => !refusals.has(address));
+      if (others.length === 0) call.settle(refusal);
+      else if (isNew) this.#setRefusalDeadline(call, this.#clock.monotonicMs(), others.length);
+      call.redirects = isNew ? 0 : call.redirects + 1;
+      const reachable = others.filter((address) => !this.#members.unreachable.has(address));
+      next = reachable[call.redirects % reachable.length] ?? null;
     }
-    if (!batch.isSettled) this.#link.leave(link, null);
+    if (!batch.isSettled) this.#link.leave(link, next);
     this.#retry(batch);
   }
 
-  /** After one server has refused a query, sets the deadline by which the other servers must answer it. */
-  #setRefusalDeadline(call: Call, fromMs: number): void {
-    call.timeoutMs = fromMs - call.startedMs + this.#options.attemptTimeoutMs;
+  /** After a server has refused a query, sets the deadline by which `count` other servers must answer it. */
+  #setRefusalDeadline(call: Call, fromMs: number, count = 1): void {
+    call.timeoutMs = fromMs - call.startedMs + count * this.#options.attemptTimeoutMs;
     this.#scanner.at(call.deadlineMs);
   }
 

@@ -32,7 +32,7 @@ import {
 } from "./options.ts";
 import { findRival } from "./cluster_survey.ts";
 import { statusRequest } from "../protocol.ts";
-import { AdaptiveTimeout, ServerList } from "./server_choice.ts";
+import { AdaptiveTimeout, type KnownMembers, ServerList } from "./server_choice.ts";
 import { askStatus, readStatus } from "../status.ts";
 import { RpcClient } from "../../wire/rpc_client.ts";
 
@@ -75,12 +75,14 @@ export interface Link {
   receivedBytes: number;
 }
 
-/** The callbacks that a {@link LeaderLink} makes to the client that owns it. */
+/** The client that owns a {@link LeaderLink}. */
 interface LinkOwner {
   /** Whether a connection is needed. If not, the link does not dial. */
   readonly isWanted: () => boolean;
   /** Called when a connection is ready. */
   readonly onOpen: (link: Link) => void;
+  /** What the client knows about its cluster. */
+  readonly members: KnownMembers;
 }
 
 /** A client's connection to the leader, opened and replaced as needed. */
@@ -126,7 +128,7 @@ export class LeaderLink {
     this.#timeout = new AdaptiveTimeout(attemptTimeoutMs);
     this.#pauses = new Backoff(minPauseMs, maxPauseMs, random);
     // Clients should not all start with the same server.
-    this.#servers = new ServerList(addresses, Math.floor(random.next() * addresses.length));
+    this.#servers = new ServerList(addresses, Math.floor(random.next() * addresses.length), owner.members);
   }
 
   /** The connection to send on; null if there is none. */

@@ -72,6 +72,8 @@ export interface ServerConnection extends Pick<RpcClient, "isOpen" | "call" | "c
   readonly server?: Pick<RpcClient["server"], "nodeId" | "clusterId" | "addresses" | "origin">;
   /** The number of bytes received so far. Connections whose answers are always short omit this field. */
   readonly receivedBytes?: number;
+  /** If a router chose the server: the address of that server, and the addresses of all servers in its group. */
+  readonly group?: { readonly server: string; readonly servers: readonly string[] } | undefined;
 }
 
 interface ConnectOptions {

@@ -17,6 +17,24 @@ const fullRoundInterval = 8;
  */
 const refusalMs = 100;
 
+/** What a client knows about its cluster. All parts of one client share it, so what one part learns helps the others. */
+export class KnownMembers {
+  /** The members that the cluster has reported. */
+  reported: readonly string[] = [];
+  /** The cluster's id; empty until it is known. */
+  clusterId = "";
+  /** Whether a server of that cluster has answered while in contact with a leader. */
+  isConfirmed = false;
+  /** The predecessors of each known cluster, by cluster id. */
+  readonly formerIds = new Map<string, readonly string[]>();
+  /** Maps each given server that belongs to another cluster to the id of that cluster. */
+  readonly foreign = new Map<string, string>();
+  /** Servers that could not be reached at the last attempt. */
+  readonly unreachable = new Set<string>();
+  /** Servers that were silent at the last attempt, and servers that are no longer members. */
+  skipped = new Set<string>();
+}
+
 /**
  * The ordered list of servers that a client tries. It contains the servers given by the caller. It also contains the
  * members that the cluster reports, because eventually all the given servers may be replaced.
@@ -29,20 +47,7 @@ const refusalMs = 100;
  */
 export class ServerList {
   readonly #given: readonly string[];
-  /** The members that the cluster has reported. */
-  #reported: readonly string[] = [];
-  /** The cluster's id; empty until it is known. */
-  #clusterId = "";
-  /** Whether a server of that cluster has answered while in contact with a leader. */
-  #isConfirmed = false;
-  /** The predecessors of each known cluster, by cluster id. */
-  readonly #formerIds = new Map<string, readonly string[]>();
-  /** Maps each given server that belongs to another cluster to the id of that cluster. */
-  readonly #foreign = new Map<string, string>();
-  /** Servers that could not be reached at the last attempt. */
-  readonly #unreachable = new Set<string>();
-  /** Servers that were silent at the last attempt, and servers that are no longer members. */
-  #skipped = new Set<string>();
+  readonly #known: KnownMembers;
   /** Servers of this round that were not tried yet. */
   #untried: string[] = [];
   /** The number of rounds since the last progress. */
@@ -53,8 +58,9 @@ export class ServerList {
   #first: number;
 
   /** `given` has at least one server; `first` is the index of the one to try first. */
-  constructor(given: readonly string[], first: number) {
+  constructor(given: readonly string[], first: number, known: KnownMembers = new KnownMembers()) {
     this.#given = given;
+    this.#known = known;
     this.#first = first;
   }
 
@@ -69,7 +75,7 @@ export class ServerList {
    * the list that the server at `address` reports. Otherwise returns an empty array.
    */
   unverified(address: string, members: readonly string[]): readonly string[] {
-    if (this.#isConfirmed) return [];
+    if (this.#known.isConfirmed) return [];
     const others = [...new Set(this.#given)].filter((other) => other !== address);
     return others.every((other) => members.includes(other)) ? [] : others;
   }
@@ -88,7 +94,7 @@ export class ServerList {
    * through the servers.
    */
   nextOther(address: string): string | null {
-    const others = [...new Set([...this.#given, ...this.#reported])].filter((other) => other !== address);
+    const others = [...new Set([...this.#given, ...this.#known.reported])].filter((other) => other !== address);
     return others[this.#otherCount++ % others.length] ?? null;
   }
 
@@ -101,14 +107,14 @@ export class ServerList {
 
   /** Called when a server was reached. */
   reached(address: string): void {
-    this.#unreachable.delete(address);
-    this.#skipped.delete(address);
+    this.#known.unreachable.delete(address);
+    this.#known.skipped.delete(address);
   }
 
   /** Called when a server could not be reached, after `tookMs` milliseconds. */
   failed(address: string, tookMs: number): void {
-    this.#unreachable.add(address);
-    if (tookMs > refusalMs) this.#skipped.add(address);
+    this.#known.unreachable.add(address);
+    if (tookMs > refusalMs) this.#known.skipped.add(address);
   }
 
   /**
@@ -119,15 +125,15 @@ export class ServerList {
    */
   isInCluster(address: string, clusterId: string, formerIds: readonly string[] = []): boolean {
     const isGiven = this.#given.includes(address);
-    const own = this.#clusterId;
-    this.#formerIds.set(clusterId, formerIds);
-    if (own === clusterId) this.#foreign.delete(address);
+    const own = this.#known.clusterId;
+    this.#known.formerIds.set(clusterId, formerIds);
+    if (own === clusterId) this.#known.foreign.delete(address);
     if (own === "" || own === clusterId || formerIds.includes(own)) return true;
     // A server that is not in a cluster serves no calls, but it can tell the client why it is waiting.
-    if (!this.#isConfirmed || clusterId === "") return isGiven;
-    if (!isGiven || this.#formerIds.get(own)?.includes(clusterId) === true) return false;
-    this.#foreign.set(address, clusterId);
-    return this.#given.every((one) => this.#foreign.get(one) === clusterId);
+    if (!this.#known.isConfirmed || clusterId === "") return isGiven;
+    if (!isGiven || this.#isPredecessor(clusterId)) return false;
+    this.#known.foreign.set(address, clusterId);
+    return this.#given.every((one) => this.#known.foreign.get(one) === clusterId);
   }
 
   /**
@@ -135,8 +141,10 @@ export class ServerList {
    * the cluster.
    */
   addMembers(clusterId: string, addresses: readonly string[]): void {
-    if (this.#clusterId === "") this.#clusterId = clusterId;
-    if (this.#clusterId === clusterId) this.#reported = [...new Set([...this.#reported, ...addresses])];
+    if (this.#known.clusterId === "") this.#known.clusterId = clusterId;
+    if (this.#known.clusterId === clusterId) {
+      this.#known.reported = [...new Set([...this.#known.reported, ...addresses])];
+    }
   }
 
   /**
@@ -144,26 +152,33 @@ export class ServerList {
    * leader.
    */
   settle(clusterId: string): void {
-    this.#clusterId = clusterId;
-    this.#isConfirmed = true;
+    if (this.#isPredecessor(clusterId)) return;
+    this.#known.clusterId = clusterId;
+    this.#known.isConfirmed = true;
   }
 
   /** Replaces the members with those reported by a server in contact with a leader. An empty list has no effect. */
   setMembers(clusterId: string, addresses: readonly string[]): void {
-    if (addresses.length === 0) return;
-    this.#clusterId = clusterId;
-    const former = this.#reported.filter((address) => !addresses.includes(address));
+    if (addresses.length === 0 || this.#isPredecessor(clusterId)) return;
+    this.#known.clusterId = clusterId;
+    const former = this.#known.reported.filter((address) => !addresses.includes(address));
     const known = [...this.#given, ...addresses];
-    this.#skipped = new Set([...this.#skipped, ...former].filter((address) => known.includes(address)));
-    this.#reported = addresses;
+    this.#known.skipped = new Set([...this.#known.skipped, ...former].filter((address) => known.includes(address)));
+    this.#known.reported = addresses;
+  }
+
+  /** One part of a client may still be connected to a cluster that another part has left for its successor. */
+  #isPredecessor(clusterId: string): boolean {
+    return this.#known.isConfirmed && this.#known.formerIds.get(this.#known.clusterId)?.includes(clusterId) === true;
   }
 
   #round(isFull: boolean): string[] {
     const given = [...this.#given.slice(this.#first), ...this.#given.slice(0, this.#first)];
-    const others = this.#reported.filter((address) => !given.includes(address));
+    const others = this.#known.reported.filter((address) => !given.includes(address));
     const all = [...given, ...others];
-    const isReachable = (address: string): boolean => !this.#unreachable.has(address) && !this.#skipped.has(address);
-    const some = (given.some(isReachable) ? given : all).filter((address) => !this.#skipped.has(address));
+    const isReachable = (address: string): boolean =>
+      !this.#known.unreachable.has(address) && !this.#known.skipped.has(address);
+    const some = (given.some(isReachable) ? given : all).filter((address) => !this.#known.skipped.has(address));
     return isFull || some.length === 0 ? all : some;
   }
 }

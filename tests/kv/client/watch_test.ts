@@ -102,7 +102,7 @@ Deno.test("Clerk: invalid watches fail immediately", async () => {
 /** Starts a cluster whose nodes keep only four changes. */
 async function clusterWithShortHistory(servers = 1): Promise<FakeCluster> {
   const cluster = await FakeCluster.start(servers);
-  cluster.machine = cluster.newMachine({ maxEvents: 4 });
+  cluster.machine = cluster.newMachine({ maxEvents: 4, maxArchiveBytes: 0 });
   return cluster;
 }
 

@@ -1,5 +1,10 @@
 import { assert, assertEquals } from "@std/assert";
-import { type KeyChange, WatchHistory, type WatchReading } from "../../../kv/state/watches.ts";
+import {
+  type KeyChange,
+  WatchHistory,
+  type WatchHistoryOptions,
+  type WatchReading,
+} from "../../../kv/state/watches.ts";
 import type { Operation } from "../../../kv/operations/mod.ts";
 import type { KeyWrite } from "../../../kv/operations/transaction.ts";
 import { KvMachine } from "../../../kv/machine/machine.ts";
@@ -10,7 +15,7 @@ const everything = { isPrefix: true, key: "" };
 
 /** Returns a machine, and a function that executes an operation on it and returns the sequence number. */
 function machineWith(options: { maxEvents?: number; maxHistoryBytes?: number } = {}) {
-  const machine = new KvMachine(options);
+  const machine = new KvMachine({ ...options, maxArchiveBytes: 0 });
   let sequence = 1;
   const write = (operation: Operation): number => {
     machine.apply(operation, { sequence: ++sequence, clusterTimeMs: sequence });
@@ -168,19 +173,18 @@ Deno.test("WatchHistory: replaying the recorded changes one by one reproduces th
   }
 });
 
-Deno.test("WatchHistory: a node keeps only a short history until it receives its first watch", () => {
-  const history = new WatchHistory();
-  const entry = { value: "v", version: 1, bytes: 1, hash: 0 };
-  const record = (from: number, to: number): void => {
-    for (let index = from; index <= to; index++) {
+Deno.test("WatchHistory: a node that has served no watch keeps the whole history, which the shards of a group share", () => {
+  const oldestOf = (options: WatchHistoryOptions): number => {
+    const history = new WatchHistory({ ...options, maxArchiveBytes: 0 });
+    for (let index = 1; index <= 100; index++) {
       history.begin(index);
-      history.changed("k", entry);
+      history.changed("k", { value: "v", version: 1, bytes: 1_000_000, hash: 0 });
       history.end();
     }
+    const reading = history.read(everything, { index: 1, offset: 0 }, 1);
+    assert(reading.kind === "compacted");
+    return reading.firstIndex;
   };
-  record(1, 10_000);
-  assertEquals(history.read(everything, { index: 8976, offset: 0 }, 1e9), { kind: "compacted", firstIndex: 8977 });
-  record(10_001, 20_000);
-  const countFrom = (index: number): number => changesOf(history.read(everything, { index, offset: 0 }, 1e9)).length;
-  assertEquals([countFrom(8977), countFrom(8977 + 8_192)], [8_192, 11_024 - 8_192]);
+  const kept = [{}, { shardCount: () => 1 }, { shardCount: () => 8 }, { shardCount: () => 4096 }, { fitBytes: 80e6 }];
+  assertEquals(kept.map((options) => 101 - oldestOf(options)), [33, 33, 8, 1, 9]);
 });

@@ -1,18 +1,13 @@
 import { assertEquals } from "@std/assert";
-import {
-  type WaitingWatch,
-  WatchHistory,
-  type WatchReading,
-  WatchRegistry,
-  type WatchSelection,
-} from "../../../kv/state/watches.ts";
+import { type WaitingWatch, WatchRegistry } from "../../../kv/state/watch_registry.ts";
+import { WatchHistory, type WatchReading, type WatchSelection } from "../../../kv/state/watches.ts";
 import type { KvAnswer } from "../../../kv/operations/answers.ts";
 import { KvMachine } from "../../../kv/machine/machine.ts";
 import { ManualClock, settle } from "../../support/manual_clock.ts";
 
 /** A registry whose watches record their answers. */
 function registryWith(maxWaiting = 100, maxEvents = 64) {
-  const history = new WatchHistory({ maxEvents });
+  const history = new WatchHistory({ maxEvents, maxArchiveBytes: 0 });
   const clock = new ManualClock();
   const registry = new WatchRegistry({ history, clock, maxWaiting });
   const answers = new Map<string, WatchReading>();
@@ -65,17 +60,43 @@ Deno.test("WatchRegistry: a watch of a changed key is answered once, with all ch
 });
 
 Deno.test("WatchRegistry: a watch without changes gets an empty answer when it times out", async () => {
-  const { registry, history, clock, wait, change, answerTo } = registryWith(100, 4);
+  const { registry, history, clock, wait, change, answerTo } = registryWith(100, 128);
   wait("quiet", key("quiet"));
   wait("later", key("later"));
   for (let n = 0; n < 20; n++) change("other");
   await clock.advance(900);
   change("later");
   await settle();
-  assertEquals(answerTo("later"), "later@21 then 22", "the compacted changes in between were to other keys");
+  assertEquals(answerTo("later"), "later@21 then 22");
   await clock.advance(200);
   assertEquals([answerTo("quiet"), registry.size, clock.pendingTimers], [" then 22", 0, 0]);
   assertEquals(history.listener, null);
+});
+
+Deno.test("WatchRegistry: while other keys change, a watch gets its position long before the history drops it", async () => {
+  const { wait, change, answerTo } = registryWith(100, 64);
+  wait("quiet", key("quiet"));
+  for (let n = 0; n < 15; n++) change("other");
+  await settle();
+  assertEquals(answerTo("quiet"), "waits");
+  change("other");
+  await settle();
+  assertEquals(answerTo("quiet"), " then 17");
+});
+
+Deno.test("WatchRegistry: the more watches wait, the less often they get their position", async () => {
+  const { registry, clock, wait, change } = registryWith(1001, 4);
+  const waitingAfterChange = async (): Promise<number> => {
+    while (registry.size < 1001) wait("quiet", key("quiet"));
+    change("other");
+    await settle();
+    return registry.size;
+  };
+  assertEquals(await waitingAfterChange(), 0);
+  await clock.advance(99);
+  assertEquals(await waitingAfterChange(), 1001);
+  await clock.advance(1);
+  assertEquals(await waitingAfterChange(), 0);
 });
 
 Deno.test("WatchRegistry: limits the number of watches, not counting watches of disconnected clients", async () => {
@@ -122,12 +143,12 @@ Deno.test("WatchRegistry: if a command's changes overflow the history, the affec
   for (const name of ["a", "other"]) wait(name, key(name));
   change("a", "b", "c");
   await settle();
-  assertEquals(["a", "other"].map(answerTo), ["compacted", "waits"]);
+  assertEquals(["a", "other"].map(answerTo), ["compacted", " then 2"]);
 });
 
 Deno.test("KvMachine: a watch from index 0 waits for new changes, and a watch from an earlier change is answered immediately", async () => {
   const clock = new ManualClock();
-  const machine = new KvMachine({ clock, maxEvents: 4 });
+  const machine = new KvMachine({ clock, maxEvents: 4, maxArchiveBytes: 0 });
   let sequence = 0;
   const put = (key: string): void =>
     void machine.apply({ kind: "put", key, value: "" }, { sequence: ++sequence, clusterTimeMs: 0 });

@@ -6,8 +6,28 @@
 import type { Mutant } from "./mutant.ts";
 
 const history = "kv/state/watches.ts";
+const archive = "kv/state/watch_archive.ts";
 
 export const watchMutants: readonly Mutant[] = [
+  {
+    name: "other-keys-compact-a-watch",
+    origin: "a watch of a quiet key must survive a failover",
+    file: history,
+    find: "[] : this.#archive.read(selection, from);",
+    replace: "[] : null;",
+    whyItMatters: "after writes to other keys, a watch that keeps up fails when its node dies",
+    focus: "features",
+    provokes: ["watch"],
+  },
+  {
+    name: "archive-hides-its-gaps",
+    origin: "a node that has discarded a change says so",
+    file: archive,
+    find: " || generations.some((one) => one.hasGap(selection, from.index))) return null;",
+    replace: ") return null;",
+    whyItMatters: "a watch that has fallen behind silently skips changes",
+    focus: "features",
+  },
   {
     name: "watch-skips-an-entry",
     origin: "a watch resumes exactly after the last entry that it reported",
@@ -22,8 +42,8 @@ export const watchMutants: readonly Mutant[] = [
     name: "history-survives-a-restore",
     origin: "a node that has restored a snapshot has no history from before the snapshot",
     file: history,
-    find: "    this.#index = this.#floor = index;\n",
-    replace: "    this.#index = index;\n",
+    find: "    this.#archive = new WatchArchive(index);\n",
+    replace: "",
     whyItMatters: "a watch silently misses the changes made while the node was offline",
   },
   {

@@ -1,0 +1,199 @@
+/**
+ * What a node remembers about the changes that no longer fit into its history.
+ *
+ * A watch that fails over resumes from a position that is a few seconds old. At a high write rate, the history is
+ * shorter than that. But the watch needs only the changes of its own keys, so busy keys must not displace those.
+ *
+ * The archive therefore keeps the changes that the history drops. When it is full, it divides its capacity fairly among
+ * the key prefixes. Where a prefix exceeds its share, its changes are replaced with a *gap*: a range of keys, and the
+ * index of the last change in that range. A gap absorbs all further changes of its keys at no cost in memory. Only a
+ * watch that overlaps a gap, and starts at or before the gap's index, has missed something.
+ *
+ * Gaps only grow, so the archive starts a new generation every minute, and keeps two generations.
+ *
+ * @module
+ */
+import type { StoreEntry } from "./store.ts";
+
+/** The keys of a watch: a single key, or all keys with a prefix. */
+export interface WatchSelection {
+  /** Whether `key` is a prefix. */
+  readonly isPrefix: boolean;
+  /** The key or the prefix; a prefix may be "". */
+  readonly key: string;
+}
+
+/** The position after the last change that was read. It is valid on every node. */
+export interface WatchPosition {
+  /** The command to resume from; the changes of all earlier commands have been read. */
+  readonly index: number;
+  /** The number of changes to skip in the command at `index`, including changes to keys that are not watched. */
+  readonly offset: number;
+}
+
+/** A change, and the position from which a read starts with it. */
+export interface ArchivedChange extends WatchPosition {
+  readonly key: string;
+  /** Undefined if the key was deleted. */
+  readonly entry: StoreEntry | undefined;
+}
+
+/** The keys from `key` through `lastKey`, whose changes were discarded. The last of those changes has `index`. */
+interface Gap {
+  readonly key: string;
+  readonly lastKey: string;
+  index: number;
+}
+
+type Item = ArchivedChange | Gap;
+
+/** The duration of a generation, in milliseconds of cluster time. It is much longer than a failover. */
+export const generationMs = 60_000;
+
+/** The minimum weight of an item, in bytes. It limits the number of items, and so the time that sorting takes. */
+const minItemBytes = 1024;
+
+/** The smallest share that a prefix gets. It is enough for a gap between two keys of the maximum size. */
+const minShareBytes = 8 * 1024;
+
+/** Whether a watch selects a key. */
+export function selects({ isPrefix, key }: WatchSelection, other: string): boolean {
+  return isPrefix ? other.startsWith(key) : other === key;
+}
+
+/** The changes that a history has dropped during the last minute or more. */
+export class WatchArchive {
+  /** The archive accounts for all dropped changes of the commands after this index. */
+  #floor: number;
+  #previous = new Generation(-Infinity);
+  #current = new Generation(-Infinity);
+
+  /** Creates an archive for the commands after `floor`. */
+  constructor(floor: number) {
+    this.#floor = floor;
+  }
+
+  /** Adds the change that the history has just dropped. `maxBytes` is the capacity of a generation. */
+  add(change: ArchivedChange, clusterTimeMs: number, maxBytes: number): void {
+    if (clusterTimeMs >= this.#current.startMs + generationMs) {
+      this.#floor = Math.max(this.#floor, this.#previous.lastIndex);
+      this.#previous = this.#current;
+      this.#current = new Generation(clusterTimeMs);
+    }
+    this.#current.add(change, maxBytes);
+  }
+
+  /** Removes the changes at and after a position, because they were undone. */
+  rollBack(position: WatchPosition): void {
+    this.#previous.rollBack(position);
+    this.#current.rollBack(position);
+  }
+
+  /** Returns the changes of the selected keys from a position on, in order. Returns null if some may be missing. */
+  read(selection: WatchSelection, from: WatchPosition): readonly ArchivedChange[] | null {
+    const generations = [this.#previous, this.#current].filter(({ lastIndex }) => lastIndex >= from.index);
+    if (from.index <= this.#floor || generations.some((one) => one.hasGap(selection, from.index))) return null;
+    return generations.flatMap(({ changes }) =>
+      changes.filter((change) => !isBefore(change, from) && selects(selection, change.key))
+    );
+  }
+}
+
+class Generation {
+  readonly startMs: number;
+  /** The index of the last change that was added. */
+  lastIndex = 0;
+  /** The changes that were kept, in log order. None of their keys lies in a gap. */
+  changes: ArchivedChange[] = [];
+  /** Sorted by key, and disjoint. */
+  #gaps: readonly Gap[] = [];
+  /** The weight of all changes and gaps. */
+  #bytes = 0;
+
+  constructor(startMs: number) {
+    this.startMs = startMs;
+  }
+
+  add(change: ArchivedChange, maxBytes: number): void {
+    this.lastIndex = change.index;
+    const gap = this.#gapFrom(change.key);
+    if (gap !== undefined && gap.key <= change.key) {
+      gap.index = change.index;
+      return;
+    }
+    this.changes.push(change);
+    this.#bytes += weightOf(change);
+    if (this.#bytes <= maxBytes) return;
+    const items = shrink([...this.#gaps, ...this.changes].sort(byKey), maxBytes / 2);
+    const kept = new Set(items);
+    this.changes = this.changes.filter((one) => kept.has(one));
+    this.#gaps = items.filter((item) => "lastKey" in item);
+    this.#bytes = totalWeightOf(items);
+  }
+
+  rollBack(position: WatchPosition): void {
+    for (let last = this.changes.at(-1); last !== undefined && !isBefore(last, position); last = this.changes.at(-1)) {
+      this.changes.pop();
+      this.#bytes -= weightOf(last);
+    }
+  }
+
+  /** Whether a change of a selected key, at `index` or later, may have been discarded. */
+  hasGap(selection: WatchSelection, index: number): boolean {
+    const { key } = selection;
+    return this.#gaps.some((gap) =>
+      gap.index >= index && gap.lastKey >= key && (gap.key <= key || selects(selection, gap.key))
+    );
+  }
+
+  /** Returns the first gap that does not end before `key`. */
+  #gapFrom(key: string): Gap | undefined {
+    let [low, high] = [0, this.#gaps.length];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if ((this.#gaps[middle]?.lastKey ?? "") < key) low = middle + 1;
+      else high = middle;
+    }
+    return this.#gaps[low];
+  }
+}
+
+/**
+ * Reduces items, which are sorted by key, to a weight of `maxBytes`, or else to a single gap. Groups them by the first
+ * character in which their keys differ. Each group is entitled to an equal share, and what the light groups leave goes
+ * to the heavy ones.
+ */
+function shrink(items: readonly Item[], maxBytes: number): readonly Item[] {
+  const [first, last] = [items[0], items.at(-1)];
+  if (first === undefined || last === undefined || totalWeightOf(items) <= maxBytes) return items;
+  const lastKey = "lastKey" in last ? last.lastKey : last.key;
+  let shared = 0;
+  while (shared < first.key.length && first.key[shared] === lastKey[shared]) shared++;
+  const groups = [...Map.groupBy(items, ({ key }) => key[shared]).values()]
+    .map((members) => ({ members: members as readonly Item[], bytes: totalWeightOf(members) }));
+  if (groups.length === 1 || groups.length * minShareBytes > maxBytes) {
+    return [{ key: first.key, lastKey, index: items.reduce((highest, { index }) => Math.max(highest, index), 0) }];
+  }
+  let freeBytes = maxBytes;
+  for (const [at, group] of groups.toSorted((left, right) => left.bytes - right.bytes).entries()) {
+    group.members = shrink(group.members, freeBytes / (groups.length - at));
+    freeBytes -= totalWeightOf(group.members);
+  }
+  return groups.flatMap(({ members }) => members);
+}
+
+function weightOf(item: Item): number {
+  return Math.max(minItemBytes, item.key.length + ("lastKey" in item ? item.lastKey.length : item.entry?.bytes ?? 0));
+}
+
+function totalWeightOf(items: readonly Item[]): number {
+  return items.reduce((sum, item) => sum + weightOf(item), 0);
+}
+
+function byKey(left: Item, right: Item): number {
+  return left.key < right.key ? -1 : left.key > right.key ? 1 : 0;
+}
+
+function isBefore(left: WatchPosition, right: WatchPosition): boolean {
+  return left.index < right.index || (left.index === right.index && left.offset < right.offset);
+}
