@@ -339,7 +339,7 @@ Deno.test("watch prints changes as plain lines, JSON Lines or terminal text, and
   assertEquals(both.code, 2);
   assertStringIncludes(both.notes, "give a key or --prefix, not both");
   assertStringIncludes((await run("watch k --from 0")).notes, "of 1 or more");
-  cluster.machine = cluster.newMachine({ maxEvents: 2 });
+  cluster.machine = cluster.newMachine({ maxEvents: 2, maxArchiveBytes: 0 });
   for (let n = 0; n < 5; n++) await clerk.put("k", String(n));
   const compacted = await run("watch k --from 1");
   assertEquals(compacted.code, 1);

@@ -12,22 +12,26 @@ const failoverMs = 30_000;
 /** No workload writes this key, and it sorts before all keys that they write. */
 const quietWatch = { kind: "watch", isPrefix: false, key: "", offset: 0, maxBytes: 1 } as const;
 
+/** The number of commands between two checks of a replica. Each check scans the replica's history. */
+const checkInterval = 8;
+
 export class StandbyChecker {
-  /** The recent commands of each replica, without a gap. A restored snapshot replaces the store that is the key here. */
-  readonly #recent = new WeakMap<object, readonly CommandContext[]>();
+  /**
+   * For each replica, the command from which a watch would resume, and the number of the last command. The key is the
+   * replica's store, which is replaced when a snapshot is restored.
+   */
+  readonly #positions = new WeakMap<object, { readonly from: CommandContext; readonly last: number }>();
 
   /** Called when a replica has executed a command. Returns the problem, or null. */
   check(machine: KvMachine, { sequence, clusterTimeMs }: CommandContext): string | null {
     const { store } = machine.state;
-    const before = this.#recent.get(store) ?? [];
+    const known = this.#positions.get(store);
     // A recovery skips sequence numbers in order to end all watches.
-    const kept = before.at(-1)?.sequence === sequence - 1 ? before : [];
-    const recent = [...kept.filter((one) => one.clusterTimeMs > clusterTimeMs - failoverMs), {
-      sequence,
-      clusterTimeMs,
-    }];
-    this.#recent.set(store, recent);
-    const index = recent[0]?.sequence ?? sequence;
+    const isValid = known?.last === sequence - 1 && clusterTimeMs < known.from.clusterTimeMs + failoverMs;
+    const from = isValid ? known.from : { sequence, clusterTimeMs };
+    this.#positions.set(store, { from, last: sequence });
+    if (sequence % checkInterval !== 0) return null;
+    const index = from.sequence;
     const answer = machine.query({ ...quietWatch, index });
     if (!("kind" in answer) || answer.kind !== "compacted") return null;
     return `at index ${sequence}, a replica cannot resume the watch of an unchanged key from index ${index}`;
