@@ -136,6 +136,17 @@ export interface KvStatus extends Omit<ServiceStatus, "figures"> {
   readonly quotaBytes: number;
   /** A hash of all keys and values. Servers with the same `lastApplied` have the same hash. */
   readonly hash: string;
+  /** Present if the node runs a `replicate()` program instead of a store. */
+  readonly program?: {
+    /** The `version` of the node's program, and that of the stored state; 0 for none. */
+    readonly version: number;
+    readonly stateVersion: number;
+    /** The pending timers and effects, and how many of them wait for a retry. */
+    readonly scheduled: number;
+    readonly retrying: number;
+    /** Why the node cannot run commands; empty if it can. */
+    readonly problem: string;
+  };
 }
 
 /** Converts the status of a node to a {@link KvStatus}, with the store's statistics as top-level fields. */
@@ -147,5 +158,17 @@ export function kvStatusOf({ figures, ...status }: ServiceStatus): KvStatus {
     storeBytes: Number(storeBytes),
     quotaBytes: Number(quotaBytes),
     hash: String(hash),
+    ...figures.commands !== undefined && { program: programOf(figures) },
+  };
+}
+
+function programOf(figures: ServiceStatus["figures"]): NonNullable<KvStatus["program"]> {
+  const { programVersion = 0, stateVersion = 0, timers = 0, effects = 0, retrying = 0, programProblem = "" } = figures;
+  return {
+    version: Number(programVersion),
+    stateVersion: Number(stateVersion),
+    scheduled: Number(timers) + Number(effects),
+    retrying: Number(retrying),
+    problem: String(programProblem),
   };
 }

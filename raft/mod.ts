@@ -71,19 +71,23 @@ export {
   type CommandResult,
   type CommandState,
   type CopiedAnswer,
+  type EffectContext,
   type Follow,
   type IsUntyped,
   type LargeCollection,
   type NotAPromise,
+  type ProgramOptions,
   type ReadFunction,
   type ReadonlyState,
   replicate,
   type Replicated,
   type ReplicatedArgument,
   type ReplicatedCall,
+  type ReplicatedCallOptions,
   type ReplicatedCalls,
   type ReplicatedCommand,
   type ReplicatedContext,
+  type ReplicatedEffect,
   ReplicatedMap,
   type ReplicatedRange,
   type ReplicateOptions,
@@ -106,7 +110,14 @@ export type {
   ServiceWaitOptions,
 } from "./service/client/options.ts";
 export type { ClientWaiting, WaitingReason } from "./service/client/options.ts";
-export type { CommandContext, Protocol, RepeatContext, Restoring, Running } from "./service/served_machine.ts";
+export type {
+  CommandContext,
+  EntryContext,
+  Protocol,
+  RepeatContext,
+  Restoring,
+  Running,
+} from "./service/served_machine.ts";
 export type { ServedMachine, Waiter, Waiting } from "./service/served_machine.ts";
 export type { PeerConnection, ServiceStatus } from "./service/status.ts";
 export type { Fields, ListLimits, Shape } from "./encoding/shape.ts";

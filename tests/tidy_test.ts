@@ -118,6 +118,7 @@ const mayImport: ImportRules = {
   ],
   // This layer turns a program's own state and commands into a state machine that the service layer serves.
   "raft/replicate/": [
+    "raft/monitoring/events.ts",
     "raft/service/",
     "raft/embed/open.ts",
     "raft/ports/",

@@ -18,6 +18,7 @@ export const nodeEvents = {
   membersChanged: ["info", "The leader is changing the cluster's membership."],
   roomAgain: ["info", "The disk has free space again, and the node continues."],
   backupSaved: ["info", "A scheduled backup was saved; the message gives its path."],
+  stateUpgrading: ["info", "The leader fills in new fields of a replicate() state, or migrates it."],
   stopping: ["info", "The node was asked to stop."],
 
   founded: ["warn", "A new, empty cluster was bootstrapped; the message lists its nodes."],
@@ -41,6 +42,9 @@ export const nodeEvents = {
   clockWrong: ["warn", "The node's clock differs from the clocks of a majority of the members."],
   clusterTimeAhead: ["warn", "Cluster time is ahead because of a wrong clock; the message says by how much."],
   commandDiffers: ["warn", "A replicate() command has different source code on another member; the message names it."],
+  fieldMissing: ["warn", "A replicate() state from an earlier release lacks a field that is not filled in."],
+  timerFailed: ["warn", "A scheduled replicate() command threw, or the leader's program lacks it."],
+  effectFailed: ["warn", "An attempt of a replicate() effect failed or timed out, and will be retried."],
   requestFailed: [
     "warn",
     "A request failed with an unexpected error; its caller got the error, and the node continues.",
@@ -63,6 +67,7 @@ export const nodeEvents = {
     "error",
     "The data directory was deleted while the node was running; the message says what to do.",
   ],
+  programBlocked: ["error", "The leader's replicate() program is outdated, cannot migrate, or needs a newer cluster."],
   stateDiffers: ["error", "The state of another member differs from the majority's: that member must stop."],
   failed: ["error", "The node has stopped because of an error; the message says why."],
 } as const satisfies Readonly<Record<string, readonly [EventLevel, string]>>;

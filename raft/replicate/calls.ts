@@ -4,8 +4,10 @@
  * @module
  */
 import { StateError, withPrototypes } from "./copy.ts";
-import type { ObjectResult } from "./object_machine.ts";
+import { keyProblem, needsUpgrade, type ObjectCall, type ObjectResult } from "./object_protocol.ts";
 import { decodePlain, encodePlain } from "./state.ts";
+import { systemVersion } from "./system_area.ts";
+import { CallError } from "../service/client/call_error.ts";
 import type { ServiceCallOptions } from "../service/client/options.ts";
 
 /** Thrown to the caller when a command threw an error. The state is unchanged. */
@@ -22,9 +24,18 @@ export class CommandError extends Error {
   }
 }
 
+/** Options of one call of a command. */
+export interface ReplicatedCallOptions extends ServiceCallOptions {
+  /**
+   * Identifies a request across processes and retries: 1 to 256 characters, or null for none. A later call with the
+   * same key gets the first call's result or error, and does not run the command. See `ProgramOptions.idempotency`.
+   */
+  readonly idempotencyKey?: string | null | undefined;
+}
+
 /** A command as callers see it. Per-call options can follow the argument. */
 export interface ReplicatedCall<Argument extends readonly unknown[], Result> {
-  (argument: Argument[0], options: ServiceCallOptions): Promise<Result>;
+  (argument: Argument[0], options: ReplicatedCallOptions): Promise<Result>;
   (...argument: Argument): Promise<Result>;
 }
 
@@ -41,15 +52,42 @@ export type ReplicatedArgument<Values extends readonly unknown[]> = Values exten
   : Values extends readonly [] | readonly [unknown] ? []
   : [argument?: Values[1]];
 
-/** Returns the commands as callers see them; `execute` gets the encoded argument. */
-export function callsOf<Commands>(
-  execute: (name: string, argument: Uint8Array, options: ServiceCallOptions) => Promise<ObjectResult>,
-): ReplicatedCalls<Commands> {
-  const call = async (name: string, argument: unknown, options: unknown): Promise<unknown> => {
-    const encoded = encodePlain(argument, "argument") as Uint8Array;
-    // Ignore `options` unless it is an object, because `numbers.map(app.call.add)` passes an index as the second
+type Execute = (call: ObjectCall, options: ServiceCallOptions) => Promise<ObjectResult>;
+
+/** Sends a call in the form that requires cluster version 7. `key` is its idempotency key, or "". */
+async function executeWithKey(
+  execute: Execute,
+  call: ObjectCall,
+  key: string,
+  options: ServiceCallOptions,
+): Promise<ObjectResult> {
+  try {
+    return await execute({ ...call, key }, options);
+  } catch (cause) {
+    // A leader of an earlier release can only say that it cannot decode the call.
+    if (!(cause instanceof CallError) || !/^the server refused it: Cannot (decode|read)/.test(cause.message)) {
+      throw cause;
+    }
+    const feature = key === "" ? "A command that uses timers" : "An idempotency key";
+    const message = `${feature} requires cluster version ${systemVersion}: start all members with a newer Balsa`;
+    throw new CallError(cause.outcome, cause.reason, message, { cause });
+  }
+}
+
+/** Returns the commands as callers see them. */
+export function callsOf<Commands>(execute: Execute): ReplicatedCalls<Commands> {
+  const call = async (name: string, argument: unknown, given: unknown): Promise<unknown> => {
+    const command = { kind: "call", name, argument: encodePlain(argument, "argument") as Uint8Array } as const;
+    // Ignore the options unless they are an object, because `numbers.map(app.call.add)` passes an index as the second
     // argument.
-    const result = await execute(name, encoded, typeof options === "object" && options !== null ? options : {});
+    const options: ReplicatedCallOptions = typeof given === "object" && given !== null ? given : {};
+    const key = options.idempotencyKey ?? null;
+    const problem = key === null ? null : keyProblem(key);
+    if (problem !== null) throw new StateError(`Cannot use the idempotency key: ${problem}`);
+    let result = await (key === null ? execute(command, options) : executeWithKey(execute, command, key, options));
+    if (result.kind === "wrong" && result.code === needsUpgrade.code) {
+      result = await executeWithKey(execute, command, key ?? "", options);
+    }
     if (result.kind === "done") return withPrototypes(decodePlain(result.value));
     const { message, code } = result;
     throw result.kind === "threw" ? new CommandError(message, { code }) : new StateError(message);

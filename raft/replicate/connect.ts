@@ -26,7 +26,7 @@
  * @module
  */
 import { Follow } from "./follow.ts";
-import { objectProtocol } from "./object_machine.ts";
+import { objectProtocol } from "./object_protocol.ts";
 import { callsOf } from "./calls.ts";
 import type { Replicated } from "./replicate.ts";
 import { StateCopy } from "./state_copy.ts";
@@ -57,7 +57,7 @@ export function connect<App extends { readonly call: unknown }>(
   const client = new ServiceClient(addresses, objectProtocol, settings);
   const copy = new StateCopy(client, settings);
   const connected: Connected<Replicated<unknown, unknown>> = {
-    call: callsOf((name, argument, callOptions) => client.execute({ kind: "call", name, argument }, callOptions)),
+    call: callsOf((call, callOptions) => client.execute(call, callOptions)),
     read: async (selector, readOptions) => {
       if (readOptions?.consistency !== "stale" || !copy.hasState) await copy.update(readOptions);
       return copy.read(selector) as never;

@@ -37,18 +37,28 @@ import { callsOf, type ReplicatedCalls } from "./calls.ts";
 import { StateError, withPrototypes } from "./copy.ts";
 import { ContactMonitor, Follow } from "./follow.ts";
 import { claimProcess, closeWithServer } from "./host_process.ts";
-import { initialProblem, ObjectMachine, type ReplicatedCommand } from "./object_machine.ts";
+import { ObjectMachine } from "./object_machine.ts";
 import { MemberPrograms } from "./old_commands.ts";
+import type { ProgramOptions, ReplicatedCommand } from "./program.ts";
+import { Readiness } from "./readiness.ts";
+import { Scheduler } from "./scheduler.ts";
 import type { CommandState, CopiedAnswer, ReadFunction, StorableState } from "./state_types.ts";
+import { EventLog, type NodeEvent } from "../monitoring/events.ts";
 import { defaultUpgradeAfterMs } from "../node/members_port.ts";
 import { realPlatform } from "../embed/open.ts";
 import { CallError } from "../service/client/call_error.ts";
 import { changesVersion } from "../service/server/changes_entry.ts";
-import type { ServiceCallOptions, ServiceReadOptions } from "../service/client/options.ts";
+import type { ServiceReadOptions } from "../service/client/options.ts";
 import { Service, type ServiceOptions } from "../service/server/server.ts";
 import type { ServiceStatus } from "../service/status.ts";
 
-export { CommandError, type ReplicatedArgument, type ReplicatedCall, type ReplicatedCalls } from "./calls.ts";
+export {
+  CommandError,
+  type ReplicatedArgument,
+  type ReplicatedCall,
+  type ReplicatedCallOptions,
+  type ReplicatedCalls,
+} from "./calls.ts";
 export type {
   CommandState,
   CopiedAnswer,
@@ -59,15 +69,24 @@ export type {
   StorableState,
   UntypedList,
 } from "./state_types.ts";
-export type { CommandResult, NotAPromise, ReplicatedCommand, ReplicatedContext } from "./object_machine.ts";
+export type {
+  CommandResult,
+  EffectContext,
+  NotAPromise,
+  ProgramOptions,
+  ReplicatedCommand,
+  ReplicatedContext,
+  ReplicatedEffect,
+} from "./program.ts";
 export { ReplicatedMap, type ReplicatedRange } from "./replicated_map.ts";
 export { type LargeCollection, StateError } from "./copy.ts";
 export type { Follow } from "./follow.ts";
 export { CallError, type CallErrorReason } from "../service/client/call_error.ts";
 
 /** Options of {@link replicate}: the node, the state and its commands. */
-export interface ReplicateOptions<State extends object, Commands> extends ServiceOptions {
-  /** Returns the initial state. Used only once, when the cluster is bootstrapped. */
+export interface ReplicateOptions<State extends object, Commands>
+  extends ServiceOptions, ProgramOptions<NoInfer<State>> {
+  /** Returns the initial state of a new cluster. Top-level fields that it gains later are added to the stored state. */
   readonly state: () => State;
   /**
    * Functions that change the state, by name. They run on the leader. A command that throws changes nothing. A command
@@ -137,7 +156,7 @@ export async function replicate<
     );
   }
   const functions = commands as Record<string, ReplicatedCommand<State>>;
-  const machine = new ObjectMachine((state as () => State)(), functions, platform?.clock, platform?.random);
+  const machine = new ObjectMachine((state as () => State)(), functions, platform?.clock, platform?.random, options);
   for (const [name, command] of Object.entries(commands)) {
     const variable = assignedVariable(String(command));
     if (variable === null) continue;
@@ -166,8 +185,20 @@ export async function serveObject<State extends object, Commands>(
 ): Promise<Replicated<State, Commands>> {
   const { id, onStopped = (error) => logStop(id, error), timeoutMs = 10_000 } = options;
   const { upgradeAfterMs = defaultUpgradeAfterMs, platform: { clock } = realPlatform } = options;
-  const initial = machine.state.encode();
-  const service = await Service.start(machine, { ...options, onStopped }, { upgradeAfterMs });
+  let scheduler: Scheduler<State> | null = null;
+  const service = await Service.start(machine, {
+    ...options,
+    onStatus(status) {
+      scheduler?.onStatus();
+      return options.onStatus?.(status);
+    },
+    onStopped(error) {
+      scheduler?.[Symbol.dispose]();
+      return onStopped(error);
+    },
+  }, { upgradeAfterMs });
+  machine.program.emit = service.tell ?? new EventLog({ node: id, clock, onEvent: warnOnConsole }).tell;
+  scheduler = new Scheduler(machine, service);
   const client = service.client({ timeoutMs });
   const closing = new AbortController();
   const programs = new MemberPrograms({
@@ -183,39 +214,28 @@ export async function serveObject<State extends object, Commands>(
       new CallError("notDone", "timeout", `${id} is cut off; ${service.unavailableReason || "it has no leader"}`),
   });
 
-  /**
-   * Sets the initial state. Concurrent callers each send their own command, and the first command wins. This way no
-   * caller depends on another caller's timeout.
-   */
-  async function initialize(callOptions?: ServiceCallOptions): Promise<void> {
-    if (machine.isInitialized) return;
-    const problem = initialProblem(initial);
-    if (problem !== null) throw new StateError(problem);
-    await client.execute({ kind: "initialize", state: initial }, callOptions);
-  }
-
-  async function upToDate(readOptions?: ServiceReadOptions): Promise<void> {
-    if (readOptions?.consistency !== "stale") await initialize(readOptions);
-    await service.caughtUp({ timeoutMs, ...readOptions });
-  }
+  const readiness = new Readiness(machine, service, client, timeoutMs);
+  const read = <Answer>(selector: ReadFunction<State, Answer>): never =>
+    machine.read(selector as (state: State) => never, service.node.clusterVersion);
 
   // Initialize eagerly, because `connect()` clients cannot set the initial state.
-  void initialize({ timeoutMs: Infinity, signal: closing.signal }).catch(() => {});
+  void readiness.initialize({ timeoutMs: Infinity, signal: closing.signal }).catch(() => {});
   return {
-    call: callsOf(async (name, argument, callOptions) => {
-      await initialize(callOptions);
+    call: callsOf(async (call, callOptions) => {
+      const { name } = call;
+      await readiness.initialize(callOptions);
       if (service.node.clusterVersion < changesVersion && !programs.isShared(name)) await programs.check(name);
-      return await client.execute({ kind: "call", name, argument }, callOptions);
+      return await client.execute(call, callOptions);
     }),
     async read(selector, readOptions) {
-      await upToDate(readOptions);
-      return withPrototypes(machine.state.read(selector as (state: State) => never));
+      await readiness.upToDate(readOptions);
+      return withPrototypes(read(selector));
     },
     follow: (selector, { signal } = {}) =>
       new Follow(
         {
-          catchUp: (signal) => upToDate({ signal }),
-          read: () => machine.state.read(selector as (state: State) => never),
+          catchUp: (signal) => readiness.upToDate({ signal }),
+          read: () => read(selector),
           nextChange: (signal) => contact.during(machine.waiting.changed, signal),
         },
         closing.signal,
@@ -224,11 +244,17 @@ export async function serveObject<State extends object, Commands>(
     status: () => service.status(),
     async [Symbol.asyncDispose]() {
       closing.abort(new Error("the node was closed"));
+      scheduler[Symbol.dispose]();
       await client[Symbol.asyncDispose]();
       await service[Symbol.asyncDispose]();
       claim?.[Symbol.dispose]();
     },
   };
+}
+
+/** Reports the program's problems if there is no `onEvent`. */
+function warnOnConsole({ level, message }: NodeEvent): void {
+  if (level !== "info") console.warn(message);
 }
 
 function logStop(id: string, error: unknown): void {

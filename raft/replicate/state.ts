@@ -329,6 +329,29 @@ export class PlainState<State extends object> {
     return new PlainState(this.#root as State);
   }
 
+  /** Returns the names of the top-level fields. A state that is an array, a Map or a Set has none. */
+  fields(): string[] {
+    return hasFields(this.#root) ? Object.keys(this.#root) : [];
+  }
+
+  /** Whether the state could have the top-level field `name`, and does not. */
+  lacks(name: string): boolean {
+    return !Object.hasOwn(this.#root, name) && hasFields(this.#root);
+  }
+
+  /** Returns a copy of a top-level field. */
+  field(name: string): unknown {
+    return copyPlain(Reflect.get(this.#root, name), "state");
+  }
+
+  /** Returns a view of this state with some fields of `other`. It shares the objects of both, so it is only for reads. */
+  withFieldsOf(other: PlainState<State>, names: readonly string[]): PlainState<State> {
+    const view = new PlainState({} as State);
+    Object.assign(view.#root, this.#root);
+    for (const name of names) Reflect.set(view.#root, name, Reflect.get(other.#root, name));
+    return view;
+  }
+
   /** Reads the state and returns a plain copy of the answer. Any write by the selector throws an error. */
   read<Answer>(selector: (state: State) => Answer): Answer {
     const transaction = new Transaction(0, "read", createProxy);
@@ -473,6 +496,10 @@ function isOverflow(error: unknown): boolean {
     seen.add(cause);
   }
   return false;
+}
+
+function hasFields(root: object): boolean {
+  return !(Array.isArray(root) || root instanceof Map || root instanceof Set || isOpaque(root));
 }
 
 function countEntries(value: unknown): number {

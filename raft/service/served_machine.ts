@@ -98,12 +98,27 @@ export interface RepeatContext {
   readonly id: number;
 }
 
+/** The circumstances in which the leader computes an entry. */
+export interface EntryContext extends Pick<CommandContext, "clusterTimeMs"> {
+  /** The version that the cluster uses; see `core/version.ts`. */
+  readonly clusterVersion: number;
+}
+
 /** The speculative state: a copy of the state on which the leader runs commands before they are committed. */
 export interface Running<Command, Result> {
   /** Returns a digest of the copy, computed like the machine's `digest`. */
   digest(): number;
   /** Runs a command, and appends its changes to `changes`. */
   run(command: Command, context: Pick<CommandContext, "clusterTimeMs">, changes: CborWriter): Result;
+  /**
+   * Called before each entry. Appends the changes that must precede any command, which become an entry of their own.
+   * Returns why this node cannot run commands, or null. Clients then retry their commands.
+   */
+  prepare?(context: EntryContext, changes: CborWriter): string | null;
+  /** Called after the last command of an entry. Completes `changes`. */
+  finish?(changes: CborWriter): void;
+  /** An upper bound of the bytes that {@link finish} will add for the commands so far. */
+  readonly bufferedBytes?: number;
 }
 
 /**
@@ -154,6 +169,11 @@ export interface ServedMachine<Command, Result, Query, Answer> {
    * machine with {@link running}.
    */
   refusalOf?(command: Command): Result | null;
+  /**
+   * Returns why this node cannot run commands on its committed state, or null. Applies only to a machine with
+   * {@link running}.
+   */
+  unavailableReason?(clusterVersion: number): string | null;
   /**
    * Returns a command that must run before all other commands, or null. Applies only to a machine with {@link running}.
    */

@@ -26,7 +26,9 @@
  */
 import { crc32, mixWord } from "../encoding/checksums.ts";
 import { digestOf } from "../node/value_digest.ts";
-import { type ObjectCommand, ObjectMachine, type ReplicatedCommand } from "../replicate/object_machine.ts";
+import { ObjectMachine } from "../replicate/object_machine.ts";
+import type { ObjectCommand } from "../replicate/object_protocol.ts";
+import type { ReplicatedCommand } from "../replicate/program.ts";
 import { type ReplicatedArgument, serveObject } from "../replicate/replicate.ts";
 import { decodePlain } from "../replicate/state.ts";
 import { StateError } from "../replicate/copy.ts";
@@ -151,6 +153,7 @@ export function replicatedNodes<State extends object, Commands extends Record<st
   { machine: { state, commands }, command, invariant = () => true }: MachineTest<State, Commands>,
 ): StartNode {
   return async (options, onApplied) => {
+    const { platform = realPlatform } = options;
     const machine = new ObjectMachine(state(), commands);
     observe(
       machine,
@@ -158,18 +161,18 @@ export function replicatedNodes<State extends object, Commands extends Record<st
         onApplied({ number, digest, text: () => textOf(applied), invariantHolds: () => machine.state.read(invariant) }),
     );
     const running = machine.running.bind(machine);
-    const { platform = realPlatform } = options;
     machine.running = (isChecked) => {
       const copy = running(isChecked);
-      return {
-        ...copy,
-        run(command, context, changes) {
-          const result = withPlatform(platform, () => copy.run(command, context, changes));
-          const invariantHolds = (): boolean => copy.state.read(invariant);
-          onApplied({ number: null, digest: 0, text: () => textOf(command), invariantHolds });
-          return result;
-        },
+      const [run, prepare] = [copy.run.bind(copy), copy.prepare.bind(copy)];
+      const check = (text: () => string): void =>
+        onApplied({ number: null, digest: 0, text, invariantHolds: () => copy.state.read(invariant) });
+      copy.run = (command, context, changes) => {
+        const result = withPlatform(platform, () => run(command, context, changes));
+        check(() => textOf(command));
+        return result;
       };
+      copy.prepare = (context, changes) => withPlatform(platform, () => prepare(context, changes));
+      return copy;
     };
     const node = await serveObject(machine, options);
     return {
@@ -261,6 +264,7 @@ function hex(bytes: Uint8Array): string {
 function textOf(command: ObjectCommand | null): string {
   if (command === null) return "a batch of changes";
   if (command.kind === "initialize") return "the initial state";
+  if (command.kind !== "call") return "a timer";
   const argument = decodePlain(command.argument);
   return `${command.name}(${
     argument === undefined

@@ -107,6 +107,7 @@ const statusColumns: readonly (readonly [
   ["address", true, ({ address }) => address],
   ["node", true, ({ id }) => id],
   ["version", false, renderVersion],
+  ["program", true, renderProgram],
   ["role", true, renderRole],
   [">term", true, ({ term }) => String(term)],
   ["leader", true, ({ leader }) => leader ?? "none"],
@@ -133,7 +134,8 @@ const statusColumns: readonly (readonly [
 export function renderStatus(reports: readonly ServerReport[], colors: Palette, columns = Infinity): string {
   const up = reports.filter((report) => report.kind === "up");
   const table = (isNarrow: boolean): string => {
-    const shown = statusColumns.filter((column) => column[1] || !isNarrow);
+    const shown = statusColumns.filter((column) => column[1] || !isNarrow)
+      .filter(([header]) => header !== "program" || up.some(({ program }) => program !== undefined));
     return renderTable(
       shown.map(([header]) => header),
       up.map((one) => shown.map(([, , cell]) => cell(one, colors))),
@@ -189,6 +191,13 @@ function renderVersion({ version, clusterVersion }: ReachableServer): string {
   return clusterVersion < version ? `${version}, uses ${clusterVersion}` : String(version);
 }
 
+/** Formats the version of a `replicate()` program, followed by the version of the state if that differs. */
+function renderProgram({ program }: ReachableServer): string {
+  if (program === undefined) return "";
+  const { version, stateVersion } = program;
+  return version === stateVersion ? String(version) : `${version}, state ${stateVersion}`;
+}
+
 function renderRole(report: ReachableServer, colors: Palette): string {
   // A failed node still reports its last role.
   if (report.state !== "running") return colors.bad(report.state);
@@ -230,11 +239,21 @@ function clustersOf(up: readonly ReachableServer[]): string[] {
 
 /** Returns warnings about conditions that may lead to an outage. */
 function warningsOf(report: ServerReport): string[] {
-  return report.kind === "up" ? report.concerns.map((concern) => `${report.id}: ${concern}.`) : [];
+  if (report.kind !== "up") return [];
+  const { id, role, concerns, program } = report;
+  const warnings = [...concerns];
+  if (program?.problem && role !== "leader") warnings.push(`it cannot lead: ${renderForTerminal(program.problem)}`);
+  if (program?.retrying && role === "leader") {
+    warnings.push(`${program.retrying} of ${program.scheduled} timers and effects wait for a retry; see its log`);
+  }
+  return warnings.map((warning) => `${id}: ${warning}.`);
 }
 
-function problemsOf({ id, state, waiting, isDiskFull }: ReachableServer): string[] {
+function problemsOf({ id, state, role, waiting, isDiskFull, program }: ReachableServer): string[] {
   const problems = waiting === "" ? [] : [waiting];
+  if (program?.problem && role === "leader") {
+    problems.push(`${id} leads, but runs no commands: ${renderForTerminal(program.problem)}.`);
+  }
   if (isDiskFull) problems.push(`${id} has a full disk: it accepts no writes until space is freed.`);
   if (state === "diverged") {
     problems.push(

@@ -23,7 +23,7 @@ export interface ServerKind<S extends Server, Options, Client, ClientOptions> {
  * Overrides for the options of a server. `version` makes the server behave like the release that has that cluster
  * version.
  */
-export type StartOptions<Options> = Partial<Options> & Partial<NodeOptions> & { readonly version?: number };
+export type StartOptions<Options> = Partial<Options> & Partial<NodeOptions> & { readonly version?: number | undefined };
 
 /** Options for all servers of a cluster, and the number of initial members (3 by default). */
 export type ClusterOptions<Options> = StartOptions<Options> & { readonly size?: number };

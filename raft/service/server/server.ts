@@ -56,6 +56,8 @@ type AnySessions<Command, Result, Query, Answer> =
   | Sessions<Command, Result, Query, Answer, SpeculativeEntry<Result>>
   | SpeculativeSessions<Command, Result, Query, Answer>;
 
+const noEntry = new Uint8Array();
+
 /** A running node of a service. */
 export class Service<Command, Result, Query, Answer> implements AsyncDisposable {
   /** The node's name. */
@@ -279,6 +281,33 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
   propose(command: Command, onEnded: () => void): void {
     const plain = { kind: "plain", commands: [command] } as const;
     this.#node.replica.submitDecoded(plain, this.#sessions.commandCodec.encode(plain), onEnded);
+  }
+
+  /**
+   * Runs a command that does not come from a client on the leader's speculative state. Resolves to its result once that
+   * is committed, or to null if the command was refused or its outcome is unknown. The command is never encoded, so the
+   * cluster's version must allow speculative execution.
+   *
+   * @internal
+   */
+  executeOwn(command: Command): Promise<Result | null> {
+    return new Promise((resolve) => {
+      if (this.#executor === null) return resolve(null);
+      this.#executor.submitDecoded({ kind: "plain", commands: [command] }, noEntry, (outcome) => {
+        resolve(
+          outcome.kind === "done" && outcome.result.kind === "results" ? outcome.result.results[0] ?? null : null,
+        );
+      });
+    });
+  }
+
+  /**
+   * Why the last attempt to raise the cluster version failed.
+   *
+   * @internal
+   */
+  get versionProblem(): string {
+    return this.#node.opened.members.versionProblem;
   }
 
   /** See `ReplicatedStateMachine.raiseVersion`. */

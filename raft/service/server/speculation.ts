@@ -28,6 +28,7 @@ import {
 } from "./changes_entry.ts";
 import type { Running } from "../served_machine.ts";
 import type { SessionCommand, SessionResult } from "../protocol.ts";
+import type { Refusal } from "../replies.ts";
 import type { SpeculativeSessions } from "./speculative_sessions.ts";
 
 const thresholds = defineThresholds("leaderRuns", {
@@ -63,7 +64,7 @@ const versionCheckMs = 5_000;
 const firstCheckTimeoutMs = 200;
 
 type ClientCommand<Command> = Extract<SessionCommand<Command>, { readonly kind: "batch" | "plain" }>;
-type Outcome<Result> = SubmitOutcome<SessionResult<Result>>;
+type Outcome<Result> = SubmitOutcome<SessionResult<Result> | Refusal>;
 
 /** Commands of one client that are waiting to run, or are waiting for their entry to be committed. */
 interface Request<Command, Result> {
@@ -155,6 +156,15 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
   ): void {
     if (command.kind !== "batch" && command.kind !== "plain") {
       return this.#options.replica.submitDecoded(command, entry, callback);
+    }
+    const { replica, sessions } = this.#options;
+    const { clusterVersion, leader } = replica.node;
+    const since = sessions.commandCodec.sinceOf(command);
+    if (since > clusterVersion) {
+      return void replica.raiseVersion(since).then((reason) => {
+        if (reason === null) this.submitDecoded(command, entry, callback);
+        else callback({ kind: "notDone", reason, leader });
+      });
     }
     const { session, firstSerial, lowestSerial } = command.kind === "batch" ? command : withoutSession;
     const position = { session, firstSerial, lowestSerial, endSerial: firstSerial + command.commands.length };
@@ -275,7 +285,7 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
     const batches: ExecutedBatch<Result>[] = [];
     const later: Request<Command, Result>[] = [];
     const size = { commands: 0, bytes: 0, changes: this.#changes };
-    this.#changes.reset();
+    if (!this.#prepare(speculative)) return;
     let isFull = false;
     for (const request of this.#waiting) {
       const { position, command: { commands }, callback } = request;
@@ -301,8 +311,23 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
       }
     }
     this.#waiting = later;
+    if (taken.length > 0) speculative.state.finish?.(size.changes);
     if (taken.length > 0) this.#propose(speculative, taken, batches, size.changes.finishIn(this.#pool));
     if (isFull) clock.after(0, () => this.#schedule());
+  }
+
+  /** Starts an entry. Returns false if no command may run now, because of the machine or because the entry is taken. */
+  #prepare(speculative: SpeculativeState<Command, Result>): boolean {
+    const context = { clusterTimeMs: speculative.timeMs, clusterVersion: this.#options.replica.node.clusterVersion };
+    this.#changes.reset();
+    const problem = speculative.state.prepare?.(context, this.#changes) ?? null;
+    if (problem !== null) this.#refuseAll(unavailable(problem));
+    else if (this.#changes.length === 0) return true;
+    else {
+      this.#propose(speculative, [], [], this.#changes.finishIn(this.#pool));
+      this.#options.clock.after(0, () => this.#schedule());
+    }
+    return false;
   }
 
   /**
@@ -320,10 +345,12 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
       if (at > 0 && size.bytes + size.changes.length > thresholds.maxBytes) break;
       const isDone = command === null || this.#isAbandoned(position, at) ||
         hasRun(known, position.session, position.firstSerial + at);
+      const buffered = speculative.state.bufferedBytes ?? 0;
       const result = isDone
         ? null
         : speculative.state.run(command, { clusterTimeMs: speculative.timeMs }, size.changes);
       if (result !== null) size.bytes += inner.protocol.result.bytesOf?.(result) ?? 0;
+      size.bytes += (speculative.state.bufferedBytes ?? 0) - buffered;
       results.push(result);
     }
     return results;
@@ -353,6 +380,8 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
       const results = outcome.kind === "done" && outcome.result.kind === "changes" ? outcome.result.results : undefined;
       // Later entries that were computed on this copy will be void, too.
       if (!results && this.#speculative === speculative) this.#speculative = null;
+      // An entry without requests prepares the copy. If the log refuses it, preparing again at once would loop.
+      if (taken.length === 0 && outcome.kind === "notDone") this.#refuseAll(outcome);
       for (const [at, request] of taken.entries()) {
         if (results) request.callback(outcomeOf(results[at] ?? []));
         else if (results === undefined) request.callback(outcome);
@@ -392,7 +421,7 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
     if (requests?.delete(request) === true && requests.size === 0) this.#inFlight.delete(session);
   }
 
-  #refuseAll(outcome: Extract<Outcome<Result>, { readonly kind: "notDone" }>): void {
+  #refuseAll(outcome: Outcome<Result>): void {
     for (const { callback } of [...this.#retries.splice(0), ...this.#waiting.splice(0)]) callback(outcome);
   }
 
@@ -414,7 +443,9 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
    * back to the older release.
    */
   #handleOldCluster(): void {
-    const { replica, clock } = this.#options;
+    const { replica, clock, sessions } = this.#options;
+    const problem = sessions.inner.unavailableReason?.(replica.node.clusterVersion) ?? null;
+    if (problem !== null) return this.#refuseAll(unavailable(problem));
     const answered = (isOld: boolean): void => {
       this.#isOldCluster = isOld;
       this.#schedule();
@@ -481,7 +512,13 @@ function split<Command, Result>(
 }
 
 function isRefusal(outcome: Outcome<unknown>): boolean {
-  return outcome.kind === "notDone" || (outcome.kind === "done" && outcome.result.kind === "expired");
+  return outcome.kind === "notDone" ||
+    (outcome.kind === "done" && (outcome.result.kind === "expired" || outcome.result.kind === "unavailable"));
+}
+
+/** Returns a refusal that no session keeps, and after which the client tries again. */
+function unavailable(message: string): Outcome<never> {
+  return { kind: "done", result: { kind: "unavailable", message } };
 }
 
 function outcomeOf<Result>(results: readonly (Result | null)[]): Outcome<Result> {

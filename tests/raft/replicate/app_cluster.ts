@@ -4,15 +4,25 @@
  * @module
  */
 import { connect, type Connected, type ConnectOptions } from "../../../raft/replicate/connect.ts";
-import { replicate, type Replicated, type ReplicateOptions } from "../../../raft/replicate/replicate.ts";
+import {
+  type ProgramOptions,
+  replicate,
+  type Replicated,
+  type ReplicateOptions,
+} from "../../../raft/replicate/replicate.ts";
 import type { Simulation } from "../../../raft/testing/mod.ts";
 import { type ClusterOptions, SimulatedCluster } from "../../support/simulated_cluster.ts";
 import type { ServiceOptions } from "../../../raft/service/server/server.ts";
 
+/** In the options of a simulated server, `version` selects the release. The program's own version goes in `program`. */
+type AppOptions<State extends object, Commands> = ReplicateOptions<State, Commands> & {
+  readonly program?: Partial<ReplicateOptions<State, Commands>>;
+};
+
 /** Every node runs the program in `options` unless a test overrides `commands` when it starts the node. */
 export class AppCluster<State extends object, Commands> extends SimulatedCluster<
   Replicated<State, Commands>,
-  ReplicateOptions<State, Commands>,
+  AppOptions<State, Commands>,
   Connected<Replicated<State, Commands>>,
   ConnectOptions
 > {
@@ -20,11 +30,15 @@ export class AppCluster<State extends object, Commands> extends SimulatedCluster
     simulation: Simulation,
     options:
       & { readonly state: () => State; readonly commands: Commands }
-      & ClusterOptions<ServiceOptions & { readonly upgradeAfterMs: number }>,
+      & ClusterOptions<ServiceOptions & { readonly upgradeAfterMs: number }>
+      & ProgramOptions<State>,
   ) {
     super(simulation, {
-      start: (options) => replicate(options as never) as Promise<Replicated<State, Commands>>,
+      start: (options) =>
+        replicate({ ...options, version: undefined, ...options.program } as never) as Promise<
+          Replicated<State, Commands>
+        >,
       connect: (addresses, options) => connect(addresses, options),
-    }, options as ClusterOptions<ReplicateOptions<State, Commands>>);
+    }, options as ClusterOptions<AppOptions<State, Commands>>);
   }
 }

@@ -142,3 +142,14 @@ Deno.test("cut and wrap count terminal columns", () => {
   assertEquals(cut("😀".repeat(1_000_000), 4), "😀…");
   assertEquals(wrap("一二 三 四", 7), ["一二 三", "四"]);
 });
+
+Deno.test("status: a replicate() program has a column, and its problems are listed", () => {
+  const program = { version: 2, stateVersion: 2, scheduled: 5, retrying: 1, problem: "" };
+  const outdated = { ...program, version: 1, problem: "it is old\x1b" };
+  assertEquals(renderStatus([someLeader], plain).includes("program"), false);
+  const text = renderStatus([{ ...someLeader, program }, { ...follower, program: outdated }], plain);
+  for (const part of ["program", "1, state 2", "n3: it cannot lead: it is old\\x1b.", "1 of 5 timers and effects"]) {
+    assertStringIncludes(text, part);
+  }
+  assertStringIncludes(renderStatus([{ ...someLeader, program: outdated }], plain), "leads, but runs no commands");
+});

@@ -10,6 +10,7 @@ const runs = "raft/service/server/speculation.ts";
 const entry = "raft/service/server/changes_entry.ts";
 const sessions = "raft/service/server/speculative_sessions.ts";
 const machine = "raft/replicate/object_machine.ts";
+const protocol = "raft/replicate/object_protocol.ts";
 
 /** Each mutant breaks a different rule. */
 export const replicateMutants: readonly Mutant[] = [
@@ -190,7 +191,7 @@ export const replicateMutants: readonly Mutant[] = [
   {
     name: "replicate-error-messages-have-no-size",
     origin: "error messages count towards the size of an entry",
-    file: machine,
+    file: protocol,
     find: '3 * (result.message.length + String(result.code ?? "").length)',
     replace: "0",
     focus: "replicate",
@@ -199,7 +200,7 @@ export const replicateMutants: readonly Mutant[] = [
   {
     name: "replicate-error-message-cut-anywhere",
     origin: "an error message is truncated at a code point boundary and made well-formed",
-    file: machine,
+    file: protocol,
     find: "return truncatedMessageOf(error, maxMessageLength)",
     replace:
       "try { return String(error instanceof Error ? error.message : error).slice(0, maxMessageLength); } catch {}\n" +

@@ -1,0 +1,189 @@
+/**
+ * The commands and results of `replicate()`, and their encoding.
+ *
+ * ```text
+ * command = [0, state]                  sets the initial state, unless there is one
+ *         | [1, name, argument]
+ *         | [2, argument, name, key]    a call that requires cluster version 7; `key` is its idempotency key, or ""
+ *         | [3]                         makes the leader prepare the state for its program; requires version 7
+ * result  = [0, value]
+ *         | [1, message, code?]         the command threw
+ *         | [2, message, code?]         the command was invalid
+ * ```
+ *
+ * Earlier releases take any kind but 0 for a call and ignore further fields. Kinds 2 and 3 have no name where those
+ * releases expect one, so they reject these commands instead of dropping the key.
+ *
+ * @module
+ */
+import type { CborWriter } from "../encoding/cbor_writer.ts";
+import { ShapeError } from "../encoding/fields.ts";
+import { truncate, truncatedMessageOf } from "../encoding/truncate.ts";
+import type { Protocol } from "../service/served_machine.ts";
+import { encodePlain } from "./codec.ts";
+import { StateError } from "./copy.ts";
+import { type FeedAnswer, feedAnswers, feedQueries, type FeedQuery } from "./feed_protocol.ts";
+import { systemVersion } from "./system_area.ts";
+
+/** A call of one of the program's commands. */
+export interface ObjectCall {
+  readonly kind: "call";
+  readonly name: string;
+  readonly argument: Uint8Array;
+  /** The idempotency key, or "" for none. If this property is present, the call requires cluster version 7. */
+  readonly key?: string;
+}
+
+/** A command to the machine. */
+export type ObjectCommand =
+  | { readonly kind: "initialize"; readonly state: Uint8Array }
+  | ObjectCall
+  | { readonly kind: "prepare" }
+  // Only the leader's scheduler issues the remaining kinds. They have no encoding, so no client can send them.
+  /** Runs the first scheduled command, if it is due. */
+  | { readonly kind: "fire" }
+  /** Records the outcome of an effect's attempt. */
+  | { readonly kind: "settle"; readonly slot: string; readonly hasSucceeded: boolean }
+  /** Removes some expired idempotency keys. */
+  | { readonly kind: "forget" };
+
+/** The result of an {@link ObjectCommand}. */
+export type ObjectResult =
+  | { readonly kind: "done"; readonly value: Uint8Array }
+  | {
+    readonly kind: "threw" | "wrong";
+    readonly message: string;
+    /** The error's `code`, if it is a string or a number. */
+    readonly code?: string | number;
+  };
+
+/** Maximum size of the initial state, in bytes. The initial state must fit into one log entry. */
+const maxInitialBytes = 1024 * 1024;
+
+/** Returns why an initial state is rejected, or null if it is accepted. */
+export function initialProblem(state: Uint8Array): string | null {
+  return state.length <= maxInitialBytes ? null : tooLarge(state.length);
+}
+
+function tooLarge(bytes: number): string {
+  return `The initial state has ${bytes} bytes: ${maxInitialBytes} is the limit. Start with less, and add the rest with ` +
+    "commands";
+}
+
+/**
+ * Maximum size of a result, in bytes. The next two constants limit the length of an error message and of an error code,
+ * in characters.
+ */
+export const maxResultBytes = 1024 * 1024;
+const maxMessageLength = 2000;
+const maxCodeLength = 200;
+
+/** The encoding of `undefined`. */
+export const encodedUndefined: Uint8Array = encodePlain(undefined, "encodedUndefined") as Uint8Array;
+
+/**
+ * The result of a command that has used the schedule before cluster version 7, and was undone. The caller repeats the
+ * call in the form that makes the leader raise the version.
+ */
+export const needsUpgrade = {
+  kind: "wrong",
+  message: `The command uses context.after or context.cancel, which require cluster version ${systemVersion}`,
+  code: "clusterVersion",
+} as const satisfies ObjectResult;
+
+/** Maximum length of an idempotency key or of a timer's key, in characters. */
+const maxKeyLength = 256;
+
+/** Returns why a value is no idempotency key or key of a timer, or null if it is one. */
+export function keyProblem(key: unknown): string | null {
+  if (typeof key === "string" && key.length > 0 && key.length <= maxKeyLength && key.isWellFormed()) return null;
+  const found = typeof key === "string" ? `has ${key.length} characters` : `is of type ${typeof key}`;
+  return `it ${found}; give a well-formed string of 1 to ${maxKeyLength} characters`;
+}
+
+/** Returns the result of a command that has thrown `error`. */
+export function failureOf(error: unknown): ObjectResult {
+  const code = codeOf(error);
+  const kind = error instanceof StateError ? "wrong" : "threw";
+  return { kind, message: messageOf(error), ...code !== undefined && { code } };
+}
+
+/** Encodes the value that a command has returned. Throws a {@link StateError} if it is invalid or too large. */
+export function encodeResult(returned: unknown): Uint8Array {
+  const result = encodePlain(returned, "result") as Uint8Array;
+  if (result.length <= maxResultBytes) return result;
+  throw new StateError(`The result has ${result.length} bytes: ${maxResultBytes} is the limit`);
+}
+
+/** The encoding of commands and results. */
+export const objectProtocol: Protocol<ObjectCommand, ObjectResult, FeedQuery, FeedAnswer> = {
+  command: {
+    write(to, command) {
+      if (command.kind === "initialize") write(to, 0, command.state);
+      else if (command.kind === "prepare") write(to, 3);
+      else if (command.kind !== "call") throw new ShapeError(`a command of kind ${command.kind} cannot be sent`);
+      else if (command.key === undefined) write(to, 1, command.name, command.argument);
+      else write(to, 2, command.argument, command.name, command.key);
+    },
+    read(from) {
+      const fields = from.array();
+      const kind = from.unsigned();
+      if (kind === 0) return { kind: "initialize", state: from.bytes() };
+      if (kind === 3 && fields === 1) return { kind: "prepare" };
+      if (kind !== 2 || fields !== 4) return { kind: "call", name: from.text(), argument: from.bytes() };
+      const [argument, name, key] = [from.bytes(), from.text(), from.text()];
+      const problem = key === "" ? null : keyProblem(key);
+      if (problem !== null) throw new ShapeError(`the idempotency key is invalid: ${problem}`);
+      return { kind: "call", name, argument, key };
+    },
+  },
+  result: {
+    write(to, result) {
+      if (result.kind === "done") return write(to, 0, result.value);
+      const { message, code } = result;
+      write(to, result.kind === "threw" ? 1 : 2, message, ...code === undefined ? [] : [code]);
+    },
+    read(from) {
+      const fields = from.array();
+      const kind = from.unsigned();
+      if (kind === 0) return { kind: "done", value: from.bytes() };
+      const refusal = { kind: kind === 1 ? "threw" : "wrong", message: from.text() } as const;
+      if (fields < 3) return refusal;
+      return { ...refusal, code: from.isAtText() ? from.text() : from.float() };
+    },
+    // A UTF-16 code unit takes at most three bytes.
+    bytesOf: (result) =>
+      result.kind === "done" ? result.value.length : 3 * (result.message.length + String(result.code ?? "").length),
+  },
+  sinceOf: (command) =>
+    command.kind === "initialize" || (command.kind === "call" && command.key === undefined) ? 0 : systemVersion,
+  keptBytesOf: (result) => result.kind === "done" ? result.value.length : 0,
+  query: feedQueries,
+  answer: feedAnswers,
+};
+
+function write(to: CborWriter, kind: number, ...fields: readonly (string | number | Uint8Array)[]): void {
+  to.array(1 + fields.length);
+  to.integer(kind);
+  for (const field of fields) {
+    if (typeof field === "string") to.text(field);
+    else if (typeof field === "number") to.float(field);
+    else to.bytes(field);
+  }
+}
+
+/** Returns an error's message. A command may throw any value, and converting it to a string must not stop the node. */
+export function messageOf(error: unknown): string {
+  return truncatedMessageOf(error, maxMessageLength) ?? "The command threw a value that cannot be converted to text";
+}
+
+/** Returns an error's `code`, which programs use to distinguish errors. */
+function codeOf(error: unknown): string | number | undefined {
+  try {
+    const code = typeof error === "object" && error !== null ? Reflect.get(error, "code") : undefined;
+    if (typeof code === "string") return truncate(code, maxCodeLength);
+    return typeof code === "number" && Number.isFinite(code) ? code : undefined;
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,251 @@
+/**
+ * A program: its commands, effects, recurring work and version, and how a stored state is brought up to date with it.
+ *
+ * - The stored state has a version, 0 if it was never set. A leader with a higher version runs `migrate` before any of
+ *   its commands. The changes and the new version are one log entry, so a migration takes effect once, or not at all.
+ * - No change by an older program applies after that entry, because each entry names its predecessor
+ *   (`changes_entry.ts`), and a leader prepares each copy of the state before it runs a command on it.
+ * - A leader whose program is older than the state, or whose migration fails, runs no command, timer or effect. It
+ *   refuses calls so that they are retried, and transfers leadership to a member that can serve (`scheduler.ts`).
+ * - A top-level field of `state()` that the stored state lacks is filled in before any command runs, unless it is
+ *   recorded as deleted. The entry that deletes a field records it.
+ * - Deletions before cluster version 7 have no record. A field that a program without a version finds missing at that
+ *   time therefore counts as deleted, and a warning names it.
+ *
+ * @module
+ */
+import { describeNumber } from "../encoding/fields.ts";
+import type { Tell } from "../monitoring/events.ts";
+import { StateError } from "./copy.ts";
+import type { PlainState } from "./state.ts";
+import { type SystemArea, systemVersion, tables } from "./system_area.ts";
+
+/** The context that a command receives as its third parameter, after the state and the argument. */
+export interface ReplicatedContext {
+  /** The cluster's time in milliseconds since the Unix epoch. Unlike `Date.now()`, it never goes back. */
+  readonly clusterTimeMs: number;
+  /** Returns a number like `Math.random()`. Do not use it for secrets. */
+  random(): number;
+  /**
+   * Schedules the command or effect `name` to run with `argument` in `delayMs` milliseconds of cluster time. The
+   * schedule commits with this command's changes. It replaces what is pending under the same `key`.
+   */
+  after(delayMs: number, name: string, argument?: unknown, options?: { readonly key?: string | undefined }): void;
+  /** Cancels what {@link after} has scheduled under `key`, if anything. */
+  cancel(key: string): void;
+}
+
+/**
+ * Changes the state, or throws and leaves it unchanged. (Declared as a method, so that commands can narrow the type of
+ * their argument.)
+ */
+export type ReplicatedCommand<State> = {
+  command(state: State, argument: unknown, context: ReplicatedContext): CommandResult;
+}["command"];
+
+/**
+ * The return type of a command. It cannot be a promise, because commands are synchronous. Do any asynchronous work
+ * before you call the command, or in an effect.
+ */
+export type CommandResult = string | number | bigint | boolean | null | undefined | void | NotAPromise;
+
+/** An object without the method `then`. */
+export type NotAPromise = object & { readonly then?: never };
+
+/** The context that an effect receives after its argument. */
+export interface EffectContext {
+  /** The same in every attempt, on every node. Pass it to the receiver as an idempotency key. */
+  readonly id: string;
+  /** 1 plus the number of failed attempts. */
+  readonly attempt: number;
+  /** Aborted when the attempt times out, or when this node is no longer the leader. */
+  readonly signal: AbortSignal;
+}
+
+/**
+ * Asynchronous work, such as sending mail. It is retried until it returns without throwing. (Declared as a method, so
+ * that effects can narrow the type of their argument.)
+ */
+export type ReplicatedEffect = { effect(argument: unknown, context: EffectContext): unknown }["effect"];
+
+/** The optional parts of a program, besides its state and its commands. */
+export interface ProgramOptions<State> {
+  /**
+   * The version of the program, an integer; 0 by default. Increase it when the shape of the state changes. Once a
+   * leader has migrated the state, programs with a lower version no longer run commands.
+   */
+  readonly version?: number | undefined;
+  /**
+   * Changes a state that was stored by version `from`, like a command. It takes effect once, before any command of this
+   * version. New top-level fields are already filled in. It does not run for a new cluster.
+   */
+  migrate?(state: State & Record<string, unknown>, from: number, context: ReplicatedContext): void;
+  /** Effects by name, for `context.after` and {@link every}. Each starts on the leader, after the commit. */
+  readonly effects?: Readonly<Record<string, ReplicatedEffect>> | undefined;
+  /** Time after which an attempt of an effect is aborted and counts as failed, in milliseconds; 60,000 by default. */
+  readonly effectTimeoutMs?: number | undefined;
+  /** Commands and effects that run periodically and without an argument, each with its period in milliseconds. */
+  readonly every?: Readonly<Record<string, number>> | undefined;
+  /** Limits on the results that are kept for calls with an `idempotencyKey`. */
+  readonly idempotency?: {
+    /** How long a result is kept, in milliseconds; 24 hours by default. */
+    readonly retentionMs?: number | undefined;
+    /** Memory for the results, in bytes; 256 MiB by default. When it is used up, calls with new keys are rejected. */
+    readonly maxBytes?: number | undefined;
+  } | undefined;
+}
+
+/** Maximum delay, period and retention, in milliseconds: 1,000 years, so that every due time fits into its key. */
+export const maxDelayMs: number = 1000 * 365 * 24 * 3600 * 1000;
+
+/** The counter of the system area that holds the version of the state. */
+export const versionCounter = "version";
+
+/** A state and its system area: either the committed pair, or the leader's speculative copy. */
+export interface Stored<State extends object> {
+  readonly state: PlainState<State>;
+  readonly system: SystemArea;
+}
+
+/** The validated program of this node. */
+export class Program<State extends object> {
+  /** The result of `state()`. It never changes. */
+  readonly initial: PlainState<State>;
+  readonly commands: Readonly<Record<string, ReplicatedCommand<State>>>;
+  readonly effects: Readonly<Record<string, ReplicatedEffect>>;
+  readonly every: ReadonlyMap<string, number>;
+  readonly version: number;
+  readonly effectTimeoutMs: number;
+  readonly retentionMs: number;
+  readonly maxResultsBytes: number;
+  /** Reports events. */
+  emit: Tell = () => {};
+  /** Why this node's last attempt to prepare the state failed; null if it did not. */
+  failure: string | null = null;
+  readonly #migrate: ProgramOptions<State>["migrate"];
+  readonly #fields: readonly string[];
+  /** Fields that were missing before cluster version 7, so that a command may have deleted them. */
+  readonly #presumedDeleted = new Set<string>();
+
+  /** Throws a {@link StateError} if an option is invalid. */
+  constructor(
+    initial: PlainState<State>,
+    commands: Readonly<Record<string, ReplicatedCommand<State>>>,
+    { version = 0, migrate, effects = {}, effectTimeoutMs = 60_000, every = {}, idempotency }: ProgramOptions<State>,
+  ) {
+    const { retentionMs = 24 * 3600 * 1000, maxBytes = 256 * 1024 * 1024 } = idempotency ?? {};
+    if (!Number.isSafeInteger(version) || version < 0) {
+      throw invalid(`version is ${describeNumber(version)}; give an integer of 0 or more`);
+    }
+    if (migrate !== undefined && (typeof migrate !== "function" || version === 0)) {
+      throw invalid("`migrate` must be a function, and needs a `version` of 1 or more");
+    }
+    for (const [option, value] of Object.entries({ effects, every })) {
+      if (typeof value !== "object" || value === null) throw invalid(`\`${option}\` must be an object`);
+    }
+    for (const [name, effect] of Object.entries(effects)) {
+      if (typeof effect !== "function") throw invalid(`the effect ${name} must be a function`);
+      if (Object.hasOwn(commands, name)) throw invalid(`${name} is both a command and an effect; rename one of them`);
+    }
+    this.initial = initial;
+    this.commands = commands;
+    this.effects = effects;
+    this.version = version;
+    this.#migrate = migrate;
+    this.#fields = initial.fields();
+    this.effectTimeoutMs = positive("effectTimeoutMs", effectTimeoutMs);
+    this.retentionMs = positive("idempotency.retentionMs", retentionMs);
+    this.maxResultsBytes = positive("idempotency.maxBytes", maxBytes);
+    this.every = new Map(Object.entries(every).map(([name, periodMs]) => [name, positive(`every.${name}`, periodMs)]));
+    for (const name of this.every.keys()) {
+      if (!this.has(name)) throw invalid(`\`every\` names ${name}, which is neither a command nor an effect`);
+    }
+  }
+
+  /** Whether the program needs the system area even if no call uses it. */
+  get needsSystemArea(): boolean {
+    return this.version > 0 || this.every.size > 0;
+  }
+
+  command(name: string): ReplicatedCommand<State> | undefined {
+    return Object.hasOwn(this.commands, name) ? this.commands[name] : undefined;
+  }
+
+  effect(name: string): ReplicatedEffect | undefined {
+    return Object.hasOwn(this.effects, name) ? this.effects[name] : undefined;
+  }
+
+  /** Whether `name` is a command or an effect. */
+  has(name: string): boolean {
+    return this.command(name) !== undefined || this.effect(name) !== undefined;
+  }
+
+  /** Returns the message for a command that this program lacks. */
+  lacks(who: string, name: string): string {
+    return `${who} has no command ${JSON.stringify(name)}; it has ${Object.keys(this.commands).join(", ") || "none"}`;
+  }
+
+  /** Returns why the versions do not let this program run commands, or null. */
+  versionProblem(system: SystemArea, clusterVersion: number): string | null {
+    const stored = system.number(versionCounter);
+    if (stored > this.version) {
+      return `the state has version ${stored}, but this node runs version ${this.version} of the program; deploy ` +
+        `version ${stored} or later`;
+    }
+    return this.version > 0 && clusterVersion < systemVersion
+      ? `a program with a \`version\` requires cluster version ${systemVersion}; start all members with this release`
+      : null;
+  }
+
+  /** Returns the fields of `state()` that a state lacks, and that are not recorded as deleted. */
+  absentFields({ state, system }: Stored<State>): string[] {
+    return this.#fields.filter((field) => state.lacks(field) && system.get(deletionKey(field)) === undefined);
+  }
+
+  /** Returns the fields that must be filled in. */
+  newFields(stored: Stored<State>, clusterVersion: number): string[] {
+    const fields = this.absentFields(stored).filter((field) => !this.#presumedDeleted.has(field));
+    if (clusterVersion >= systemVersion || this.version > 0) return fields;
+    for (const field of fields) {
+      this.#presumedDeleted.add(field);
+      this.emit(
+        "fieldMissing",
+        `The stored state lacks the field ${
+          JSON.stringify(field)
+        } of state(). It is not filled in, because a command ` +
+          `may have deleted it before cluster version ${systemVersion}. If the field is new, assign it in migrate()`,
+      );
+    }
+    return [];
+  }
+
+  /** Records every absent field as deleted. The new fields must have been filled in. */
+  recordDeletions(stored: Stored<State>): void {
+    for (const field of this.absentFields(stored)) stored.system.write(deletionKey(field), "");
+  }
+
+  /** The body of the transaction that fills in `fields`, and migrates a state of version `from`. */
+  upgrade(state: State, fields: readonly string[], from: number, context: ReplicatedContext): unknown {
+    for (const field of fields) Reflect.set(state, field, this.initial.field(field));
+    if (from === this.version) return undefined;
+    const returned: unknown = this.#migrate?.(state as State & Record<string, unknown>, from, context);
+    const isNewState = typeof returned === "object" && returned !== null && returned !== state &&
+      this.#fields.length > 0 && this.#fields.every((field) => Object.hasOwn(returned, field));
+    if (isNewState) throw new StateError("migrate() has returned a new state: change the state that it was given");
+    return returned;
+  }
+}
+
+/** JSON makes any field name a well-formed string. */
+function deletionKey(field: string): string {
+  return tables.deletedFields + JSON.stringify(field);
+}
+
+function positive(option: string, value: unknown): number {
+  if (typeof value === "number" && value >= 1 && value <= maxDelayMs) return Math.ceil(value);
+  throw invalid(`${option} is ${describeNumber(value)}; give a number from 1 to ${maxDelayMs}`);
+}
+
+function invalid(problem: string): StateError {
+  return new StateError(`Cannot replicate: ${problem}`);
+}

@@ -1,0 +1,64 @@
+/**
+ * What a node's calls and reads wait for: the initial state, the latest changes, and an imminent migration.
+ *
+ * @module
+ */
+import { CallError } from "../service/client/call_error.ts";
+import type { ServiceCallOptions, ServiceReadOptions } from "../service/client/options.ts";
+import { StateError } from "./copy.ts";
+import type { ObjectMachine } from "./object_machine.ts";
+import { initialProblem } from "./object_protocol.ts";
+import { versionCounter } from "./program.ts";
+import type { ObjectService } from "./scheduler.ts";
+
+type Client = ReturnType<ObjectService["client"]>;
+
+/** See the module's description. */
+export class Readiness<State extends object> {
+  readonly #machine: ObjectMachine<State>;
+  readonly #service: ObjectService;
+  readonly #client: Client;
+  readonly #timeoutMs: number;
+  /** The last term whose leader was asked to migrate the state. */
+  #askedTerm = 0;
+  #initial: Uint8Array | null = null;
+
+  constructor(machine: ObjectMachine<State>, service: ObjectService, client: Client, timeoutMs: number) {
+    this.#machine = machine;
+    this.#service = service;
+    this.#client = client;
+    this.#timeoutMs = timeoutMs;
+  }
+
+  /**
+   * Sets the initial state. Concurrent callers each send their own command, and the first command wins. This way no
+   * caller depends on another caller's timeout.
+   */
+  async initialize(options?: ServiceCallOptions): Promise<void> {
+    const { isInitialized, program } = this.#machine;
+    if (isInitialized) return;
+    const state = this.#initial ??= program.initial.encode();
+    const problem = initialProblem(state);
+    if (problem !== null) throw new StateError(problem);
+    // A leader with an older program would store this program's state without its version, to be migrated later. So a
+    // program with a version leaves this to the leader.
+    if (program.version === 0) await this.#client.execute({ kind: "initialize", state }, options);
+  }
+
+  /** Resolves when the state can be read. If the leader is about to migrate the state, the read waits for that. */
+  async upToDate(options?: ServiceReadOptions): Promise<void> {
+    const [machine, service] = [this.#machine, this.#service];
+    const isStale = options?.consistency === "stale";
+    if (!isStale) await this.initialize(options);
+    await service.caughtUp({ timeoutMs: this.#timeoutMs, ...options });
+    const { currentTerm } = service.node.readableState;
+    if (isStale || this.#askedTerm === currentTerm) return;
+    if (machine.system.number(versionCounter) >= machine.program.version) return;
+    await this.#client.execute({ kind: "prepare" }, options).catch((error) => {
+      // The cluster cannot use version 7 yet, so no migration is imminent.
+      if (!(error instanceof CallError) || error.reason !== "invalid" || !machine.isInitialized) throw error;
+    });
+    await service.caughtUp({ timeoutMs: this.#timeoutMs, ...options });
+    this.#askedTerm = currentTerm;
+  }
+}

@@ -1,0 +1,286 @@
+/**
+ * The leader's speculative copy of a state, on which commands, timers and migrations run.
+ *
+ * Each of them runs in two layers. The program's function runs in a transaction, which buffers what it schedules and
+ * is undone if it throws. The bookkeeping in the system area happens outside that transaction and cannot fail.
+ *
+ * @module
+ */
+import { CborWriter } from "../encoding/cbor_writer.ts";
+import type { Random } from "../ports/clock.ts";
+import { defineThresholds } from "../ports/thresholds.ts";
+import type { CommandContext, EntryContext, Running } from "../service/served_machine.ts";
+import { writeCheck, writeInitial } from "./changes.ts";
+import { StateBrokenError, StateError } from "./copy.ts";
+import { fingerprintOf, forgetExpired, recall, refusalIfFull, remember } from "./idempotency.ts";
+import {
+  encodedUndefined,
+  encodeResult,
+  failureOf,
+  initialProblem,
+  maxResultBytes,
+  needsUpgrade,
+  type ObjectCall,
+  type ObjectCommand,
+  type ObjectResult,
+} from "./object_protocol.ts";
+import { type Program, type ReplicatedContext, type Stored, versionCounter } from "./program.ts";
+import { hasRecurring, Schedule } from "./schedule.ts";
+import { decodePlain, type PlainState } from "./state.ts";
+import { type SystemArea, systemVersion, tables } from "./system_area.ts";
+
+const thresholds = defineThresholds("idempotency", {
+  /** Maximum number of expired keys that one command removes. */
+  sweepKeys: { normal: 256, tiny: 1 },
+});
+
+const done: ObjectResult = { kind: "done", value: encodedUndefined };
+
+/** What happens to the value that a function returns: the number of times that it is written to the log. */
+const copies = { dropped: 0, returned: 1, remembered: 2 } as const;
+
+/** See {@link Running}. */
+export class SpeculativeObject<State extends object> implements Running<ObjectCommand, ObjectResult> {
+  readonly state: PlainState<State>;
+  readonly system: SystemArea;
+  readonly #program: Program<State>;
+  readonly #schedule: Schedule;
+  #isInitialized: boolean;
+  #isCheckDue: boolean;
+  /** The cluster version for which the copy was prepared, and the outcome of that. */
+  #clusterVersion = 0;
+  #problem: string | null = null;
+  /** The changes of a command must fit into a log entry, together with its result and with those of other commands. */
+  #remainingBytes = maxResultBytes;
+  readonly #recorder = { to: new CborWriter(), last: null as object | null, maxBytes: () => this.#remainingBytes };
+
+  /** Takes ownership of `copy`. See `ServedMachine.running` for `isChecked`. */
+  constructor(
+    copy: Stored<State>,
+    program: Program<State>,
+    random: Random,
+    isInitialized: boolean,
+    isChecked: boolean,
+  ) {
+    this.state = copy.state;
+    this.system = copy.system;
+    this.#program = program;
+    this.#schedule = new Schedule(copy.system, program, random);
+    this.#isInitialized = isInitialized;
+    this.#isCheckDue = isChecked && isInitialized;
+  }
+
+  /** See {@link Running.bufferedBytes}. */
+  get bufferedBytes(): number {
+    return this.system.bufferedBytes;
+  }
+
+  get #hasSystemArea(): boolean {
+    return this.#clusterVersion >= systemVersion;
+  }
+
+  /** See {@link Running.digest}. */
+  digest(): number {
+    return this.system.digestWith(this.state.digest());
+  }
+
+  /** Initializes or migrates the state, fills in new fields and declares recurring work; see {@link Running.prepare}. */
+  prepare({ clusterTimeMs, clusterVersion }: EntryContext, changes: CborWriter): string | null {
+    if (clusterVersion === this.#clusterVersion) return this.#problem;
+    this.#clusterVersion = clusterVersion;
+    const program = this.#program;
+    this.#problem = program.versionProblem(this.system, clusterVersion);
+    if (this.#problem !== null) return this.#problem;
+    this.#problem = program.failure = this.#isInitialized
+      ? this.#upgrade(clusterTimeMs, changes)
+      : this.#found(changes);
+    if (this.#problem !== null || !this.#hasSystemArea || !this.#isInitialized) return this.#problem;
+    if (this.system.number(versionCounter) < program.version) this.system.setNumber(versionCounter, program.version);
+    if (!hasRecurring(this.system, program)) this.#schedule.declareRecurring(clusterTimeMs);
+    this.finish(changes);
+    return null;
+  }
+
+  /** Sets the initial state if it must be stored together with a version or a schedule. Returns why that failed. */
+  #found(changes: CborWriter): string | null {
+    return this.#program.needsSystemArea && this.#hasSystemArea ? this.#initialize(null, changes) : null;
+  }
+
+  /** Fills in new fields and migrates, in one transaction. Returns why that failed. */
+  #upgrade(nowMs: number, changes: CborWriter): string | null {
+    const program = this.#program;
+    const from = this.system.number(versionCounter);
+    const fields = program.newFields(this, this.#clusterVersion);
+    if (fields.length === 0 && from === program.version) return null;
+    const steps = [
+      ...fields.length > 0 ? [`fill in ${fields.map((field) => JSON.stringify(field)).join(", ")}`] : [],
+      ...from < program.version ? [`migrate from version ${from} to ${program.version}`] : [],
+    ].join(" and ");
+    this.#recordIn(changes);
+    const upgrade = (state: State, context: ReplicatedContext): unknown =>
+      program.upgrade(state, fields, from, context);
+    const result = this.#transact(upgrade, nowMs, copies.dropped);
+    if (result.kind !== "done") return `cannot ${steps}: ${result.message}`;
+    program.emit("stateUpgrading", `The leader changes the stored state to ${steps}`);
+    return null;
+  }
+
+  /** See {@link Running.run}. */
+  run(
+    command: ObjectCommand,
+    { clusterTimeMs }: Pick<CommandContext, "clusterTimeMs">,
+    changes: CborWriter,
+  ): ObjectResult {
+    this.#recordIn(changes);
+    if (!this.#isInitialized) {
+      // Another node's initial state may lack fields of this program, which would then count as deleted.
+      const problem = this.#initialize(
+        command.kind === "initialize" && !this.#hasSystemArea ? command.state : null,
+        changes,
+      );
+      if (problem !== null) return { kind: "wrong", message: problem };
+    }
+    switch (command.kind) {
+      case "call":
+        return this.#call(command, clusterTimeMs);
+      case "fire":
+        return this.#fire(clusterTimeMs);
+      case "settle":
+        this.#settle(command.slot, command.hasSucceeded, clusterTimeMs);
+        return done;
+      case "forget":
+        forgetExpired(this.system, clusterTimeMs, thresholds.sweepKeys);
+        return done;
+      default:
+        return done;
+    }
+  }
+
+  /** See {@link Running.finish}. */
+  finish(changes: CborWriter): void {
+    if (!this.#hasSystemArea || !this.#isInitialized) return;
+    this.#program.recordDeletions(this);
+    this.system.flush(changes);
+  }
+
+  #recordIn(changes: CborWriter): void {
+    this.#recorder.to = changes;
+    if (changes.length === 0) this.#recorder.last = null;
+    if (this.#isCheckDue) writeCheck(changes, this.state.digest() >>> 0);
+    this.#isCheckDue = false;
+  }
+
+  /** Sets the initial state, by default to that of this program. Returns why that failed. */
+  #initialize(given: Uint8Array | null, changes: CborWriter): string | null {
+    const initial = given ?? this.state.encode();
+    const problem = initialProblem(initial);
+    if (problem !== null) return problem;
+    this.state.decode(initial);
+    writeInitial(changes, initial);
+    this.#recorder.last = null;
+    this.#isInitialized = true;
+    return null;
+  }
+
+  #call({ name, argument, key = "" }: ObjectCall, nowMs: number): ObjectResult {
+    if (key === "") return this.#execute(name, argument, nowMs, copies.returned);
+    if (!this.#hasSystemArea) return needsUpgrade;
+    const [program, fingerprint] = [this.#program, fingerprintOf(name, argument)];
+    const answer = recall(this.system, key, fingerprint) ?? refusalIfFull(this.system, program.maxResultsBytes);
+    if (answer !== null) return answer;
+    const result = this.#execute(name, argument, nowMs, copies.remembered);
+    // A later leader may have the command that this one lacks.
+    if (program.command(name) !== undefined) {
+      remember(this.system, key, fingerprint, result, nowMs + program.retentionMs);
+    }
+    return result;
+  }
+
+  /** Runs the first scheduled command, if it is due. The result only says whether it has failed. */
+  #fire(nowMs: number): ObjectResult {
+    const [program, schedule] = [this.#program, this.#schedule];
+    const [slot] = this.system.due(tables.timers, nowMs, 1);
+    const job = schedule.take(slot);
+    if (job === null || slot === undefined) return done;
+    const { name, argument } = job;
+    if (program.effect(name) !== undefined) {
+      schedule.putAsEffect(job, nowMs);
+      return done;
+    }
+    if (program.command(name) === undefined) {
+      schedule.retry(job, nowMs);
+      const message =
+        `The scheduled ${name} is postponed, because the leader's program lacks it. Deploy one that has it`;
+      return { kind: "wrong", message };
+    }
+    schedule.repeat(job, slot, nowMs);
+    const result = this.#execute(name, argument, nowMs, copies.dropped);
+    if (result.kind === "done") return done;
+    return { ...result, message: `The scheduled command ${name} failed and changed nothing: ${result.message}` };
+  }
+
+  /** Records the outcome of an effect's attempt, unless the effect was cancelled or replaced in the meantime. */
+  #settle(slot: string, hasSucceeded: boolean, nowMs: number): void {
+    const job = this.#schedule.take(slot);
+    if (job === null) return;
+    if (hasSucceeded) this.#schedule.repeat(job, slot, nowMs);
+    else this.#schedule.retry(job, nowMs);
+  }
+
+  /** Runs a command of the program, for a call or for a timer. */
+  #execute(name: string, argument: Uint8Array, nowMs: number, resultCopies: number): ObjectResult {
+    const program = this.#program;
+    const run = program.command(name);
+    if (run === undefined) {
+      const message = `${program.lacks("the program of the leader", name)}. Start every node with the same program`;
+      return { kind: "wrong", message };
+    }
+    return this.#transact(
+      (state, context) => run.call(program.commands, state, decodePlain(argument), context),
+      nowMs,
+      resultCopies,
+    );
+  }
+
+  /** Runs a function of the program. Its changes and what it schedules take effect together, or not at all. */
+  #transact(
+    body: (state: State, context: ReplicatedContext) => unknown,
+    clusterTimeMs: number,
+    resultCopies: number,
+  ): ObjectResult {
+    const schedule = this.#schedule;
+    schedule.open();
+    try {
+      let value = encodedUndefined;
+      this.state.run((state) => {
+        const returned = body(state, {
+          clusterTimeMs,
+          random: Math.random,
+          after: schedule.after,
+          cancel: schedule.cancel,
+        });
+        // `PlainState.run` throws if the result is a promise, and suppresses any later rejection of that promise.
+        if (returned instanceof Promise) return returned as never;
+        if (schedule.requestedBytes > 0 && !this.#hasSystemArea) throw needsUpgrade;
+        if (returned !== undefined && resultCopies > 0) value = encodeResult(returned);
+        this.#remainingBytes = maxResultBytes - resultCopies * value.length - schedule.requestedBytes;
+        if (this.#remainingBytes < 0) throw tooLarge(maxResultBytes - this.#remainingBytes);
+        return undefined;
+      }, this.#recorder);
+      schedule.commit(clusterTimeMs);
+      return { kind: "done", value };
+    } catch (error) {
+      if (error instanceof StateBrokenError) throw error;
+      return error === needsUpgrade ? needsUpgrade : failureOf(error);
+    } finally {
+      schedule.close();
+    }
+  }
+}
+
+function tooLarge(bytes: number): StateError {
+  return new StateError(
+    `The result and the schedule of the command have ${bytes} bytes, and ${maxResultBytes} is the limit. The result ` +
+      "of a call with an idempotency key counts twice",
+  );
+}

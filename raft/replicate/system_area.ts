@@ -1,0 +1,284 @@
+/**
+ * The records that `replicate()` keeps beside the program's state: its version, its schedule and its idempotency keys.
+ *
+ * - The area is replicated like the state. Its writes travel in the same log entry as the changes of the command that
+ *   caused them, so both commit or neither does. It is part of snapshots, backups and digests.
+ * - It is invisible to reads, `follow()` and `connect()`, and does not count towards the state's limit on entries.
+ * - It is written only from cluster version 7 on. An empty area adds nothing to an entry, a snapshot or a digest, so a
+ *   program that does not use it stores the same bytes as under earlier releases.
+ *
+ * ```text
+ * changes  = 23, bytes(key, value | null, …), the state's changes     null deletes; see `changes.ts` for the other codes
+ * snapshot = 0xff, frames of [key, value, …], the end frame, the state's snapshot
+ * ```
+ *
+ * @module
+ */
+import { OrderedMap } from "../collections/ordered_map.ts";
+import { CborError, type CborValue } from "../encoding/cbor.ts";
+import { CborReader } from "../encoding/cbor_reader.ts";
+import { CborWriter } from "../encoding/cbor_writer.ts";
+import { finishMix, mixWord } from "../encoding/checksums.ts";
+import { endFrame, frameOf, FrameReader } from "../encoding/snapshot_frames.ts";
+import { defineThresholds } from "../ports/thresholds.ts";
+import { bytesOfText, textOfBytes } from "./codec.ts";
+
+/** The first cluster version that has a system area; see `core/version.ts`. */
+export const systemVersion = 7;
+
+/** The first character of a key selects its table. Keys are well-formed strings, and values are Latin-1 strings. */
+export const tables = {
+  /** Counters, by name. */
+  numbers: "n",
+  /** Top-level fields of `state()` that a command has deleted; see `program.ts`. */
+  deletedFields: "d",
+  /** See `schedule.ts`. */
+  timers: "t",
+  effects: "e",
+  timerKeys: "k",
+  recurring: "r",
+  /** See `idempotency.ts`. */
+  results: "i",
+  expiries: "x",
+} as const;
+
+/** One of {@link tables}. */
+export type Table = typeof tables[keyof typeof tables];
+
+/** A key and its new value; null deletes the record. */
+export type SystemWrite = readonly [key: string, value: string | null];
+
+const writesCode = 23;
+/** The state's own snapshot starts with the length of a frame, whose first byte is 0 or 1. */
+const snapshotMark = 0xff;
+
+/** Approximate memory of a record besides its key and value, in bytes. */
+const recordOverhead = 80;
+
+const thresholds = defineThresholds("systemArea", {
+  /** Size at which a frame of a snapshot ends, in bytes. */
+  frameBytes: { normal: 64 * 1024, tiny: 1 },
+});
+
+/** Encodes a time or a counter below 2^48 so that keys sort by it. */
+export function sortable(number: number): string {
+  return number.toString(16).padStart(12, "0");
+}
+
+/** Returns the time that follows the table's character in a key. */
+export function timeOf(key: string): number {
+  return parseInt(key.slice(1, 13), 16);
+}
+
+/** An ordered map of records, which can be copied in constant time. */
+export class SystemArea {
+  #records = new OrderedMap<string>();
+  /** Sum of the digests of all records, modulo 2^32. */
+  #digest = 0;
+  /** The number of records and their memory in bytes, by the character code of their table. */
+  #counts: number[] = [];
+  #bytes: number[] = [];
+  /** The writes since the last {@link flush}; null unless this is a speculative copy. */
+  #writes: Map<string, string | null> | null = null;
+  #bufferedBytes = 0;
+
+  /** An upper bound of the bytes that {@link flush} will add. */
+  get bufferedBytes(): number {
+    return this.#bufferedBytes;
+  }
+
+  get(key: string): string | undefined {
+    return this.#records.get(key);
+  }
+
+  /** Stores a record, or deletes it if `value` is null. */
+  write(key: string, value: string | null): void {
+    const former = value === null ? this.#records.delete(key) : this.#records.set(key, value);
+    if (former !== undefined) this.#account(key, former, -1);
+    if (value !== null) this.#account(key, value, 1);
+    if (this.#writes === null) return;
+    this.#writes.set(key, value);
+    this.#bufferedBytes += 3 * key.length + (value?.length ?? 0) + 8;
+  }
+
+  /** Returns a counter; 0 if it was never set. */
+  number(name: string): number {
+    return Number(this.get(tables.numbers + name) ?? 0);
+  }
+
+  setNumber(name: string, value: number): void {
+    this.write(tables.numbers + name, value === 0 ? null : String(value));
+  }
+
+  /** Yields the records of a table in the order of their keys. The area must not change during the iteration. */
+  records(table: Table): IterableIterator<readonly [key: string, value: string]> {
+    return this.#records.range(table, String.fromCharCode(table.charCodeAt(0) + 1));
+  }
+
+  /** Returns the first keys, at most `limit`, of a table that is sorted by time, up to and including `nowMs`. */
+  due(table: Table, nowMs: number, limit: number): string[] {
+    const keys: string[] = [];
+    for (const [key] of this.records(table)) {
+      if (keys.length >= limit || timeOf(key) > nowMs) break;
+      keys.push(key);
+    }
+    return keys;
+  }
+
+  count(table: Table): number {
+    return this.#counts[table.charCodeAt(0)] ?? 0;
+  }
+
+  /** Returns the approximate memory of a table, in bytes. */
+  bytes(table: Table): number {
+    return this.#bytes[table.charCodeAt(0)] ?? 0;
+  }
+
+  /** Returns the digest of a state together with this area. */
+  digestWith(stateDigest: number): number {
+    return this.#records.size === 0 ? stateDigest : mixWord(stateDigest, this.#digest);
+  }
+
+  /** Returns a copy that buffers its writes for {@link flush}. */
+  speculativeCopy(): SystemArea {
+    const copy = new SystemArea();
+    copy.#records = this.#records.copy();
+    copy.#digest = this.#digest;
+    copy.#counts = this.#counts.slice();
+    copy.#bytes = this.#bytes.slice();
+    copy.#writes = new Map();
+    return copy;
+  }
+
+  /** Puts the buffered writes in front of the state's changes, where {@link splitChanges} finds them without a scan. */
+  flush(changes: CborWriter): void {
+    if (this.#writes === null || this.#writes.size === 0) return;
+    scratch.reset();
+    for (const [key, value] of this.#writes) writeRecord(scratch, key, value);
+    const ofState = changes.view().slice();
+    changes.reset();
+    changes.integer(writesCode);
+    changes.bytes(scratch.view());
+    changes.raw(ofState);
+    this.#writes.clear();
+    this.#bufferedBytes = 0;
+  }
+
+  /** Returns a snapshot of the area as it is now, followed by the slices of the state. */
+  slicesBefore(state: Iterable<Uint8Array>): Iterable<Uint8Array> {
+    return this.#records.size === 0 ? state : slicesOf(this.#records.snapshotView().range(), state);
+  }
+
+  #account(key: string, value: string, sign: 1 | -1): void {
+    const table = key.charCodeAt(0);
+    this.#counts[table] = (this.#counts[table] ?? 0) + sign;
+    this.#bytes[table] = (this.#bytes[table] ?? 0) + sign * (key.length + value.length + recordOverhead);
+    this.#digest = (this.#digest + sign * finishMix(mixText(mixText(key.length, key), value))) | 0;
+  }
+}
+
+/** Shared, because every use is synchronous. */
+const scratch = new CborWriter();
+
+function mixText(state: number, text: string): number {
+  let mixed = state;
+  for (let at = 0; at < text.length; at++) mixed = mixWord(mixed, text.charCodeAt(at));
+  return mixed;
+}
+
+function writeRecord(to: CborWriter, key: string, value: string | null): void {
+  to.text(key);
+  if (value === null) to.null();
+  else to.bytes(bytesOfText(value));
+}
+
+function* slicesOf(
+  records: Iterable<readonly [string, string]>,
+  state: Iterable<Uint8Array>,
+): IterableIterator<Uint8Array> {
+  const writer = new CborWriter();
+  let batch: (readonly [string, string])[] = [];
+  let bytes = 0;
+  const frame = (): Uint8Array =>
+    frameOf(writer, () => {
+      writer.array(2 * batch.length);
+      for (const [key, value] of batch) writeRecord(writer, key, value);
+    });
+  yield Uint8Array.of(snapshotMark);
+  for (const record of records) {
+    batch.push(record);
+    bytes += record[0].length + record[1].length + 8;
+    if (bytes < thresholds.frameBytes) continue;
+    yield frame();
+    [batch, bytes] = [[], 0];
+  }
+  if (batch.length > 0) yield frame();
+  yield endFrame;
+  yield* state;
+}
+
+/** Whether the changes of an entry start with writes to the system area. */
+export function hasSystemWrites(changes: Uint8Array): boolean {
+  return changes[0] === writesCode;
+}
+
+/** Separates the changes of an entry for which {@link hasSystemWrites} holds. Returns null if they are malformed. */
+export function splitChanges(changes: Uint8Array): { writes: SystemWrite[]; ofState: Uint8Array } | null {
+  try {
+    const outer = new CborReader(changes, 1);
+    const bytes = outer.bytes();
+    const reader = new CborReader(bytes);
+    const writes: SystemWrite[] = [];
+    while (reader.offset < bytes.length) {
+      writes.push([reader.text(), reader.skipNull() ? null : textOfBytes(reader.bytes())]);
+    }
+    return { writes, ofState: changes.subarray(outer.offset) };
+  } catch {
+    return null;
+  }
+}
+
+/** Restores the system area from a snapshot, and passes on the bytes of the state. */
+export class SystemAreaReader {
+  /** The records read so far. */
+  readonly area: SystemArea = new SystemArea();
+  readonly #onState: (bytes: Uint8Array) => void;
+  /** Undefined before the first byte, and null if the snapshot has no system area. */
+  #frames: FrameReader | null | undefined;
+  #hasState = false;
+
+  constructor(onState: (bytes: Uint8Array) => void) {
+    this.#onState = (bytes) => {
+      this.#hasState = true;
+      onState(bytes);
+    };
+  }
+
+  /** Consumes the next bytes, which may be split anywhere. */
+  push(bytes: Uint8Array): void {
+    if (bytes.length === 0) return;
+    if (this.#frames === undefined && bytes[0] === snapshotMark) {
+      this.#frames = new FrameReader((item) => this.#take(item), this.#onState);
+      return this.#frames.push(bytes.subarray(1));
+    }
+    this.#frames ??= null;
+    if (this.#frames === null) this.#onState(bytes);
+    else this.#frames.push(bytes);
+  }
+
+  /** Throws if the snapshot has ended before the state. */
+  end(): void {
+    if (this.#frames && !this.#hasState) throw new CborError("Cannot decode the state: the snapshot is incomplete");
+  }
+
+  #take(item: CborValue): void {
+    const fields = Array.isArray(item) ? item : [null];
+    for (let at = 0; at < fields.length; at += 2) {
+      const [key, value] = [fields[at], fields[at + 1]];
+      if (typeof key !== "string" || !(value instanceof Uint8Array)) {
+        throw new CborError("Cannot decode the state: a record of the system area must have a key and a value");
+      }
+      this.area.write(key, textOfBytes(value));
+    }
+  }
+}
