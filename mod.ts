@@ -162,6 +162,7 @@ export {
   type ShardsLease,
   type ShardsLeaseOptions,
   type SizesOptions,
+  type SnapshotEntry,
   type SnapshotOptions,
   type StoreCalls,
   type StoreCallsOptions,

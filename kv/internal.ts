@@ -39,3 +39,4 @@ export {
   waitText,
   type WatchTarget,
 } from "./mod.ts";
+export { maxTtlMs, minTtlMs } from "./limits.ts";

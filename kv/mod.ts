@@ -61,7 +61,7 @@ export { KvServer, type KvServerOptions, type MemoryServerOptions } from "./kv_s
 export type { BackupSchedule } from "./server/scheduled_backups.ts";
 export { type BackupContents, contentsOf, entriesOf } from "./machine/machine.ts";
 export type { KvStatus } from "./protocol.ts";
-export type { LeaseState, LockState, PrefixSize, RangeEntry } from "./operations/answers.ts";
+export type { LeaseState, LockState, PrefixSize, RangeEntry, SnapshotEntry } from "./operations/answers.ts";
 export type { KeyWrite } from "./operations/transaction.ts";
 export type { Append, Delete, Increment, Put, PutWithLease } from "./operations/keys.ts";
 export type { ReadResult } from "./state/store.ts";

@@ -28,7 +28,7 @@ import { type OpenKvEntry, setMutationOf } from "../state/open_kv/table.ts";
 import { clerkWatchBytes, maxPageLeases } from "../limits.ts";
 import type { Outcome } from "../state/store.ts";
 import type { WatchSelection } from "../state/watches.ts";
-import type { KvAnswer, LeaseState, RangeEntry } from "../operations/answers.ts";
+import type { KvAnswer, LeaseState, RangeEntry, SnapshotEntry } from "../operations/answers.ts";
 import { type Operation, operationText } from "../operations/mod.ts";
 import type { KvQuery } from "../operations/queries.ts";
 import { kvProtocol, type KvStatus, kvStatusOf } from "../protocol.ts";
@@ -138,6 +138,17 @@ export class StoreCalls extends KeyCalls {
       if (leases.length < maxPageLeases) return;
       after = leases.at(-1)?.id ?? after;
     }
+  }
+
+  /**
+   * Returns the number of keys that are attached to a lease.
+   *
+   * @internal
+   */
+  async countLeased(options: CallOptions = {}): Promise<number> {
+    let count = 0;
+    for await (const { keys } of this.leases(options)) count += keys;
+    return count;
   }
 
   /**
@@ -307,7 +318,7 @@ export class Clerk extends StoreCalls implements AsyncDisposable {
    * snapshot after 30 seconds without a request for more data. If the cluster uses access tokens, this call requires
    * the `read` right for the prefix.
    */
-  async *snapshot({ prefix = "", signal, onOpenKvEntry }: SnapshotOptions = {}): AsyncGenerator<RangeEntry> {
+  async *snapshot({ prefix = "", ttls, signal, onOpenKvEntry }: SnapshotOptions = {}): AsyncGenerator<SnapshotEntry> {
     const limits = { signal: anyOf(this.#closing.signal, signal), clusterName: this.#clusterName, token: this.#token };
     const query = {
       kind: "range",
@@ -326,7 +337,7 @@ export class Clerk extends StoreCalls implements AsyncDisposable {
         excerpt,
       });
       const own = isWhole ? innerSlices((await openSnapshot(chunks)).chunks) : chunks;
-      for await (const entry of entriesIn(own, onOpenKvEntry)) {
+      for await (const entry of entriesIn(own, onOpenKvEntry, ttls)) {
         if (entry.key.startsWith(prefix)) yield entry;
       }
     } catch (error) {

@@ -156,6 +156,10 @@ export interface SnapshotOptions extends Pick<CallOptions, "signal"> {
   /** Returns only keys with this prefix. */
   readonly prefix?: string;
   /**
+   * Whether keys that are attached to a lease have `ttlMs`; false by default. Servers of release 0.1 do not report it.
+   */
+  readonly ttls?: boolean;
+  /**
    * Called for each key that was written through `Deno.openKv`, after all other keys have been yielded. Without this
    * option, the keys of `Deno.openKv` are skipped.
    */

@@ -12,10 +12,11 @@ import { LockTable, type LockTableOptions } from "../state/locks.ts";
 import { type Outcome, Store, type StoreOptions } from "../state/store.ts";
 import { WatchRegistry } from "../state/watch_registry.ts";
 import { WatchHistory, type WatchHistoryOptions } from "../state/watches.ts";
-import type { KvAnswer, RangeEntry } from "../operations/answers.ts";
+import type { KvAnswer, SnapshotEntry } from "../operations/answers.ts";
 import { execute, type Operation } from "../operations/mod.ts";
 import { answerOf, boundsOf, type KvQuery, type ReadableState } from "../operations/queries.ts";
 import { kvProtocol } from "../protocol.ts";
+import { withTtls } from "./leased_keys.ts";
 import { entriesIn, excerptSlices, ForeignStateError, SnapshotReader, snapshotSlices } from "./snapshot.ts";
 import { mixWord } from "../../raft/encoding/checksums.ts";
 import { type Clock, realClock } from "../../raft/ports/clock.ts";
@@ -68,7 +69,7 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
     this.history = new WatchHistory(options);
     this.#state = new State(this.history, options);
     this.#state.store.changes = this.history;
-    this.waiting = new WaitingWatches(this.history, this.#state.clock);
+    this.waiting = new WaitingWatches(this.history, options.clock ?? realClock);
   }
 
   /** Replaces the clock. The local clock may be wrong, so a running node uses its `ClusterClock` instead. */
@@ -187,10 +188,11 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
    */
   excerpt(query: KvQuery): Iterable<Uint8Array> | null {
     if (query.kind !== "range") return null;
-    const { store, table } = this.#state;
+    const { store, leases, table } = this.#state;
     const [from, until] = boundsOf(query);
     const entries = store.view();
-    const slices = excerptSlices({ size: entries.count(from, until), range: () => entries.range(from, until) });
+    const subset = { size: entries.count(from, until), range: () => entries.range(from, until) };
+    const slices = excerptSlices(subset, leases.freeze());
     return table.size === 0 || from !== "" || until !== undefined ? slices : concatenated(slices, tableSlices(table));
   }
 
@@ -235,7 +237,8 @@ function* concatenated(...parts: readonly Iterable<Uint8Array>[]): Iterable<Uint
 /** The state that operations and queries work on. */
 class State implements ReadableState {
   readonly history: WatchHistory;
-  clock: Clock;
+  /** Undefined if the state only holds data, for example that of a backup. Time then passes only with commands. */
+  clock: Clock | undefined;
   store: Store;
   locks: LockTable;
   leases: LeaseTable;
@@ -246,17 +249,18 @@ class State implements ReadableState {
 
   constructor(history: WatchHistory, options: KvMachineOptions) {
     this.history = history;
-    this.clock = options.clock ?? realClock;
+    this.clock = options.clock;
     this.store = new Store(options);
     this.locks = new LockTable(options);
     this.leases = new LeaseTable(options);
   }
 
   noteApplied(): void {
-    if (this.locks.size > 0 || this.leases.size > 0) this.#appliedAtMs = this.clock.monotonicMs();
+    if (this.locks.size > 0 || this.leases.size > 0) this.#appliedAtMs = this.clock?.monotonicMs() ?? 0;
   }
 
   get nowMs(): number {
+    if (this.clock === undefined) return this.clusterTimeMs;
     const measuredMs = this.clusterTimeMs + Math.floor(this.clock.monotonicMs() - this.#appliedAtMs);
     return Math.max(this.clusterTimeMs, Math.min(measuredMs, this.clock.wallMs()));
   }
@@ -322,14 +326,21 @@ export async function contentsOf({ chunks }: Backup): Promise<BackupContents | n
 /**
  * Streams a backup's keys that start with `prefix`, in order and with their values, without keeping them in memory.
  * Afterwards, calls `onOpenKvEntry` for each key that was written through `Deno.openKv`. Throws if the backup belongs
- * to a different state machine.
+ * to a different state machine. With `ttls`, the backup is read twice, and keys with a lease have `ttlMs`.
  */
 export async function* entriesOf(
   { chunks }: Backup,
-  { prefix = "", onOpenKvEntry }: { readonly prefix?: string; readonly onOpenKvEntry?: (entry: OpenKvEntry) => void } =
-    {},
-): AsyncGenerator<RangeEntry> {
-  for await (const entry of entriesIn(innerSlices((await openSnapshot(chunks())).chunks), onOpenKvEntry)) {
+  { prefix = "", ttls = false, onOpenKvEntry }: {
+    readonly prefix?: string;
+    readonly ttls?: boolean;
+    readonly onOpenKvEntry?: (entry: OpenKvEntry) => void;
+  } = {},
+): AsyncGenerator<SnapshotEntry> {
+  const slices = async function* (): AsyncGenerator<Uint8Array> {
+    yield* innerSlices((await openSnapshot(chunks())).chunks);
+  };
+  const entries = entriesIn(slices(), onOpenKvEntry);
+  for await (const entry of ttls ? withTtls(entries, slices()) : entries) {
     if (entry.key.startsWith(prefix)) yield entry;
   }
 }

@@ -32,7 +32,7 @@ import { maxStoreBytes, snapshotThresholds as thresholds } from "../limits.ts";
 import { type FrozenLeases, LeaseTable, type LeaseTableOptions } from "../state/leases.ts";
 import { type LockEntry, LockTable, type LockTableOptions } from "../state/locks.ts";
 import { Store, type StoreEntry, type StoreOptions } from "../state/store.ts";
-import type { RangeEntry } from "../operations/answers.ts";
+import type { SnapshotEntry } from "../operations/answers.ts";
 import { key as keyLimits, value as valueLimits } from "../operations/operation.ts";
 import type { Value } from "../values.ts";
 import type { OrderedMapView } from "../../raft/collections/ordered_map.ts";
@@ -55,8 +55,10 @@ const formatVersion = 4;
 const entriesFrame = 1;
 const lastFrame = 3;
 const locksFrame = 4;
-const leasesFrame = 5;
-const attachmentsFrame = 6;
+export const leasesFrame = 5;
+export const attachmentsFrame = 6;
+/** Only in excerpts. */
+const ttlsFrame = 7;
 
 /** A point-in-time view of the state to write into a snapshot. */
 interface FrozenState {
@@ -117,34 +119,44 @@ type EntrySubset = Pick<OrderedMapView<StoreEntry>, "size" | "range">;
 
 /**
  * Yields a partial snapshot for {@link entriesIn}. It consists of the header, the entry frames, and `[3, keys]` as the
- * last frame.
+ * last frame. If keys of an entry frame have leases, `[7, [key, ttlMs, …]]` precedes it; earlier releases skip that.
  */
-export function* excerptSlices(entries: EntrySubset): IterableIterator<Uint8Array> {
+export function* excerptSlices(entries: EntrySubset, { numbers, byKey }: FrozenLeases): IterableIterator<Uint8Array> {
   const writer = new CborWriter(2 * thresholds.frameBytes);
   yield frameOf(writer, () => writer.value([magic, formatVersion]));
-  yield* entrySlices(writer, entries);
+  const ttlsMs = new Map<number | undefined, number | undefined>();
+  for (let at = 0; at < numbers.length; at += 3) ttlsMs.set(numbers[at], numbers[at + 1]);
+  yield* entrySlices(writer, entries, byKey.size === 0 ? undefined : (key) => ttlsMs.get(byKey.get(key)));
   yield frameOf(writer, () => writer.value([lastFrame, entries.size]));
   yield endFrame;
 }
 
-function* entrySlices(writer: CborWriter, entries: EntrySubset): IterableIterator<Uint8Array> {
+function* entrySlices(
+  writer: CborWriter,
+  entries: EntrySubset,
+  ttlOf?: (key: string) => number | undefined,
+): IterableIterator<Uint8Array> {
   let batch: (readonly [string, StoreEntry])[] = [];
   let batchBytes = 0;
-  const flush = (): Uint8Array => {
-    const slice = frameOf(writer, () => writeEntries(writer, batch));
+  const flush = function* (): IterableIterator<Uint8Array> {
+    const ttls = ttlOf === undefined ? [] : batch.flatMap(([key]) => {
+      const ttlMs = ttlOf(key);
+      return ttlMs === undefined ? [] : [key, ttlMs];
+    });
+    if (ttls.length > 0) yield frameOf(writer, () => writer.value([ttlsFrame, ttls]));
+    yield frameOf(writer, () => writeEntries(writer, batch));
     batch = [];
     batchBytes = 0;
-    return slice;
   };
   for (const pair of entries.range()) {
     const bytes = pair[0].length + pair[1].bytes + 10;
     // Start a new frame for a large value instead of adding it to a frame that already has many small values.
-    if (batchBytes > 0 && batchBytes + bytes > thresholds.frameBytes) yield flush();
+    if (batchBytes > 0 && batchBytes + bytes > thresholds.frameBytes) yield* flush();
     batch.push(pair);
     batchBytes += bytes;
-    if (batch.length === thresholds.frameEntries) yield flush();
+    if (batch.length === thresholds.frameEntries) yield* flush();
   }
-  if (batch.length > 0) yield flush();
+  if (batch.length > 0) yield* flush();
 }
 
 function writeEntries(writer: CborWriter, batch: readonly (readonly [string, StoreEntry])[]): void {
@@ -202,12 +214,16 @@ export class ForeignStateError extends ShapeError {
 /**
  * Streams the entries of a snapshot in key order, without building a store. Afterwards, calls `onOpenKvEntry` for each
  * entry of the `Deno.openKv` table. Throws a {@link ForeignStateError} for a snapshot of a different state machine.
+ * With `hasTtls`, the keys of an excerpt have their TTLs; for whole snapshots, see `leased_keys.ts`.
  */
 export async function* entriesIn(
   chunks: AsyncIterable<Uint8Array>,
   onOpenKvEntry: (entry: OpenKvEntry) => void = () => {},
-): AsyncGenerator<RangeEntry> {
-  let entries: RangeEntry[] = [];
+  hasTtls = false,
+): AsyncGenerator<SnapshotEntry> {
+  let entries: SnapshotEntry[] = [];
+  /** The TTLs of the keys in the next entry frame. */
+  const ttlsMs = new Map<string, number>();
   let count = 0;
   let [isForeign, expectedCount] = [true, -1];
   let openKvEntries: OpenKvEntry[] = [];
@@ -217,13 +233,20 @@ export async function* entriesIn(
     if (isForeign && kind !== magic) throw new ForeignStateError();
     isForeign = false;
     if (kind === lastFrame) expectedCount = counterFrom(fields, 0, "the number of keys");
+    if (kind === ttlsFrame && hasTtls) {
+      const items = arrayFrom(fields, "a snapshot frame");
+      for (let at = 0; at + 1 < items.length; at += 2) ttlsMs.set(String(items[at]), Number(items[at + 1]));
+    }
     if (kind !== entriesFrame) return;
     const items = arrayFrom(fields, "a snapshot frame");
     for (let at = 0; at + 2 < items.length; at += 3) {
       const value = items[at + 2];
       const kept = value instanceof Uint8Array ? value.slice() : String(value);
-      entries.push({ key: String(items[at]), version: Number(items[at + 1]), value: kept });
+      const entry = { key: String(items[at]), version: Number(items[at + 1]), value: kept };
+      const ttlMs = ttlsMs.get(entry.key);
+      entries.push(ttlMs === undefined ? entry : { ...entry, ttlMs });
     }
+    ttlsMs.clear();
   }, (rest) => (table ??= new OpenKvEntryReader((entry) => openKvEntries.push(entry))).push(rest));
   for await (const chunk of chunks) {
     try {

@@ -18,6 +18,12 @@ export interface RangeEntry extends ReadResult {
   readonly key: string;
 }
 
+/** A key of a snapshot or a backup. */
+export interface SnapshotEntry extends RangeEntry {
+  /** The TTL of the key's lease, in milliseconds. Present only if the key has a lease and `ttls` was requested. */
+  readonly ttlMs?: number;
+}
+
 /** A page of a range. */
 export interface RangeAnswer {
   /** The kind of answer. */

@@ -206,7 +206,7 @@ async function printKeys(
   // Deno.openKv keys are binary, so --prefix cannot select them.
   const onOpenKvEntry = (entry: OpenKvEntry): void => prefix === "" ? print(openKvLine(entry)) : undefined;
   try {
-    for await (const entry of entries({ prefix, onOpenKvEntry })) {
+    for await (const entry of entries({ prefix, ttls: true, onOpenKvEntry })) {
       if (output.isClosed) return;
       print(keyLine(entry));
     }

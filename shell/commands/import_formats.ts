@@ -3,7 +3,7 @@
  *
  * | format | keys and values |
  * |---|---|
- * | Balsa | `{"key":…,"value":…}`, with hexadecimal `"bytes"` instead of `"value"` for binary data; lines from `scan --json` also have a version |
+ * | Balsa | `{"key":…,"value":…}`, with hexadecimal `"bytes"` instead of `"value"` for binary data, and `"ttlMs"` if the key has a lease; lines from `scan --json` also have a version |
  * | `Deno.openKv` | `{"openKv":…}` with the key as Deno encodes it (one character per byte); see `transfer.ts` |
  * | etcd | `etcdctl get -w json`: the whole response, or its entries; keys and values in base64 |
  * | Consul | `consul kv export`, or the response of `/v1/kv/?recurse`; values in base64 |
@@ -17,8 +17,8 @@
  */
 import { decodeBase64 } from "jsr:@std/encoding@^1.0.0/base64";
 import { decodeHex, encodeHex } from "jsr:@std/encoding@^1.0.0/hex";
-import type { RangeEntry } from "../../mod.ts";
-import type { OpenKvEntry } from "../../kv/internal.ts";
+import type { SnapshotEntry } from "../../mod.ts";
+import { maxTtlMs, minTtlMs, type OpenKvEntry } from "../../kv/internal.ts";
 import { truncate } from "../../raft/internal.ts";
 import { CommandFailed, didYouMean } from "../common/failure.ts";
 
@@ -49,10 +49,11 @@ export async function* textBytes(stream: ReadableStream<Uint8Array>): AsyncGener
   else yield* all();
 }
 
+/** A key to import. It has `ttlMs` if it was attached to a lease. */
+export type ImportedKey = Pick<SnapshotEntry, "key" | "value" | "ttlMs">;
+
 /** An entry to import. */
-export type ImportedEntry =
-  | { readonly key: string; readonly value: string | Uint8Array }
-  | { readonly openKv: OpenKvEntry };
+export type ImportedEntry = ImportedKey | { readonly openKv: OpenKvEntry };
 
 /** Reads a file, line by line. */
 export interface ImportReader {
@@ -344,13 +345,23 @@ function checkMembers(members: Members, known: readonly string[], line: number):
   const unknown = Object.keys(members).find((name) => !known.includes(name));
   if (unknown === undefined) return;
   const hint = /ttl|expir/i.test(unknown)
-    ? " expiring keys need a lease; see: balsa lease"
+    ? ' expiring keys need a lease: give its TTL in milliseconds as "ttlMs"'
     : didYouMean(unknown, known) || ` the allowed fields are ${known.join(", ")}`;
   throw lineError(line, `the field "${unknown}" is unknown, and its data would be lost;${hint}`);
 }
 
-function ownEntry(members: Members, { text, line }: RawValue): ImportedEntry {
-  checkMembers(members, ["key", "value", "bytes", "version"], line);
+function ownEntry(members: Members, found: RawValue): ImportedKey {
+  checkMembers(members, ["key", "value", "bytes", "version", "ttlMs"], found.line);
+  const entry = keyAndValue(members, found);
+  const { ttlMs } = members;
+  if (ttlMs === undefined) return entry;
+  if (typeof ttlMs === "number" && Number.isInteger(ttlMs) && ttlMs >= minTtlMs && ttlMs <= maxTtlMs) {
+    return { ...entry, ttlMs };
+  }
+  throw lineError(found.line, `"ttlMs" is ${JSON.stringify(ttlMs)}; use an integer from ${minTtlMs} to ${maxTtlMs}`);
+}
+
+function keyAndValue(members: Members, { text, line }: RawValue): ImportedKey {
   const { key, value, bytes } = members;
   if (typeof key !== "string" || (value === undefined) === (bytes === undefined)) throw lineError(line, ownForm);
   if (key === "") throw lineError(line, "the key is empty");
@@ -368,8 +379,8 @@ function isHex(text: unknown): text is string {
 }
 
 /** Formats an entry as a line of `export` output. */
-export function keyLine({ key, value }: Pick<RangeEntry, "key" | "value">): string {
-  return JSON.stringify(typeof value === "string" ? { key, value } : { key, bytes: encodeHex(value) });
+export function keyLine({ key, value, ttlMs }: ImportedKey): string {
+  return JSON.stringify(typeof value === "string" ? { key, value, ttlMs } : { key, bytes: encodeHex(value), ttlMs });
 }
 
 /**

@@ -4,10 +4,19 @@
  *
  * @module
  */
-import { Clerk, type RangeEntry } from "../../mod.ts";
+import { Clerk, ClerkError, type RangeEntry, type SnapshotEntry } from "../../mod.ts";
 import type { OpenKvEntry, Page } from "../../kv/internal.ts";
 import { eachLine, TextError } from "../../raft/internal.ts";
-import { type ImportedEntry, type ImportReader, keyLine, openKvLine, readerFor, textBytes } from "./import_formats.ts";
+import {
+  type ImportedEntry,
+  type ImportedKey,
+  type ImportReader,
+  keyLine,
+  openKvLine,
+  readerFor,
+  textBytes,
+} from "./import_formats.ts";
+import { ImportLeases } from "./import_leases.ts";
 import { CommandFailed, UsageError } from "../common/failure.ts";
 import { type Flags, inputWord } from "../common/command.ts";
 import { clip, renderBar } from "../common/render.ts";
@@ -54,7 +63,9 @@ async function exportKeys(context: ShellContext, flags: Flags): Promise<void> {
   const isShown = output.isAttended && !output.isTerminal;
   const total = isShown ? await call(context, "export", prefix, (options) => clerk.count({ prefix, ...options })) : 0;
   let [exported, openKvKeys] = [0, 0];
-  const print = (entries: readonly RangeEntry[]): void => {
+  let hasTtls = false;
+  const print = (entries: readonly SnapshotEntry[]): void => {
+    hasTtls ||= entries.some(({ ttlMs }) => ttlMs !== undefined);
     if (entries.length > 0) output.result(entries.map(keyLine).join("\n"));
     exported += entries.length;
     if (isShown) showProgress(context, total === 0 ? 1 : exported / total, `${exported} of ${total} keys exported`);
@@ -68,6 +79,23 @@ async function exportKeys(context: ShellContext, flags: Flags): Promise<void> {
   if (isShown) output.control(clearLine);
   const others = openKvKeys === 0 ? "" : `, and ${openKvKeys} Deno.openKv keys`;
   if (output.isAttended) output.note(`${exported} keys exported${others}`);
+  // A single cluster may have its leased keys outside the prefix.
+  const mayLackTtls = !hasTtls && (prefix === "" || !(clerk instanceof Clerk));
+  if (mayLackTtls && exported > 0 && !output.isClosed) await warnAboutLeases(context);
+}
+
+/** Warns if the store has keys with a lease. Sharded stores and servers of release 0.1 do not say which keys these are. */
+async function warnAboutLeases(context: ShellContext): Promise<void> {
+  const count = await call(context, "export", "", (options) =>
+    context.clerk.countLeased(options).catch((error) => {
+      if (error instanceof ClerkError && error.code === "forbidden") return 0;
+      throw error;
+    }));
+  if (count === 0) return;
+  context.output.note(
+    `Keys of this store that have a lease: ${count}. This export does not mark them, so an import makes them permanent; ` +
+      "to keep their TTLs, save a snapshot and export that",
+  );
 }
 
 async function exportSnapshot(
@@ -87,7 +115,12 @@ async function exportSnapshot(
     printOpenKvEntry(entry);
   };
   // Deno.openKv keys are binary, so --prefix cannot select them.
-  const entries = clerk.snapshot({ prefix, signal: context.signal, ...(prefix === "" && { onOpenKvEntry }) });
+  const entries = clerk.snapshot({
+    prefix,
+    ttls: true,
+    signal: context.signal,
+    ...(prefix === "" && { onOpenKvEntry }),
+  });
   for (let isOver = false; !isOver && !context.output.isClosed; flush()) {
     await call(context, "export", prefix, async () => {
       while (batch.length < batchKeys && !isOver) {
@@ -144,7 +177,7 @@ async function importKeys(context: ShellContext, _flags: Flags, words: readonly 
     progress.clear();
     const form = reader === null || reader.form === "" ? "" : `${reader.form}: `;
     context.output.note(`${form}${puts.done} ${puts.done === 1 ? "key" : "keys"} imported`);
-    for (const remark of reader?.remarks ?? []) context.output.note(remark);
+    for (const remark of [...reader?.remarks ?? [], ...puts.leases.remarks]) context.output.note(remark);
   }
   if (puts.failures.length > 0) throw puts.failures[0];
 }
@@ -158,8 +191,10 @@ class Puts {
   done = 0;
   /** Errors of failed batches. */
   readonly failures: unknown[] = [];
+  /** Puts the keys, and counts those that had a lease. */
+  readonly leases: ImportLeases;
   readonly #context: ShellContext;
-  #batch: { readonly key: string; readonly value: string | Uint8Array }[] = [];
+  #batch: ImportedKey[] = [];
   #openKvEntries: OpenKvEntry[] = [];
   /** The keys in the current batch. */
   #names = new Set<string>();
@@ -168,6 +203,7 @@ class Puts {
   readonly #inFlight = new Map<Promise<void>, ReadonlySet<string>>();
 
   constructor(context: ShellContext) {
+    this.leases = new ImportLeases(context.clerk);
     this.#context = context;
   }
 
@@ -212,7 +248,7 @@ class Puts {
     if (names.size === 0) return;
     [this.#names, this.#batch, this.#openKvEntries, this.#batchLength] = [new Set(), [], [], 0];
     const put = async (options: CallOptions): Promise<void> => {
-      const puts = batch.map(({ key, value }) => context.clerk.put(key, value, options).then(() => void this.done++));
+      const puts = this.leases.putAll(batch, options).map((put) => put.then(() => void this.done++));
       if (openKvEntries.length > 0) {
         puts.push(
           putOpenKvEntries(context, openKvEntries, options).then(() => void (this.done += openKvEntries.length)),

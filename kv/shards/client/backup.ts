@@ -21,7 +21,7 @@
  */
 import { Clerk } from "../../client/clerk.ts";
 import type { CallOptions, ClerkOptions, SnapshotOptions } from "../../client/options.ts";
-import type { RangeEntry } from "../../operations/answers.ts";
+import type { SnapshotEntry } from "../../operations/answers.ts";
 import type { BackupContents } from "../../machine/machine.ts";
 import { endOfPrefix } from "../../values.ts";
 import { ShardController } from "./controller.ts";
@@ -235,12 +235,13 @@ export async function contentsOfShards({ offsets, chunks }: ShardsBackup): Promi
  */
 export async function* entriesOfShards(
   { offsets, chunks }: ShardsBackup,
-  { prefix = "" }: Pick<SnapshotOptions, "prefix"> = {},
-): AsyncGenerator<RangeEntry> {
+  { prefix = "", ttls = false }: Pick<SnapshotOptions, "prefix" | "ttls"> = {},
+): AsyncGenerator<SnapshotEntry> {
   for (const offset of offsets.values()) {
-    const { store } = (await shardFromSnapshot(chunks(offset))).store.state;
+    const { store, leases } = (await shardFromSnapshot(chunks(offset))).store.state;
     for (const [key, { value, version }] of store.view().range(prefix, endOfPrefix(prefix))) {
-      yield { key, value, version };
+      const lease = ttls ? leases.alive(leases.leaseOf(key), 0) : null;
+      yield lease === null ? { key, value, version } : { key, value, version, ttlMs: lease.ttlMs };
     }
   }
 }

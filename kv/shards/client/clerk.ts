@@ -145,6 +145,15 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
     return this.#sum(options, (shard, rest) => shard.count(rest));
   }
 
+  /**
+   * Returns the number of keys that are attached to a lease.
+   *
+   * @internal
+   */
+  countLeased(options: CallOptions = {}): Promise<number> {
+    return this.#sum(options, (shard, rest) => shard.countLeased(rest));
+  }
+
   /** See {@link KeyCalls.sizes}; the class comment describes its consistency. */
   override async sizes(options: SizesOptions = {}): Promise<PrefixSize[]> {
     return mergedSizes(await this.#callAllShards(options, (shard, rest) => shard.sizes(rest)));

@@ -1,7 +1,8 @@
 /** Tests the file formats that import accepts, and the input that it rejects. */
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { contentsOf, KvServer } from "../../../kv/mod.ts";
+import { contentsOf, entriesOf, KvServer } from "../../../kv/mod.ts";
 import { openBackup, saveBackup } from "../../../raft/mod.ts";
+import { keyLine } from "../../../shell/commands/import_formats.ts";
 import { LineRunner } from "../../../shell/repl/line_runner.ts";
 import { fakeContext } from "../fakes.ts";
 
@@ -204,5 +205,46 @@ Deno.test("import decodes a large value from hex and from base64", async () => {
   const bytes = new Uint8Array(1_000_000).fill(0xfe);
   for (const entry of [{ key: "k", bytes: bytes.toHex() }, { key: "k", flags: 0, value: bytes.toBase64() }]) {
     assertEquals((await imported(JSON.stringify(entry))).keys, [`k=0x${bytes.toHex()}`]);
+  }
+});
+
+Deno.test("import: keys that had a lease get a new one with the same TTL, from an export and from a backup", async () => {
+  const directory = await Deno.makeTempDir();
+  const path = `${directory}/keys`;
+  try {
+    const listen = "127.0.0.1:0";
+    await using source = await KvServer.start({ id: "n1", listen, peers: { n1: listen }, dataDir: `${directory}/n1` });
+    await using clerk = source.clerk();
+    const [hour, day] = [await clerk.grantLease(3_600_000), await clerk.grantLease(86_400_000)];
+    // More keys than one frame, one batch or one lease holds.
+    const keys = Array.from({ length: 3_300 }, (_, n) => `k${String(n).padStart(4, "0")}`);
+    const options = [{}, { lease: hour }, {}, { lease: day }];
+    await Promise.all(keys.map((key, n) => clerk.put(key, "v".repeat(50), options[n % 4])));
+    const ttlsMs = keys.map((_, n) => [undefined, 3_600_000, undefined, 86_400_000][n % 4]);
+
+    const exporting = fakeContext({ clerk });
+    assertEquals([await new LineRunner(exporting.context).run("export"), exporting.output.notes], [0, []]);
+    await saveBackup(path, [source.address]);
+    const fromBackup = await Array.fromAsync(entriesOf(await openBackup(path), { ttls: true }));
+    assertEquals(fromBackup.map(({ ttlMs }) => ttlMs), ttlsMs);
+    assertEquals(exporting.output.results.join("\n"), fromBackup.map(keyLine).join("\n"));
+
+    await Deno.writeTextFile(path, exporting.output.results.join("\n"));
+    await using target = await KvServer.inMemory();
+    await using other = target.clerk();
+    const { context, output } = fakeContext({ clerk: other });
+    assertEquals(await new LineRunner(context).run(`import ${path}`), 0);
+    assertEquals(output.notes, ["3300 keys imported", "Keys that had a lease and expire after its TTL: 1650"]);
+    assertEquals((await Array.fromAsync(other.snapshot({ ttls: true }))).map(({ ttlMs }) => ttlMs), ttlsMs);
+  } finally {
+    await Deno.remove(directory, { recursive: true });
+  }
+});
+
+Deno.test("import: rejects a TTL that no lease can have", async () => {
+  for (const ttlMs of ["5", "100.5", '"1000"', "null"]) {
+    const { code, notes, keys } = await imported(`{"key":"a","value":"1","ttlMs":${ttlMs}}`);
+    assertEquals([code, keys], [1, []]);
+    assertStringIncludes(notes, `"ttlMs" is ${ttlMs}; use an integer from 100`);
   }
 });

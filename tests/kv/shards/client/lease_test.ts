@@ -4,6 +4,7 @@
  */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { ClerkError } from "../../../../kv/client/errors.ts";
+import { entriesOfShards } from "../../../../kv/shards/client/backup.ts";
 import { inWorld, numberOf } from "../in_world.ts";
 
 const keys = Array.from({ length: 20 }, (_, at) => `key ${at}`);
@@ -74,5 +75,21 @@ Deno.test("shards: when a group is given up, a lease with keys in that group is 
     assertStringIncludes(reason.message, "The lease is lost at shard ");
     await controller.settled();
     while (await clerk.count() > 0);
+  });
+});
+
+Deno.test("shards: keys with a lease are counted, and a backup has their TTLs", async () => {
+  await inWorld({ groups: [1], servers: 1 }, async (world) => {
+    await world.controller().join(world.groups(1));
+    const clerk = world.clerk();
+    await using lease = await clerk.lease({ ttlMs: 20_000 });
+    await clerk.put("other", "stays");
+    await Promise.all(keys.map((key) => clerk.put(key, "here", { lease: lease.id })));
+    assertEquals(await clerk.countLeased(), keys.length);
+    const entries = await Array.fromAsync(entriesOfShards(await world.saveShards(), { ttls: true }));
+    assertEquals(
+      new Map(entries.map(({ key, ttlMs }) => [key, ttlMs])),
+      new Map([["other", undefined], ...keys.map((key) => [key, 20_000] as const)]),
+    );
   });
 });

@@ -1,0 +1,53 @@
+/**
+ * Finds the TTLs of the keys in a snapshot, so that an export can say which keys were attached to a lease.
+ *
+ * @module
+ */
+import { attachmentsFrame, leasesFrame } from "./snapshot.ts";
+import type { SnapshotEntry } from "../operations/answers.ts";
+import { arrayFrom } from "../../raft/encoding/fields.ts";
+import { FrameReader } from "../../raft/encoding/snapshot_frames.ts";
+
+/**
+ * Adds `ttlMs` to the entries that have a lease. A snapshot lists these keys after all entries, so `chunks` must be a
+ * second reading of the snapshot. Both lists are sorted, and are merged without keeping the keys in memory.
+ */
+export async function* withTtls(
+  entries: AsyncIterable<SnapshotEntry>,
+  chunks: AsyncIterable<Uint8Array>,
+): AsyncGenerator<SnapshotEntry> {
+  const leased = leasedKeysIn(chunks);
+  let next: IteratorResult<LeasedKey> | null = null;
+  try {
+    for await (const entry of entries) {
+      next ??= await leased.next();
+      while (!next.done && next.value.key < entry.key) next = await leased.next();
+      yield !next.done && next.value.key === entry.key ? { ...entry, ttlMs: next.value.ttlMs } : entry;
+    }
+  } finally {
+    await leased.return(undefined);
+  }
+}
+
+interface LeasedKey {
+  readonly key: string;
+  readonly ttlMs: number;
+}
+
+async function* leasedKeysIn(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<LeasedKey> {
+  const ttlsMs = new Map<unknown, number>();
+  const found: LeasedKey[] = [];
+  const frames = new FrameReader((item) => {
+    const [kind, fields] = arrayFrom(item, "a snapshot frame");
+    if (kind !== leasesFrame && kind !== attachmentsFrame) return;
+    const items = arrayFrom(fields, "a snapshot frame");
+    for (let at = 0; at < items.length; at += kind === leasesFrame ? 3 : 2) {
+      if (kind === leasesFrame) ttlsMs.set(items[at], Number(items[at + 1]));
+      else found.push({ key: String(items[at]), ttlMs: ttlsMs.get(items[at + 1]) ?? 0 });
+    }
+  }, () => {});
+  for await (const chunk of chunks) {
+    frames.push(chunk);
+    yield* found.splice(0);
+  }
+}
