@@ -48,6 +48,18 @@ export const maxLeaseMs = 60 * 60 * 1000;
 /** Maximum number of locks held at a time. Replicated. */
 export const maxLocks = 100_000;
 
+/** The first cluster version with lock queues, and with transactions that compare a lock's token. */
+export const lockQueuesSince = 7;
+
+/** Maximum number of waiters for all locks together. Replicated. */
+export const maxLockWaiters = 100_000;
+
+/** Maximum number of waiters for one lock. They must fit into one frame of a snapshot. Replicated. */
+export const maxWaitersPerLock = 10_000;
+
+/** Maximum number of lock waiters whose long-poll queries one node holds. Further waiters poll. */
+export const maxWaitingGrants = 10_000;
+
 /**
  * Maximum number of changes in one answer to a watch. Each change is five CBOR items, and a reply has at most 65,536
  * items.

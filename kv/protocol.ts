@@ -36,11 +36,16 @@
  * | connectWrite | `[18, [[key, version], …], [mutation, …]]` | the version of the written keys |
  * | setQuota | `[19, bytes]`; only the leader may propose it | 0 |
  * | keepVersions | `[20, above]`; only the leader may propose it | 0 |
+ * | enqueueLock | `[21, name, leaseMs]` | the waiter's ticket |
+ * | renewLockWaiter | `[22, name, ticket]` | the lock's token if the waiter holds the lock, otherwise 0 |
+ * | dequeueLock | `[23, name, ticket]`; also releases the lock if the waiter holds it | 0 |
+ * | grantLock | `[24, name]`; only the leader may propose it | the lock's token, or 0 if there was no grant |
  *
  * | comparison | bytes |
  * |---|---|
  * | the key has this version (a missing key has version 0) | `[1, key, version]` |
  * | the key exists and has this value | `[2, key, value]` |
+ * | the lock is held under this token; since cluster version 7 | `[3, name, token]` |
  *
  * A result is the number that the command returns, or a failure. A command that fails changes nothing. If a command
  * returns a value instead of a number, its result is `[9, value, version]`.
@@ -52,15 +57,15 @@
  * | the key has a different version | `[3, version]` |
  * | the key is missing | `[4]` |
  * | the lock is held for `remainingMs` unless it is renewed | `[5, remainingMs]` |
- * | the lock is not held under this token | `[6]` |
+ * | the lock is not held under this token, or the waiter is gone | `[6]` |
  * | a check of a connectWrite did not hold | `[7]` |
- * | a connectWrite was rejected | `[8, message]` |
+ * | a connectWrite or an enqueueLock was rejected | `[8, message]` |
  *
  * | reason | meaning |
  * |---|---|
  * | 0 | a string was appended to bytes, or bytes to a string |
  * | 1 | the value would be too large |
- * | 2 | the store is full |
+ * | 2 | the store is full, or has the maximum number of locks or leases |
  * | 3 | the value to increment is not an integer |
  * | 4 | the number would be out of range |
  * | 5 | the lease does not exist |
@@ -73,6 +78,7 @@
  * | count | `[3, prefix, from, to \| null]` | `[2, count]` |
  * | sizes | `[9, prefix, separators, cursor \| null]`; since cluster version 6 | `[8, [[prefix, keys, bytes], …], cursor \| null]` |
  * | lock | `[4, name]` | `[3, token, remainingMs]`; both are 0 if the lock is free |
+ * | lockGrant | `[10, name, ticket]` | as for `lock` if this waiter holds the lock, otherwise `[3, 0, 0]` |
  * | lease | `[5, lease]` | as for `leases`, with at most one lease |
  * | leases | `[6, after, limit]` | `[4, [[lease, ttlMs, remainingMs, keys], …]]` |
  * | watch | `[7, isPrefix, key, index, offset, maxBytes]` | `[5, [[index, key, version, value], …], index, offset, isAll]`, or `[6, firstIndex]` |
@@ -86,6 +92,10 @@
  * is null, there is no upper bound. Keys are ordered by UTF-16 code units. With `keysOnly`, every value is "". To get
  * the next page, send the `cursor` of the previous page. `index` is the number of commands that the store has executed.
  *
+ * To wait for a lock, a client sends `enqueueLock`, and then `lockGrant` as a long-poll query, while it renews its lease
+ * with `renewLockWaiter`; `kv/client/lock_queue.ts` has the rules. Before cluster version 7, these commands are refused
+ * as bad requests, and the client repeats `acquireLock` instead.
+ *
  * A client watches by long polling: it sends the same query repeatedly, each time with the `index` and `offset` of the
  * previous answer. To get only future changes, start with both set to 0. A deleted key has version 0 and value "". An
  * answer has at most 8,192 changes. After an answer, the client has all changes made by commands before `index`. The
@@ -96,7 +106,7 @@
  */
 import { type Outcome, outcomeShape } from "./state/store.ts";
 import { answerShape, type KvAnswer } from "./operations/answers.ts";
-import { type Operation, operations, returnsValue, scopeOfOperation } from "./operations/mod.ts";
+import { hasFallback, type Operation, operations, returnsValue, scopeOfOperation } from "./operations/mod.ts";
 import { isQuery, type KvQuery, queries } from "./operations/queries.ts";
 import type { Protocol } from "../raft/service/served_machine.ts";
 import type { ServiceStatus } from "../raft/service/status.ts";
@@ -112,6 +122,7 @@ export const kvProtocol: Protocol<Operation, Outcome, KvQuery, KvAnswer> = {
   isLong: (operation) => operation.kind === "deletePrefix" || returnsValue(operation),
   scopeOf,
   sinceOf: (operation) => operations.sinceOf(operation),
+  hasFallback,
   // Other servers may have a longer history.
   isLocal: (answer) => "kind" in answer && answer.kind === "compacted",
 };

@@ -41,7 +41,7 @@ import type { Network } from "../../raft/ports/network.ts";
 import { networkWith } from "../../raft/ports/tls_network.ts";
 import { ServiceClient } from "../../raft/service/client/client.ts";
 import { ClusterScope } from "../../raft/service/client/cluster_scope.ts";
-import type { Connect } from "../../raft/service/client/options.ts";
+import type { Connect, ServiceWaitOptions } from "../../raft/service/client/options.ts";
 import { excerptRequest } from "../../raft/service/protocol.ts";
 import { innerSlices } from "../../raft/service/session_snapshot.ts";
 import { askStatus } from "../../raft/service/status.ts";
@@ -178,6 +178,8 @@ export class StoreCalls extends KeyCalls {
 
   /** Cancels all calls and closes all connections. Writes in flight fail with "unknown". */
   async close(): Promise<void> {
+    const leaving = this.lockQueue.close();
+    if (leaving !== null) await leaving;
     await this.#service[Symbol.asyncDispose]();
   }
 
@@ -216,6 +218,11 @@ export class StoreCalls extends KeyCalls {
     toResult: (answer: KvAnswer) => Result,
   ): Promise<Result> {
     return this.#service.read(query, options, toResult);
+  }
+
+  /** @internal */
+  protected override longPoll(query: KvQuery, options: ServiceWaitOptions): Promise<KvAnswer> {
+    return this.#service.wait(query, options);
   }
 
   /** @internal */

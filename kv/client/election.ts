@@ -115,8 +115,7 @@ export class Election {
 
   /**
    * Returns the leader, or null if there is no leader or the leader has not proclaimed a value yet. A leader that has
-   * crashed is still returned until its lease expires. Leases are measured in cluster time, which advances when any
-   * client sends a command.
+   * crashed is still returned until its lease expires.
    */
   async leader(options: CallOptions = {}): Promise<ElectionLeader | null> {
     const { name } = this.#lock;
@@ -149,14 +148,21 @@ export class Election {
     }
   }
 
-  /** Sends a no-op command to advance cluster time. Without writes, cluster time stands still and no lease expires. */
+  /**
+   * Sends a no-op command if the leader's lock is overdue. Servers of earlier releases expire a lock only when a client
+   * writes.
+   */
   async #advanceTime(limits: CallOptions): Promise<void> {
     const { name } = this.#lock;
     const { token, remainingMs } = await this.#clerk.lockState(name, limits);
     const now = this.#clerk.clock.monotonicMs();
     const isSame = this.#lease.token === token && this.#lease.remainingMs === remainingMs;
     if (!isSame) this.#lease = { token, remainingMs, sinceMs: now };
-    else if (token !== 0 && now >= this.#lease.sinceMs + remainingMs) await this.#clerk.releaseLock(name, 1, limits);
+    if (!isSame || token === 0 || now < this.#lease.sinceMs + remainingMs) return;
+    await this.#clerk.releaseLock(name, 1, limits).catch((error) => {
+      // An observer need not be able to write.
+      if (!(error instanceof ClerkError && ["forbidden", "invalid", "unknown"].includes(error.code))) throw error;
+    });
   }
 
   /** The state of the leader's lock at the last poll, and the time at which that state was first seen. */

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { maxLeases, maxLocks } from "../limits.ts";
 import type { Outcome, WriteFailure } from "../state/store.ts";
 import { type Operation, operationText } from "../operations/mod.ts";
 import { isQuery, type KvQuery, queryText } from "../operations/queries.ts";
@@ -27,7 +28,7 @@ export type ClerkErrorCode =
   | "wrongType"
   /** Not executed: the value would exceed 1 MiB. */
   | "valueTooLarge"
-  /** Not executed: the store is full. */
+  /** Not executed: the store is full, or has the maximum number of locks, lock waiters or leases. */
   | "storeFull"
   /** Not executed: the value to increment is not a decimal integer. */
   | "notANumber"
@@ -102,12 +103,23 @@ const failureMessages: Readonly<Record<WriteFailure, string>> = {
   leaseFull: "the lease already has 10000 keys",
 };
 
+const tooManyLocks = `the store already has ${maxLocks} locks; release some, or wait until they expire`;
+
+/** Explains "storeFull" for the operations that have a limit other than the quota. */
+const limitMessages: Readonly<Partial<Record<Operation["kind"], string>>> = {
+  acquireLock: tooManyLocks,
+  enqueueLock: tooManyLocks,
+  grantLease: `the store already has ${maxLeases} leases; revoke some, or attach several keys to one lease`,
+};
+
 /** Returns the error for an operation that failed or that returned an unexpected kind of result. */
 export function operationError(failure: Exclude<Outcome, number>, operation: Operation): ClerkError {
   const attempt = `Cannot ${operationText(operation)}`;
   switch (failure.kind) {
-    case "failed":
-      return new ClerkError(failure.reason, `${attempt}: ${failureMessages[failure.reason]}`);
+    case "failed": {
+      const limit = failure.reason === "storeFull" ? limitMessages[operation.kind] : undefined;
+      return new ClerkError(failure.reason, `${attempt}: ${limit ?? failureMessages[failure.reason]}`);
+    }
     case "operationFailed": {
       const { position, reason } = failure;
       return new ClerkError(reason, `${attempt}: operation ${position}: ${failureMessages[reason]}`);

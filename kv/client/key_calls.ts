@@ -6,6 +6,7 @@
 import { ClerkError } from "./errors.ts";
 import { follow } from "./follow.ts";
 import { fromJson, toJson } from "./json.ts";
+import { LockQueue } from "./lock_queue.ts";
 import {
   type AcquireResult,
   type CallOptions,
@@ -40,9 +41,25 @@ import type { WatchSelection } from "../state/watches.ts";
 import { type KvAnswer, type LockState, mergedSizes, type PrefixSize, type RangeEntry } from "../operations/answers.ts";
 import type { Operation } from "../operations/mod.ts";
 import type { KvQuery } from "../operations/queries.ts";
+import type { Clock } from "../../raft/ports/clock.ts";
+import type { ServiceWaitOptions } from "../../raft/service/client/options.ts";
 
 /** Calls for keys and locks. */
 export abstract class KeyCalls {
+  /** This client's clock. */
+  abstract readonly clock: Clock;
+
+  /**
+   * Lets a `Lock` wait in the lock's queue.
+   *
+   * @internal
+   */
+  readonly lockQueue: LockQueue = new LockQueue({
+    clock: () => this.clock,
+    execute: (operation, options, toResult) => this.execute(operation, options, toResult),
+    wait: (query, options) => this.longPoll(query, options),
+  });
+
   /**
    * Executes an operation. All writes use this method. `toResult` converts the outcome to the caller's result.
    *
@@ -64,6 +81,13 @@ export abstract class KeyCalls {
     options: GetOptions,
     toResult: (answer: KvAnswer) => Result,
   ): Promise<Result>;
+
+  /**
+   * Sends a long-poll query.
+   *
+   * @internal
+   */
+  protected abstract longPoll(query: KvQuery, options: ServiceWaitOptions): Promise<KvAnswer>;
 
   /**
    * Returns the source of changes for a watch of these keys.
@@ -294,7 +318,7 @@ export abstract class KeyCalls {
 
   /**
    * Tries once to acquire the lock `name` for `leaseMs` of cluster time. Most programs should use `Lock`, which renews
-   * the lease and retries until the lock is acquired. If this call fails with "unknown", the lock may be held under an
+   * the lease and waits in the lock's queue. If this call fails with "unknown", the lock may be held under an
    * unknown token until the lease expires.
    */
   acquireLock(name: string, leaseMs: number, options: CallOptions = {}): Promise<AcquireResult> {

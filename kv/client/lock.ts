@@ -6,10 +6,10 @@
  * notice immediately: a process that is paused just before a write may resume after another client has acquired the
  * lock. The *fencing token*, which increases with every acquisition, protects a resource from such writes: the resource
  * remembers the largest token it has seen and rejects smaller ones (Kleppmann 2016, "How to do distributed locking").
- * If the resource is a set of keys in this store, compare the token in a transaction.
+ * If the resource is a set of keys in this store, add the comparison `{ lock, token }` to a transaction.
  *
  * The lease is measured in cluster time, which advances with the entries of the log. See `renewed_lease.ts` for how the
- * holder tracks the lease with its own clock.
+ * holder tracks the lease with its own clock, and `lock_queue.ts` for how a client waits.
  *
  * @module
  */
@@ -20,8 +20,10 @@ import { RenewedLease } from "./renewed_lease.ts";
 import { poll } from "./shared_time.ts";
 import { ClusterScope } from "../../raft/service/client/cluster_scope.ts";
 
-/** The part of a `Clerk` or `ShardClerk` that a lock uses. */
-export type LockClerk = Pick<Clerk, "clock" | "random" | "acquireLock" | "renewLock" | "releaseLock" | "lockState">;
+/** The part of a `Clerk` or `ShardClerk` that a lock uses. A lock whose client lacks `lockQueue` polls. */
+export type LockClerk =
+  & Pick<Clerk, "clock" | "random" | "acquireLock" | "renewLock" | "releaseLock" | "lockState">
+  & Partial<Pick<Clerk, "lockQueue">>;
 
 /** Settings of a {@link Lock}. */
 export interface LockOptions {
@@ -66,10 +68,11 @@ export class Lock {
 
   /**
    * Waits until the lock is free and acquires it. Waits indefinitely unless `timeoutMs` is set. Waiting clients get the
+   * lock in the order in which they joined its queue. Until the cluster uses version 7, they poll instead, and get the
    * lock in no particular order.
    *
-   * On failure, rejects with a {@link ClerkError} with the code "timeout", "aborted", "closed" or "unknown". The code
-   * "unknown" means that this client may have acquired the lock without learning the token. In that case, the lock
+   * On failure, rejects with a {@link ClerkError} with the code "timeout", "aborted", "closed", "storeFull" or
+   * "unknown". The code "unknown" means that this client may have acquired the lock without learning the token. In that case, the lock
    * becomes free when its lease expires.
    */
   async acquire(options: CallOptions = {}): Promise<HeldLock> {
@@ -83,12 +86,17 @@ export class Lock {
       const isHeld = clock.monotonicMs() < heldUntilMs && (await this.#clerk.lockState(this.name, limits)).token !== 0;
       const result = isHeld ? null : await this.#attempt(limits);
       if (result instanceof HeldLock) return result;
-      if (result !== null) heldUntilMs = clock.monotonicMs() + result.remainingMs;
-      return undefined;
+      if (result === null) return undefined;
+      heldUntilMs = clock.monotonicMs() + result.remainingMs;
+      const deadlineMs = limits.sinceMs + limits.timeoutMs;
+      const outcome = await this.#clerk.lockQueue?.wait(this.name, this.#leaseMs, deadlineMs, limits.signal);
+      if (outcome?.kind === "left") heldUntilMs = 0;
+      if (outcome?.kind !== "granted") return undefined;
+      return new HeldLock(this.#clerk, this.name, outcome.token, this.#leaseMs, outcome.sentAtMs, outcome.scope);
     });
   }
 
-  /** Takes the lock if it is free; returns null if another client holds it. */
+  /** Takes the lock if it is free; returns null if another client holds it or waits for it. */
   async tryAcquire(options: CallOptions = {}): Promise<HeldLock | null> {
     const attempt = await this.#attempt(options);
     return attempt instanceof HeldLock ? attempt : null;

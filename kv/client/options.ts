@@ -197,14 +197,16 @@ export interface Page<Entry> {
   readonly index: number;
 }
 
-/** A condition of a transaction: a key's version, its value, or that it is missing. */
+/** A condition of a transaction: a key's version, its value, that it is missing, or that a lock is held. */
 export type TransactionComparison =
   /** The key has this version. A missing key has version 0. */
   | { readonly key: string; readonly version: number }
   /** The key exists and has this value. A string never equals bytes. */
   | { readonly key: string; readonly value: string | Uint8Array }
   /** The key is missing. */
-  | { readonly key: string; readonly absent: true };
+  | { readonly key: string; readonly absent: true }
+  /** The lock with this name is held under this fencing token. Needs cluster version 7. */
+  | { readonly lock: string; readonly token: number };
 
 /**
  * A transaction consists of comparisons and two branches of writes. It may have at most 128 comparisons and writes in
@@ -223,7 +225,7 @@ export interface Transaction {
 export type AcquireResult =
   /** The lock was acquired. The fencing token is greater than all earlier tokens. */
   | { readonly kind: "acquired"; readonly token: number }
-  /** Another client holds the lock. Its lease expires after `remainingMs` of cluster time unless it is renewed. */
+  /** Another client holds the lock, or is next in its queue. Its lease expires after `remainingMs` of cluster time unless it is renewed. */
   | { readonly kind: "held"; readonly remainingMs: number };
 
 /** Converts a transaction to its operation. Throws a {@link ClerkError} if it is malformed. */
@@ -248,6 +250,12 @@ export function transactionOf(transaction: Transaction): TransactionOperation {
 }
 
 function comparisonOf(comparison: TransactionComparison): Comparison {
+  if ("lock" in comparison || "token" in comparison) {
+    if (!("key" in comparison)) return { kind: "lock", lock: comparison.lock, token: comparison.token };
+    const problem =
+      "a comparison has a key as well as a lock or a token; give { lock, token } as a separate comparison";
+    throw new ClerkError("invalid", `Cannot run the transaction: ${problem}`);
+  }
   const { key } = comparison;
   if ("value" in comparison) return { kind: "value", key, value: comparison.value };
   return { kind: "version", key, version: "version" in comparison ? comparison.version : 0 };

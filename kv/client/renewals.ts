@@ -18,7 +18,7 @@ const maxDelayMs = 250;
 
 /** Whether an operation only extends a lease. */
 export function isRenewal({ kind }: Operation): boolean {
-  return kind === "renewLock" || kind === "keepLeaseAlive";
+  return kind === "renewLock" || kind === "renewLockWaiter" || kind === "keepLeaseAlive";
 }
 
 /** Sends a renewal on one connection. */

@@ -12,7 +12,7 @@ import type { Clock, Timer } from "../../raft/ports/clock.ts";
 import type { ClusterScope } from "../../raft/service/client/cluster_scope.ts";
 
 /** A lease is renewed once this fraction of its duration has passed. The remaining time is left for retries. */
-const renewalShare = 1 / 3;
+export const renewalShare = 1 / 3;
 
 /** The pause before a renewal with an unknown outcome is repeated, in milliseconds. */
 const retryMs = 20;

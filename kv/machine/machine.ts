@@ -18,6 +18,7 @@ import { answerOf, boundsOf, type KvQuery, type ReadableState } from "../operati
 import { kvProtocol } from "../protocol.ts";
 import { withTtls } from "./leased_keys.ts";
 import { entriesIn, excerptSlices, ForeignStateError, SnapshotReader, snapshotSlices } from "./snapshot.ts";
+import { WaitingGrants } from "./waiting_grants.ts";
 import { mixWord } from "../../raft/encoding/checksums.ts";
 import { type Clock, realClock } from "../../raft/ports/clock.ts";
 import { defineThresholds } from "../../raft/ports/thresholds.ts";
@@ -48,6 +49,9 @@ const thresholds = defineThresholds("kvScrub", {
   bytes: { normal: 64 * 1024, tiny: 16 },
 });
 
+/** Maximum number of expired locks that the leader grants to their next waiters at a time. */
+const maxGrantsAtOnce = 1_000;
+
 /** The replicated state of a store. */
 export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvAnswer> {
   /** See {@link kvProtocol}. */
@@ -56,10 +60,10 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
    * The latest changes. They are not part of the replicated state, so other nodes may have a longer or shorter history.
    */
   readonly history: WatchHistory;
-  /** The watches that are waiting for changes. */
-  readonly waiting: Waiting<KvQuery, KvAnswer>;
-  /** Called after each command and each restore, as long as any lease exists or any key has an expiry time. */
-  onLeases: (() => void) | null = null;
+  /** The queries that are waiting for changes or for locks. */
+  readonly waiting: WaitingGrants;
+  /** Called after each command and each restore with a lower bound on the next expiry; see {@link nextExpiryMs}. */
+  onLeases: ((expiryMs: number) => void) | null = null;
   readonly #options: KvMachineOptions;
   readonly #state: State;
 
@@ -69,7 +73,8 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
     this.history = new WatchHistory(options);
     this.#state = new State(this.history, options);
     this.#state.store.changes = this.history;
-    this.waiting = new WaitingWatches(this.history, options.clock ?? realClock);
+    const { clock = realClock } = options;
+    this.waiting = new WaitingGrants(this.#state, clock, new WaitingWatches(this.history, clock));
   }
 
   /** Replaces the clock. The local clock may be wrong, so a running node uses its `ClusterClock` instead. */
@@ -210,23 +215,35 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
         // When a backup is restored, clients may have seen changes that the backup does not contain, so their watches
         // must not resume.
         this.history.restart(sequence - index < skippedNumbers ? index : sequence);
+        this.waiting.restored();
         this.#notifyExpirer();
       },
     };
   }
 
   /**
-   * Returns a lower bound on the cluster time at which the next lease or `Deno.openKv` key expires. Returns Infinity if
-   * nothing expires.
+   * Returns a lower bound on the cluster time at which the next lease, lock or `Deno.openKv` key expires. Returns
+   * Infinity if nothing expires.
    */
   nextExpiryMs(nowMs: number): number {
-    const { leases, table } = this.#state;
-    return Math.min(leases.nextExpiryMs(nowMs), table.nextExpiryMs);
+    const { leases, locks, table, clusterTimeMs } = this.#state;
+    return Math.min(leases.nextExpiryMs(nowMs), locks.nextExpiryMs(nowMs, clusterTimeMs), table.nextExpiryMs);
+  }
+
+  /**
+   * Returns the operations that the leader proposes once {@link nextExpiryMs} is reached. The first one advances
+   * cluster time, which is all that an expired lock without waiters needs, so that works in every cluster version.
+   */
+  expiryOperations(nowMs: number): Operation[] {
+    const operations: Operation[] = [{ kind: "expireLeases" }];
+    for (const name of this.#state.locks.grantable(nowMs)) {
+      if (operations.push({ kind: "grantLock", name }) > maxGrantsAtOnce) break;
+    }
+    return operations;
   }
 
   #notifyExpirer(): void {
-    const { leases, table } = this.#state;
-    if (leases.size > 0 || table.nextExpiryMs < Infinity) this.onLeases?.();
+    this.onLeases?.(this.nextExpiryMs(0));
   }
 }
 
@@ -266,7 +283,7 @@ class State implements ReadableState {
   }
 }
 
-/** Holds watches until they have changes to report. Watches are the only queries that wait. */
+/** Holds watches until they have changes to report. */
 class WaitingWatches implements Waiting<KvQuery, KvAnswer> {
   readonly #history: WatchHistory;
   readonly #registry: WatchRegistry;

@@ -8,12 +8,16 @@
  * |---|---|
  * | first, exactly one | `["balsa-kv", version]`; the format version is 4 |
  * | entries, any number | `[1, [key, version, value, key, version, value, …]]`: keys ascending over the whole snapshot |
- * | locks, any number | `[4, [name, token, leaseMs, expiresAtMs, …]]`: names ascending over the whole snapshot |
+ * | locks, any number | `[4, [name, token, leaseMs, expiresAtMs, …], queue]`: names ascending over the whole snapshot; `queue` is optional |
  * | leases, any number | `[5, [lease, ttlMs, expiresAtMs, …]]`: ids ascending over the whole snapshot |
  * | attachments, any number | `[6, [key, lease, …]]`: the keys that are attached to leases, ascending over the whole snapshot |
  * | last, exactly one | `[3, keys, hash, locks, index, clusterTimeMs, leases, attachments, quota, deletedVersion]`: `keys`, `locks`, `leases` and `attachments` are counts |
  *
  * If the table of `Deno.openKv` has keys, it follows these frames (see `kv/state/open_kv/table.ts`).
+ *
+ * A lock that has waiters, or was granted to a waiter, is the last lock of its frame. `queue` belongs to that lock, and
+ * is `[the holder's ticket or 0, ticket, leaseMs, expiresAtMs, …]`, with tickets ascending. Releases before cluster
+ * version 7 ignore `queue`, so they can open new backups and receive shards.
  *
  * A string value is a CBOR text string, and a binary value is a byte string. `hash` is `Store.hash()`. `index` and
  * `clusterTimeMs` belong to the last command, and are 0 if no command was executed. `quota` is `Store.quotaBytes`.
@@ -30,7 +34,7 @@
 import { type OpenKvEntry, OpenKvEntryReader } from "../state/open_kv/table.ts";
 import { maxStoreBytes, snapshotThresholds as thresholds } from "../limits.ts";
 import { type FrozenLeases, LeaseTable, type LeaseTableOptions } from "../state/leases.ts";
-import { type LockEntry, LockTable, type LockTableOptions } from "../state/locks.ts";
+import { type FrozenLock, LockTable, type LockTableOptions, type LockWaiter } from "../state/locks.ts";
 import { Store, type StoreEntry, type StoreOptions } from "../state/store.ts";
 import type { SnapshotEntry } from "../operations/answers.ts";
 import { key as keyLimits, value as valueLimits } from "../operations/operation.ts";
@@ -64,7 +68,7 @@ const ttlsFrame = 7;
 interface FrozenState {
   readonly entries: OrderedMapView<StoreEntry>;
   /** See `LockTable.freeze`. */
-  readonly locks: Iterable<LockEntry>;
+  readonly locks: Iterable<FrozenLock>;
   /** See `LeaseTable.freeze`. */
   readonly leases: FrozenLeases;
   /** See `Store.hash`. */
@@ -174,17 +178,33 @@ function writeEntries(writer: CborWriter, batch: readonly (readonly [string, Sto
 type FrameOf = (item: CborValue) => Uint8Array;
 
 /** Yields the frames of the locks, and returns the number of locks. */
-function* lockSlices(frame: FrameOf, locks: Iterable<LockEntry>): Generator<Uint8Array, number> {
+function* lockSlices(frame: FrameOf, locks: Iterable<FrozenLock>): Generator<Uint8Array, number> {
   let count = 0;
   let fields: CborValue[] = [];
-  for (const { name, token, leaseMs, expiresAtMs } of locks) {
+  for (const { name, token, leaseMs, expiresAtMs, ticket, waiters } of locks) {
     fields.push(name, token, leaseMs, expiresAtMs);
-    if (++count % thresholds.frameLocks !== 0) continue;
-    yield frame([locksFrame, fields]);
+    const hasQueue = ticket !== 0 || waiters.length > 0;
+    if (++count % thresholds.frameLocks !== 0 && !hasQueue) continue;
+    const queue = [ticket, ...waiters.flatMap((waiter) => [waiter.ticket, waiter.leaseMs, waiter.expiresAtMs])];
+    yield frame(hasQueue ? [locksFrame, fields, queue] : [locksFrame, fields]);
     fields = [];
   }
   if (fields.length > 0) yield frame([locksFrame, fields]);
   return count;
+}
+
+function queueFrom(queue: CborValue): Pick<FrozenLock, "ticket" | "waiters"> {
+  const [holderTicket, ...fields] = arrayFrom(queue, "a lock's queue");
+  const ticket = counterFrom(holderTicket, 0, "a ticket");
+  const waiters: LockWaiter[] = [];
+  for (let at = 0; at < fields.length; at += 3) {
+    waiters.push({
+      ticket: counterFrom(fields[at], (waiters.at(-1)?.ticket ?? ticket) + 1, "a ticket"),
+      leaseMs: counterFrom(fields[at + 1], 1, "leaseMs"),
+      expiresAtMs: counterFrom(fields[at + 2], 1, "expiresAtMs"),
+    });
+  }
+  return { ticket, waiters };
 }
 
 function* leaseSlices(frame: FrameOf, { numbers, byKey }: FrozenLeases): IterableIterator<Uint8Array> {
@@ -324,8 +344,9 @@ export class SnapshotReader {
     }
     for (let at = 0; at < items.length; at += width) {
       if (kind === entriesFrame) this.#entry(items[at], items[at + 1], items[at + 2]);
-      else if (kind === locksFrame) this.#lock(items.slice(at, at + width));
-      else if (kind === leasesFrame) this.#lease(items[at], items[at + 1], items[at + 2]);
+      else if (kind === locksFrame) {
+        this.#lock(items.slice(at, at + width), at + width < items.length ? undefined : fields[1]);
+      } else if (kind === leasesFrame) this.#lease(items[at], items[at + 1], items[at + 2]);
       else this.#attachment(items[at], items[at + 1]);
     }
   }
@@ -348,7 +369,7 @@ export class SnapshotReader {
     this.#store.load(key, value as Value, counterFrom(versionField, 1, "a version"));
   }
 
-  #lock([nameField, tokenField, leaseMs, expiresAtMs]: readonly CborValue[]): void {
+  #lock([nameField, tokenField, leaseMs, expiresAtMs]: readonly CborValue[], queue: CborValue | undefined): void {
     const name = this.#ascending(nameField, { ...keyLimits, name: "a lock" }, this.#lastLock);
     this.#lastLock = name;
     this.#lockCount++;
@@ -357,6 +378,7 @@ export class SnapshotReader {
       token: counterFrom(tokenField, 1, "a token"),
       leaseMs: counterFrom(leaseMs, 1, "leaseMs"),
       expiresAtMs: counterFrom(expiresAtMs, 1, "expiresAtMs"),
+      ...queueFrom(queue ?? [0]),
     });
   }
 

@@ -64,10 +64,7 @@ interface SizesAnswer {
 export interface LockState {
   /** The holder's fencing token; 0 if the lock is free. */
   readonly token: number;
-  /**
-   * The time until the lock expires, in milliseconds of cluster time, or 0 if the lock is free. Cluster time advances
-   * only with commands, so this value does not account for the time that has passed since the last command.
-   */
+  /** The time until the lock expires unless it is renewed, in milliseconds; 0 if the lock is free. */
   readonly remainingMs: number;
 }
 

@@ -3,13 +3,13 @@
  *
  * @module
  */
-import { maxLeaseMs, minLeaseMs } from "../limits.ts";
-import { lockName, type OperationDefinition, token } from "./operation.ts";
+import { lockQueuesSince, maxLeaseMs, minLeaseMs } from "../limits.ts";
+import { lockName, type OperationDefinition, ticket, token } from "./operation.ts";
 import type { IntegerLimits } from "../../raft/encoding/fields.ts";
 
 const leaseMs: IntegerLimits = { name: "leaseMs", least: minLeaseMs, most: maxLeaseMs };
 
-/** Acquires a lock if it is free. Returns a fencing token that is greater than all earlier tokens of any lock. */
+/** Acquires a lock that has no holder or waiter. Returns a fencing token that is greater than all earlier tokens. */
 interface AcquireLock {
   readonly kind: "acquireLock";
   readonly name: string;
@@ -59,7 +59,7 @@ export const renewLock: OperationDefinition<RenewLock> = {
   apply: ({ locks }, it, { clusterTimeMs }) => locks.renew(it.name, it.token, clusterTimeMs),
 };
 
-/** Releases a lock. Returns 0. */
+/** Releases a lock, and grants it to the next waiter. Returns 0. */
 interface ReleaseLock {
   readonly kind: "releaseLock";
   readonly name: string;
@@ -81,5 +81,101 @@ export const releaseLock: OperationDefinition<ReleaseLock> = {
     name: io.text(it.name, lockName),
     token: io.integer(it.token, token),
   }),
-  apply: ({ locks }, it, { clusterTimeMs }) => locks.release(it.name, it.token, clusterTimeMs),
+  apply: ({ locks }, it, { sequence, clusterTimeMs }) => locks.release(it.name, it.token, sequence, clusterTimeMs),
+};
+
+/** Appends a waiter to a lock's queue. Returns the waiter's ticket. */
+interface EnqueueLock {
+  readonly kind: "enqueueLock";
+  readonly name: string;
+  /** How long the waiter keeps its place, and later the lock, without a renewal, in milliseconds of cluster time. */
+  readonly leaseMs: number;
+}
+
+/** See {@link EnqueueLock}. */
+export const enqueueLock: OperationDefinition<EnqueueLock> = {
+  kind: "enqueueLock",
+  code: 21,
+  since: lockQueuesSince,
+  hasFallback: true,
+  scope: "keys",
+  maxResultBytes: 0,
+  verb: "wait for lock",
+  names: "name",
+  fields: (io, it) => ({
+    kind: "enqueueLock",
+    name: io.text(it.name, lockName),
+    leaseMs: io.integer(it.leaseMs, leaseMs),
+  }),
+  apply: ({ locks }, it, { sequence, clusterTimeMs }) => locks.enqueue(it.name, it.leaseMs, sequence, clusterTimeMs),
+};
+
+/** Renews a waiter's lease, before or after its grant. Returns its fencing token, or 0 if it is still waiting. */
+interface RenewLockWaiter {
+  readonly kind: "renewLockWaiter";
+  readonly name: string;
+  readonly ticket: number;
+}
+
+/** See {@link RenewLockWaiter}. */
+export const renewLockWaiter: OperationDefinition<RenewLockWaiter> = {
+  kind: "renewLockWaiter",
+  code: 22,
+  since: lockQueuesSince,
+  hasFallback: true,
+  scope: "keys",
+  maxResultBytes: 0,
+  verb: "keep waiting for lock",
+  names: "name",
+  fields: (io, it) => ({
+    kind: "renewLockWaiter",
+    name: io.text(it.name, lockName),
+    ticket: io.integer(it.ticket, ticket),
+  }),
+  apply: ({ locks }, it, { sequence, clusterTimeMs }) => locks.renewWaiter(it.name, it.ticket, sequence, clusterTimeMs),
+};
+
+/** Removes a waiter from a lock's queue, or releases the lock if the waiter has been granted it. Returns 0. */
+interface DequeueLock {
+  readonly kind: "dequeueLock";
+  readonly name: string;
+  readonly ticket: number;
+}
+
+/** See {@link DequeueLock}. */
+export const dequeueLock: OperationDefinition<DequeueLock> = {
+  kind: "dequeueLock",
+  code: 23,
+  since: lockQueuesSince,
+  hasFallback: true,
+  scope: "keys",
+  maxResultBytes: 0,
+  verb: "stop waiting for lock",
+  names: "name",
+  fields: (io, it) => ({
+    kind: "dequeueLock",
+    name: io.text(it.name, lockName),
+    ticket: io.integer(it.ticket, ticket),
+  }),
+  apply: ({ locks }, it, { sequence, clusterTimeMs }) => locks.dequeue(it.name, it.ticket, sequence, clusterTimeMs),
+};
+
+/** Grants a lock to the next waiter if its holder has expired. Returns the new token, or 0 if there is no grant. */
+interface GrantLock {
+  readonly kind: "grantLock";
+  readonly name: string;
+}
+
+/** See {@link GrantLock}. */
+export const grantLock: OperationDefinition<GrantLock> = {
+  kind: "grantLock",
+  code: 24,
+  since: lockQueuesSince,
+  scope: "keys",
+  maxResultBytes: 0,
+  leaderOnly: true,
+  verb: "grant lock",
+  names: "name",
+  fields: (io, it) => ({ kind: "grantLock", name: io.text(it.name, lockName) }),
+  apply: ({ locks }, it, { sequence, clusterTimeMs }) => locks.grant(it.name, sequence, clusterTimeMs),
 };

@@ -10,7 +10,7 @@ import type { Outcome } from "../state/store.ts";
 import { connectWrite } from "./connect.ts";
 import { append, deleteKey, deletePrefix, increment, put, putIfVersion, putWithLease, rename } from "./keys.ts";
 import { expireLeases, grantLease, keepLeaseAlive, revokeLease } from "./leases.ts";
-import { acquireLock, releaseLock, renewLock } from "./locks.ts";
+import { acquireLock, dequeueLock, enqueueLock, grantLock, releaseLock, renewLock, renewLockWaiter } from "./locks.ts";
 import { describe, type KvState, type OperationDefinition } from "./operation.ts";
 import { keepVersions, setQuota } from "./settings.ts";
 import { transaction } from "./transaction.ts";
@@ -31,6 +31,10 @@ const all = {
   acquireLock,
   renewLock,
   releaseLock,
+  enqueueLock,
+  renewLockWaiter,
+  dequeueLock,
+  grantLock,
   grantLease,
   keepLeaseAlive,
   revokeLease,
@@ -72,6 +76,11 @@ const returningValues = new Set(operationDefinitions.filter((one) => one.maxResu
 /** Returns whether an operation can return a key's value rather than a number. */
 export function returnsValue({ kind }: Operation): boolean {
   return returningValues.has(kind);
+}
+
+/** See `Protocol.hasFallback`. */
+export function hasFallback({ kind }: Operation): boolean {
+  return byKind.get(kind)?.hasFallback === true;
 }
 
 /**

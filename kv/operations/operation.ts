@@ -74,6 +74,8 @@ export interface OperationDefinition<Item extends { readonly kind: string }, Res
    * default.
    */
   readonly leaderOnly?: true;
+  /** If true, the operation never raises the cluster version; see `Protocol.hasFallback`. False by default. */
+  readonly hasFallback?: true;
   /**
    * Executes the operation and returns its outcome. This method must be deterministic, must not throw, and must change
    * nothing if the operation fails. After deleting a key, it must detach the key from its lease with
@@ -99,5 +101,7 @@ export const version: IntegerLimits = {
 };
 /** The limits of a lock's fencing token. */
 export const token: IntegerLimits = { name: "token", least: 1, most: maxCounter };
+/** The limits of a lock waiter's ticket. */
+export const ticket: IntegerLimits = { name: "ticket", least: 1, most: maxCounter };
 /** The limits of a lease id. */
 export const lease: IntegerLimits = { name: "lease", least: 1, most: maxCounter };

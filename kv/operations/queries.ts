@@ -7,10 +7,20 @@
  */
 import { keyOverheadBytes, maxPageBytes, maxPageKeys, maxPageLeases, maxSizedKeys } from "../limits.ts";
 import type { Lease } from "../state/leases.ts";
+import type { LockEntry } from "../state/locks.ts";
 import type { WatchHistory, WatchPosition, WatchSelection } from "../state/watches.ts";
 import type { KvAnswer, LeaseState, RangeEntry } from "./answers.ts";
 import { type ConnectQuery, connectQuery } from "./connect.ts";
-import { describe, type Described, key, type KvState, lease as leaseId, lockName, prefix } from "./operation.ts";
+import {
+  describe,
+  type Described,
+  key,
+  type KvState,
+  lease as leaseId,
+  lockName,
+  prefix,
+  ticket,
+} from "./operation.ts";
 import { endOfPrefix } from "../values.ts";
 import { type Definition, type ItemOf, OneOf } from "../../raft/encoding/shape.ts";
 import { type IntegerLimits, maxCounter, utf8Bytes } from "../../raft/encoding/fields.ts";
@@ -158,12 +168,25 @@ const lock: QueryDefinition<LockQuery> = {
   verb: "get the state of lock",
   names: "name",
   fields: (io, it) => ({ kind: "lock", name: io.text(it.name, lockName) }),
-  answer({ locks, clusterTimeMs }, it) {
+  answer: ({ locks, clusterTimeMs, nowMs }, it) => lockStateOf(locks.held(it.name, clusterTimeMs), nowMs),
+};
+
+/** Reads the state of a lock if a certain waiter holds it. As a long-poll query, it waits for that waiter's grant. */
+interface LockGrantQuery {
+  readonly kind: "lockGrant";
+  readonly name: string;
+  readonly ticket: number;
+}
+
+const lockGrant: QueryDefinition<LockGrantQuery> = {
+  kind: "lockGrant",
+  code: 10,
+  verb: "wait for lock",
+  names: "name",
+  fields: (io, it) => ({ kind: "lockGrant", name: io.text(it.name, lockName), ticket: io.integer(it.ticket, ticket) }),
+  answer({ locks, clusterTimeMs, nowMs }, it) {
     const held = locks.held(it.name, clusterTimeMs);
-    if (held === null) return { kind: "lock", token: 0, remainingMs: 0 };
-    // If the restored snapshot had no cluster time, `clusterTimeMs` may be earlier than the lock's acquisition time.
-    const remainingMs = Math.min(held.leaseMs, held.expiresAtMs - clusterTimeMs);
-    return { kind: "lock", token: held.token, remainingMs };
+    return lockStateOf(held?.ticket === it.ticket ? held : null, nowMs);
   },
 };
 
@@ -251,7 +274,7 @@ const connect: QueryDefinition<ConnectQuery> = {
   answer: ({ table }, it) => ({ kind: "connect", ...table.read(it) }),
 };
 
-const all = { get, range, count, sizes, lock, lease, leases, watch, connect };
+const all = { get, range, count, sizes, lock, lockGrant, lease, leases, watch, connect };
 
 /** A query with its arguments. */
 export type KvQuery = ItemOf<typeof all>;
@@ -344,6 +367,14 @@ function groupOf(key: string, prefix: string, separators: string): string {
     if (separators.includes(character)) return key.slice(0, end);
   }
   return prefix;
+}
+
+/** Only the log decides whether a lock is held. This node's clock merely estimates the remaining time. */
+function lockStateOf(held: LockEntry | null, nowMs: number): KvAnswer {
+  if (held === null) return { kind: "lock", token: 0, remainingMs: 0 };
+  // If the restored snapshot had no cluster time, `nowMs` may be earlier than the lock's acquisition time.
+  const remainingMs = Math.max(1, Math.min(held.leaseMs, Math.ceil(held.expiresAtMs - nowMs)));
+  return { kind: "lock", token: held.token, remainingMs };
 }
 
 function stateOf({ id, ttlMs, expiresAtMs, keyCount }: Lease, nowMs: number): LeaseState {

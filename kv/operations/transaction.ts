@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { maxTransactionOperations } from "../limits.ts";
+import { lockQueuesSince, maxTransactionOperations } from "../limits.ts";
 import type { NumericOutcome, Store, StoreChanges, StoreEntry } from "../state/store.ts";
 import {
   type Append,
@@ -17,7 +17,7 @@ import {
   type PutWithLease,
   putWithLease,
 } from "./keys.ts";
-import { key, type KvState, type OperationDefinition, value, version } from "./operation.ts";
+import { key, type KvState, lockName, type OperationDefinition, token, value, version } from "./operation.ts";
 import { type Value, valuesEqual } from "../values.ts";
 import { type Definition, type ListLimits, OneOf } from "../../raft/encoding/shape.ts";
 import { ShapeError } from "../../raft/encoding/fields.ts";
@@ -44,8 +44,15 @@ interface ValueIs {
   readonly value: Value;
 }
 
+/** The lock is held under this fencing token, at the cluster time of the transaction. */
+interface LockIsHeld {
+  readonly kind: "lock";
+  readonly lock: string;
+  readonly token: number;
+}
+
 /** A condition of a transaction. */
-export type Comparison = VersionIs | ValueIs;
+export type Comparison = VersionIs | ValueIs | LockIsHeld;
 
 const versionIs: Definition<VersionIs> = {
   kind: "version",
@@ -57,7 +64,13 @@ const valueIs: Definition<ValueIs> = {
   code: 2,
   fields: (io, it) => ({ kind: "value", key: io.text(it.key, key), value: io.value(it.value, value) }),
 };
-const comparisonShape: OneOf<Comparison> = new OneOf<Comparison>("comparison", [versionIs, valueIs]);
+const lockIsHeld: Definition<LockIsHeld> = {
+  kind: "lock",
+  code: 3,
+  since: lockQueuesSince,
+  fields: (io, it) => ({ kind: "lock", lock: io.text(it.lock, lockName), token: io.integer(it.token, token) }),
+};
+const comparisonShape: OneOf<Comparison> = new OneOf<Comparison>("comparison", [versionIs, valueIs, lockIsHeld]);
 
 /**
  * Executes the writes in `then` if all comparisons hold, and the writes in `else` otherwise. Changes nothing if a write
@@ -109,7 +122,7 @@ export const transaction: OperationDefinition<Transaction> = {
 function transact(state: KvState, it: Transaction, context: CommandContext): NumericOutcome {
   const { store, leases } = state;
   const { deletedVersion } = store;
-  const holds = it.comparisons.every((comparison) => isTrue(store, comparison));
+  const holds = it.comparisons.every((comparison) => isTrue(state, comparison, context));
   const changesBefore = store.changes?.count ?? 0;
   const undo: { readonly key: string; readonly entry: StoreEntry | undefined; readonly lease: number }[] = [];
   for (const write of holds ? it.then : it.else) {
@@ -150,7 +163,8 @@ function mergeChanges(
   }
 }
 
-function isTrue(store: Store, comparison: Comparison): boolean {
+function isTrue({ store, locks }: KvState, comparison: Comparison, { clusterTimeMs }: CommandContext): boolean {
+  if (comparison.kind === "lock") return locks.held(comparison.lock, clusterTimeMs)?.token === comparison.token;
   const entry = store.entry(comparison.key);
   return comparison.kind === "version"
     ? (entry?.version ?? 0) === comparison.version

@@ -1,9 +1,8 @@
 /**
- * The leader's background task that expires leases.
+ * The leader's background task that expires leases and locks.
  *
  * @module
  */
-import type { Operation } from "../operations/mod.ts";
 import type { Clock, Timer } from "../../raft/ports/clock.ts";
 
 /** Maximum interval between two checks, in milliseconds. A maximum is needed because wall clocks can jump. */
@@ -19,29 +18,33 @@ const checkpointMs = 60_000;
 interface LeaseExpirerOptions {
   /** The state machine with the leases. */
   readonly machine: {
-    onLeases: (() => void) | null;
+    onLeases: ((expiryMs: number) => void) | null;
     nextExpiryMs(nowMs: number): number;
   };
-  /** Proposes operations. */
+  /** The node, and the cluster time of its last applied entry. */
   readonly service: {
     readonly node: { readonly id: string; readonly leader: string | null; readonly state: string };
     readonly clusterTimeMs: number;
-    propose(operation: Operation, onSettled: () => void): void;
   };
+  /** Proposes the machine's `expiryOperations`. Calls `onSettled` once, whatever the outcome. */
+  readonly propose: (nowMs: number, onSettled: () => void) => void;
   readonly clock: Clock;
 }
 
 /**
- * Deletes the keys of expired leases promptly: when the earliest lease expires, the leader proposes `expireLeases`. The
- * cluster time at execution determines which leases have expired, so a proposal is harmless even if it is early, is
+ * Ends leases and locks promptly, even if no client writes: when the earliest one expires, the leader proposes
+ * `expireLeases`, and `grantLock` for each expired lock that has waiters. The
+ * cluster time at execution determines what has expired, so a proposal is harmless even if it is early, is
  * duplicated or comes from a former leader.
  *
  * The timer runs on every member, since any member may be the leader when the timer fires. The timer is stopped while
- * there are no leases.
+ * nothing can expire.
  */
 export class LeaseExpirer {
   readonly #options: LeaseExpirerOptions;
   #timer: Timer | null = null;
+  /** The cluster time for which the timer is set; Infinity while it is stopped. */
+  #checkAtMs = Infinity;
   /** Whether a proposal from this member is in flight. */
   #isProposing = false;
   #isClosed = false;
@@ -49,6 +52,9 @@ export class LeaseExpirer {
   /** Starts immediately. */
   constructor(options: LeaseExpirerOptions) {
     this.#options = options;
+    options.machine.onLeases = (expiryMs) => {
+      if (expiryMs < this.#checkAtMs) this.#schedule(expiryMs, this.#nowMs);
+    };
     this.#check();
   }
 
@@ -60,31 +66,53 @@ export class LeaseExpirer {
     this.#timer = null;
   }
 
-  #check(): void {
-    this.#timer = null;
-    if (this.#isClosed || this.#options.service.node.state !== "running") return;
-    const { machine, service, clock } = this.#options;
-    // The cluster time that this member would assign to a new entry.
-    const nowMs = Math.max(clock.wallMs(), service.clusterTimeMs);
-    const expiryMs = machine.nextExpiryMs(nowMs);
-    if (expiryMs === Infinity) {
-      machine.onLeases = () => {
-        machine.onLeases = null;
-        this.#check();
-      };
-      return;
-    }
-    const isDue = nowMs >= Math.min(expiryMs, service.clusterTimeMs + checkpointMs);
-    if (isDue && service.node.leader === service.node.id) this.#propose();
-    const delayMs = nowMs >= expiryMs ? overdueIntervalMs : Math.min(expiryMs - nowMs, maxCheckIntervalMs);
-    this.#timer = clock.after(delayMs, () => this.#check());
+  /** The cluster time that this member would assign to a new entry. */
+  get #nowMs(): number {
+    const { service, clock } = this.#options;
+    return Math.max(clock.wallMs(), service.clusterTimeMs);
   }
 
-  #propose(): void {
+  #check(): void {
+    this.#timer = null;
+    this.#checkAtMs = Infinity;
+    const { machine, service } = this.#options;
+    if (this.#isClosed || service.node.state !== "running") return;
+    const nowMs = this.#nowMs;
+    const expiryMs = machine.nextExpiryMs(nowMs);
+    if (expiryMs === Infinity) return;
+    const isDue = nowMs >= Math.min(expiryMs, service.clusterTimeMs + checkpointMs);
+    if (isDue && service.node.leader === service.node.id) this.#propose(nowMs);
+    this.#schedule(expiryMs, nowMs);
+  }
+
+  #schedule(expiryMs: number, nowMs: number): void {
+    const delayMs = nowMs >= expiryMs ? overdueIntervalMs : Math.min(expiryMs - nowMs, maxCheckIntervalMs);
+    // While an expiry is overdue, further commands must not restart the timer.
+    this.#checkAtMs = nowMs >= expiryMs ? -Infinity : nowMs + delayMs;
+    this.#timer?.cancel();
+    this.#timer = this.#options.clock.after(delayMs, () => this.#check());
+  }
+
+  #propose(nowMs: number): void {
     if (this.#isProposing) return;
     this.#isProposing = true;
-    this.#options.service.propose({ kind: "expireLeases" }, () => {
+    this.#options.propose(nowMs, () => {
       this.#isProposing = false;
+    });
+  }
+}
+
+/** Proposes several commands, and calls `onSettled` when all of them have an outcome. */
+export function proposeAll<Command>(
+  commands: readonly Command[],
+  propose: (command: Command, onSettled: () => void) => void,
+  onSettled: () => void,
+): void {
+  let inFlight = commands.length;
+  if (inFlight === 0) return onSettled();
+  for (const command of commands) {
+    propose(command, () => {
+      if (--inFlight === 0) onSettled();
     });
   }
 }

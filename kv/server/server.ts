@@ -11,7 +11,7 @@ import type { KvAnswer } from "../operations/answers.ts";
 import { type Operation, rejectInternalOperation } from "../operations/mod.ts";
 import type { KvQuery } from "../operations/queries.ts";
 import type { Outcome, Store } from "../state/store.ts";
-import { LeaseExpirer } from "./leader_tasks.ts";
+import { LeaseExpirer, proposeAll } from "./leader_tasks.ts";
 import { quotaFor, QuotaUpdater } from "./quota.ts";
 import { type BackupSchedule, BackupScheduler, validateSchedule } from "./scheduled_backups.ts";
 import { VersionUpgrader } from "./version_upgrader.ts";
@@ -21,7 +21,7 @@ export type KvServerOptions = ServiceOptions & {
   /** Saves backups periodically; off by default. */
   readonly backups?: BackupSchedule | undefined;
   /**
-   * Delay, in milliseconds, before monotonic key versions are enabled after an upgrade from a release without them.
+   * Delay, in milliseconds, before the cluster switches to this release's cluster version after an upgrade.
    * Defaults to 10 minutes. The delay starts once all members run the new release. Until the delay ends, members can be
    * downgraded.
    */
@@ -92,6 +92,7 @@ export async function startKvService(
     isLeader,
     clock,
     upgradeAfterMs,
+    node: service.node,
     due: () => machine.state.store.versionToKeep,
     raiseVersion: (version, forMs) => service.raiseVersion(version, forMs),
     propose: (above, onSettled) => propose({ kind: "keepVersions", above }, onSettled),
@@ -103,7 +104,13 @@ export async function startKvService(
     quota.check();
   };
   onLeader();
-  const tasks: BackgroundTask[] = [versions, quota, new LeaseExpirer({ machine, service, clock })];
+  const expirer = new LeaseExpirer({
+    machine,
+    service,
+    clock,
+    propose: (nowMs, onSettled) => proposeAll(machine.expiryOperations(nowMs), propose, onSettled),
+  });
+  const tasks: BackgroundTask[] = [versions, quota, expirer];
   if (backups !== undefined) tasks.push(new BackupScheduler(backups, options, service));
   tasks.push(...role?.startTasks({ isLeader, propose, clock }) ?? []);
   return { service, tasks };

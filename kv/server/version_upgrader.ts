@@ -1,5 +1,5 @@
 /**
- * Enables monotonic key versions, which require a cluster version that older releases do not support.
+ * Completes an upgrade: raises the cluster version, and enables monotonic key versions.
  *
  * @module
  */
@@ -9,10 +9,12 @@ import type { Clock, Timer } from "../../raft/ports/clock.ts";
 
 /** The delay before a leader retries a proposal that has not taken effect, in milliseconds. */
 const retryMs = 1_000;
-/** Interval, in milliseconds, at which a leader checks whether it can enable monotonic key versions. */
+/** Interval, in milliseconds, at which a leader checks whether it can raise the cluster version. */
 const upgradeCheckMs = 5_000;
 
 interface VersionUpgraderOptions {
+  /** The highest cluster version that this node supports, and the version that the cluster uses. */
+  readonly node: { readonly version: number; readonly clusterVersion: number };
   /** Returns the argument for {@link propose}; null if no proposal is needed. See `Store.versionToKeep`. */
   readonly due: () => number | null;
   readonly isLeader: () => boolean;
@@ -29,8 +31,8 @@ interface VersionUpgraderOptions {
 }
 
 /**
- * Enables monotonic key versions while this node is the leader. A new cluster already has the required cluster version,
- * so the entry that enables them precedes all client writes.
+ * Enables monotonic key versions and raises the cluster version while this node is the leader. A new cluster already
+ * has the newest cluster version, so the entry that enables monotonic key versions precedes all client writes.
  */
 export class VersionUpgrader {
   readonly #options: VersionUpgraderOptions;
@@ -43,10 +45,12 @@ export class VersionUpgrader {
     this.#options = options;
   }
 
-  /** Enables monotonic key versions if needed. Call it when this node may have become the leader. */
+  /** Takes the next step, if there is one. Call it when this node may have become the leader. */
   check(): void {
-    const { due, isLeader, raiseVersion, propose, clock, upgradeAfterMs = defaultUpgradeAfterMs } = this.#options;
-    if (this.#isBusy || this.#isClosed || !isLeader() || due() === null) return;
+    const { node, due, isLeader, raiseVersion, propose, clock, upgradeAfterMs = defaultUpgradeAfterMs } = this.#options;
+    if (this.#isBusy || this.#isClosed || !isLeader() || (due() === null && node.clusterVersion >= node.version)) {
+      return;
+    }
     this.#isBusy = true;
     const retryAfter = (pauseMs: number): void => {
       if (this.#isClosed) return;
@@ -55,10 +59,17 @@ export class VersionUpgrader {
         this.check();
       });
     };
-    void raiseVersion(keepVersionsSince, upgradeAfterMs).then((failure) => {
+    // Members that lack the newest version may still support monotonic key versions.
+    const raise = async (): Promise<VersionObstacle | null> => {
+      const failure = await raiseVersion(node.version, upgradeAfterMs);
+      return due() === null ? failure : await raiseVersion(keepVersionsSince, upgradeAfterMs);
+    };
+    const isReady = due() !== null && node.clusterVersion >= keepVersionsSince;
+    void (isReady ? Promise.resolve(null) : raise()).then((failure) => {
       // The next leader runs its own check.
       if (failure === "notLeader") this.#isBusy = false;
       else if (failure !== null) retryAfter(Math.min(upgradeCheckMs, Math.max(retryMs, upgradeAfterMs)));
+      else if (due() === null) retryAfter(retryMs);
       else {
         const above = due() ?? 0;
         // Retry later in case the entry is lost. If keys were deleted just before the entry was applied, retry

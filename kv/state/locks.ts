@@ -1,61 +1,95 @@
 /**
- * The lock table: the holder of each lock, and when its lease expires.
+ * The lock table: the holder of each lock, and the queue of its waiters. It is a deterministic function of the log.
  *
- * A lock is held under a fencing token: the sequence number of the command that acquired it. Tokens therefore increase
- * across all locks, and a resource that remembers the largest token it has seen can reject all former holders.
- *
- * The table is a deterministic function of the log. A lock is released when its lease expires in cluster time, which
- * advances only with log entries. An attempt to acquire a lock is a log entry too, so waiting clients advance the time
- * themselves. Expired locks stay in the table until the next sweep removes them, but commands and queries do not see
- * them.
+ * Invariants:
+ * 1. **One holder.** A lock has at most one holder. A holder whose lease has expired in cluster time holds nothing.
+ * 2. **Fresh tokens.** A lock is held under a fencing token: the sequence number of the command that granted it. A
+ *    command grants at most one lock, so tokens increase across all locks of a table. A resource that remembers the
+ *    largest token it has seen can reject all former holders.
+ * 3. **First come, first served.** A waiter's ticket is the sequence number of the command that enqueued it. While a
+ *    live waiter exists, the lock is granted only to the live waiter with the lowest ticket. Clients that poll with
+ *    `acquire` find the lock held until the queue is empty.
+ * 4. **Waiters have leases.** An expired waiter is skipped, and cannot be renewed. A grant does not extend the waiter's
+ *    lease, so a dead waiter delays the others by at most the rest of its lease.
+ * 5. **No idle lock.** A release grants the lock to the next waiter in the same command. When a holder expires, the
+ *    leader proposes the grant (see `kv/server/leader_tasks.ts`). That command is harmless if it is early or repeated.
+ * 6. **Expired entries are invisible.** They stay in the table until a sweep removes them, and replicas may sweep at
+ *    different times. So no result or snapshot depends on them, except on an expired holder that has live waiters.
  *
  * @module
  */
-import { maxLocks } from "../limits.ts";
+import { maxLocks, maxLockWaiters, maxWaitersPerLock } from "../limits.ts";
 import type { NumericOutcome } from "./store.ts";
 import { OrderedMap, type OrderedMapView } from "../../raft/collections/ordered_map.ts";
 import { defineThresholds } from "../../raft/ports/thresholds.ts";
 
 const thresholds = defineThresholds("kvLocks", {
   /**
-   * The next sweep runs when the table size reaches `2 * size + sweepSlack`, where `size` is the size after the last
-   * sweep.
+   * The next sweep runs when the number of locks and waiters reaches `2 * count + sweepSlack`, where `count` is their
+   * number after the last sweep.
    */
   sweepSlack: { normal: 64, tiny: 1 },
+  /** Each this many locks add a millisecond to the minimum pause between two scans for expired holders. */
+  locksPerPauseMs: { normal: 1_000, tiny: 1 },
 });
 
 /** Settings of a {@link LockTable}; only tests change the defaults. */
 export interface LockTableOptions {
   /** See `kv/limits.ts`. */
   readonly maxLocks?: number;
+  /** See `kv/limits.ts`. */
+  readonly maxLockWaiters?: number;
 }
 
-/** A held lock. Immutable, so that snapshots may share it. */
-export interface LockEntry {
-  /** The name of the lock. */
-  readonly name: string;
-  /** The fencing token: the sequence number of the command that acquired the lock. */
-  readonly token: number;
+/** A client that waits for a lock. Immutable, so that snapshots may share it. */
+export interface LockWaiter {
+  /** The sequence number of the command that enqueued the waiter. */
+  readonly ticket: number;
   /** The lease duration, in milliseconds of cluster time. */
   readonly leaseMs: number;
-  /** The cluster time at which the lock expires, in milliseconds. */
+  /** The cluster time at which the lease expires, in milliseconds. */
   readonly expiresAtMs: number;
+}
+
+/** A lock and its holder. Immutable, so that snapshots may share it. */
+export interface LockEntry extends LockWaiter {
+  /** The name of the lock. */
+  readonly name: string;
+  /** The fencing token: the sequence number of the command that granted the lock. */
+  readonly token: number;
+  /** The ticket with which the holder waited, or 0 if it did not use the queue. */
+  readonly ticket: number;
+}
+
+/** A lock in a snapshot. */
+export interface FrozenLock extends LockEntry {
+  /** The live waiters, in ascending order of ticket. */
+  readonly waiters: readonly LockWaiter[];
 }
 
 const notHeld: NumericOutcome = { kind: "lockNotHeld" };
 const full: NumericOutcome = { kind: "failed", reason: "storeFull" };
 
-/** The locks that are held. */
+/** The locks that are held or waited for. */
 export class LockTable {
+  /** Called with the ticket of a waiter that has been granted its lock. */
+  onGranted: ((ticket: number) => void) | null = null;
   readonly #maxLocks: number;
+  readonly #maxWaiters: number;
   readonly #locks = new OrderedMap<LockEntry>();
-  /** The table size that triggers the next sweep, which removes expired locks. */
+  /** The waiters by lock name and ticket. No queue is empty. Tickets only increase, so insertion order is queue order. */
+  readonly #queues = new Map<string, Map<number, LockWaiter>>();
+  #waiterCount = 0;
+  /** The number of locks and waiters that triggers the next sweep. */
   #sweepAt = thresholds.sweepSlack;
-  /** No lease in the table expires before this cluster time. */
+  /** A sweep before this cluster time would remove nothing. */
   #firstExpiryMs = Infinity;
+  /** See {@link nextExpiryMs}. */
+  #nextCheckMs = Infinity;
 
   constructor(options: LockTableOptions = {}) {
     this.#maxLocks = options.maxLocks ?? maxLocks;
+    this.#maxWaiters = options.maxLockWaiters ?? maxLockWaiters;
   }
 
   /** Number of locks, including expired ones. */
@@ -69,15 +103,11 @@ export class LockTable {
     return lock !== undefined && nowMs < lock.expiresAtMs ? lock : null;
   }
 
-  /** Acquires the lock if it is free. `token` must be greater than all earlier tokens. */
+  /** Acquires the lock if it has neither a holder nor a waiter. `token` must be greater than all earlier tokens. */
   acquire(name: string, leaseMs: number, token: number, nowMs: number): NumericOutcome {
-    const holder = this.held(name, nowMs);
-    if (holder !== null) return { kind: "lockHeld", remainingMs: holder.expiresAtMs - nowMs };
-    const isSweepDue = this.#locks.size >= Math.min(this.#sweepAt, this.#maxLocks);
-    if (isSweepDue && nowMs >= this.#firstExpiryMs) this.#sweep(nowMs);
-    if (this.#locks.size >= this.#maxLocks) return full;
-    this.load({ name, token, leaseMs, expiresAtMs: nowMs + leaseMs });
-    return token;
+    const ahead = this.held(name, nowMs) ?? this.#firstWaiter(name, nowMs);
+    if (ahead !== null) return { kind: "lockHeld", remainingMs: ahead.expiresAtMs - nowMs };
+    return this.#take({ name, token, ticket: 0, leaseMs, expiresAtMs: nowMs + leaseMs }, nowMs);
   }
 
   /** Renews the lease if the lock is held under this token. */
@@ -88,47 +118,199 @@ export class LockTable {
     return 0;
   }
 
-  /** Releases the lock if it is held under this token. */
-  release(name: string, token: number, nowMs: number): NumericOutcome {
+  /** Releases the lock if it is held under this token. The next waiter gets the token `sequence`. */
+  release(name: string, token: number, sequence: number, nowMs: number): NumericOutcome {
     if (this.held(name, nowMs)?.token !== token) return notHeld;
-    this.#locks.delete(name);
+    this.#passOn(name, sequence, nowMs);
     return 0;
+  }
+
+  /** Appends a waiter to the queue, and returns its ticket. If the lock is free, the waiter holds it at once. */
+  enqueue(name: string, leaseMs: number, ticket: number, nowMs: number): NumericOutcome {
+    const waiter = { ticket, leaseMs, expiresAtMs: nowMs + leaseMs };
+    if (this.#isFree(name, nowMs)) return this.#take({ ...waiter, name, token: ticket }, nowMs);
+    this.#sweepIfDue(this.#exceededWaiterLimit(name) !== null, nowMs);
+    const message = this.#exceededWaiterLimit(name);
+    if (message !== null) return { kind: "refused", message };
+    this.#addWaiter(name, waiter);
+    return ticket;
+  }
+
+  /** Renews a waiter's lease, before or after its grant. Returns its token, or 0 if it is still waiting. */
+  renewWaiter(name: string, ticket: number, sequence: number, nowMs: number): NumericOutcome {
+    const waiter = this.#liveWaiter(name, ticket, nowMs);
+    if (waiter !== null) {
+      this.#queues.get(name)?.set(ticket, { ...waiter, expiresAtMs: nowMs + waiter.leaseMs });
+      this.grant(name, sequence, nowMs);
+    }
+    const holder = this.held(name, nowMs);
+    if (holder?.ticket !== ticket) return waiter === null ? notHeld : 0;
+    this.renew(name, holder.token, nowMs);
+    return holder.token;
+  }
+
+  /** Removes a waiter from the queue, or releases the lock if the waiter has been granted it. */
+  dequeue(name: string, ticket: number, sequence: number, nowMs: number): NumericOutcome {
+    if (this.held(name, nowMs)?.ticket === ticket) this.#passOn(name, sequence, nowMs);
+    else if (this.#liveWaiter(name, ticket, nowMs) !== null) this.#removeWaiter(name, ticket);
+    else return notHeld;
+    return 0;
+  }
+
+  /** Grants the lock to the next waiter if the holder has expired. Returns the new token, or 0 if there is no grant. */
+  grant(name: string, token: number, nowMs: number): number {
+    return this.held(name, nowMs) === null ? this.#passOn(name, token, nowMs) : 0;
+  }
+
+  /** Yields the names of the locks that {@link grant} would grant at this cluster time. */
+  *grantable(nowMs: number): IterableIterator<string> {
+    for (const name of this.#queues.keys()) {
+      if (this.held(name, nowMs) === null && !this.#isFree(name, nowMs)) yield name;
+    }
+  }
+
+  /**
+   * Returns when to check next whether a holder has expired; Infinity if there are no holders. A result up to `nowMs`
+   * means that an expiry needs a command: the last command, at `appliedMs`, came before it, or a grant is missing.
+   */
+  nextExpiryMs(nowMs: number, appliedMs: number): number {
+    if (nowMs < this.#nextCheckMs) return this.#nextCheckMs;
+    let firstMs = Infinity;
+    for (const [name, { expiresAtMs }] of this.#locks.range()) {
+      if (expiresAtMs < firstMs && !this.#isFree(name, appliedMs)) firstMs = expiresAtMs;
+      if (firstMs <= nowMs) return firstMs;
+    }
+    const pauseMs = Math.floor(this.#locks.size / thresholds.locksPerPauseMs);
+    return this.#nextCheckMs = Math.max(firstMs, nowMs + pauseMs);
   }
 
   /** Moves every expiry time `byMs` later, because cluster time has jumped by that much. */
   postpone(byMs: number): void {
-    for (const [name, lock] of [...this.#locks.range()]) {
-      this.#locks.set(name, { ...lock, expiresAtMs: lock.expiresAtMs + byMs });
-    }
+    const later = <Entry extends LockWaiter>(entry: Entry): Entry => ({
+      ...entry,
+      expiresAtMs: entry.expiresAtMs + byMs,
+    });
+    for (const [name, lock] of [...this.#locks.range()]) this.#locks.set(name, later(lock));
+    for (const queue of this.#queues.values()) for (const [ticket, waiter] of queue) queue.set(ticket, later(waiter));
     this.#firstExpiryMs += byMs;
+    this.#nextCheckMs += byMs;
   }
 
-  /** Returns an immutable view of the locks held at this cluster time, ordered by name. Creating the view is O(1). */
-  freeze(nowMs: number): Iterable<LockEntry> {
+  /** Discards all waiters and tickets, as a release without queues does when it reads a snapshot. */
+  forgetQueues(): void {
+    this.#queues.clear();
+    this.#waiterCount = 0;
+    this.#firstExpiryMs = -Infinity;
+    const granted = [...this.#locks.range()].filter(([, { ticket }]) => ticket !== 0);
+    for (const [name, lock] of granted) this.#locks.set(name, { ...lock, ticket: 0 });
+  }
+
+  /**
+   * Returns an immutable view of the locks that are held or waited for at this cluster time, ordered by name. Creating
+   * the view takes time in proportion to the number of waiters.
+   */
+  freeze(nowMs: number): Iterable<FrozenLock> {
     const view = this.#locks.snapshotView();
-    return { [Symbol.iterator]: () => heldIn(view, nowMs) };
+    const queues = new Map([...this.#queues].map(([name, queue]) => [name, [...queue.values()]]));
+    return { [Symbol.iterator]: () => visibleIn(view, queues, nowMs) };
   }
 
   /** Adds a lock from a snapshot. */
-  load(lock: LockEntry): void {
-    this.#locks.set(lock.name, lock);
-    this.#firstExpiryMs = Math.min(this.#firstExpiryMs, lock.expiresAtMs);
+  load({ waiters, ...lock }: FrozenLock): void {
+    this.#setHolder(lock);
+    for (const waiter of waiters) this.#addWaiter(lock.name, waiter);
   }
 
-  #sweep(nowMs: number): void {
-    const expired: string[] = [];
+  #isFree(name: string, nowMs: number): boolean {
+    return this.held(name, nowMs) === null && this.#firstWaiter(name, nowMs) === null;
+  }
+
+  #firstWaiter(name: string, nowMs: number): LockWaiter | null {
+    for (const waiter of this.#queues.get(name)?.values() ?? []) {
+      if (nowMs < waiter.expiresAtMs) return waiter;
+    }
+    return null;
+  }
+
+  #liveWaiter(name: string, ticket: number, nowMs: number): LockWaiter | null {
+    const waiter = this.#queues.get(name)?.get(ticket);
+    return waiter !== undefined && nowMs < waiter.expiresAtMs ? waiter : null;
+  }
+
+  #exceededWaiterLimit(name: string): string | null {
+    if (this.#waiterCount >= this.#maxWaiters) return `the store already has ${this.#maxWaiters} waiters for locks`;
+    const { size = 0 } = this.#queues.get(name) ?? {};
+    return size >= maxWaitersPerLock ? `the lock already has ${maxWaitersPerLock} waiters` : null;
+  }
+
+  /** Sets the holder of a free lock, unless the table is full. */
+  #take(lock: LockEntry, nowMs: number): NumericOutcome {
+    this.#sweepIfDue(this.#locks.size >= this.#maxLocks, nowMs);
+    if (this.#locks.size >= this.#maxLocks) return full;
+    this.#setHolder(lock);
+    return lock.token;
+  }
+
+  /** Replaces the holder with the first live waiter and returns `token`, or removes the lock and returns 0. */
+  #passOn(name: string, token: number, nowMs: number): number {
+    for (const waiter of this.#queues.get(name)?.values() ?? []) {
+      this.#removeWaiter(name, waiter.ticket);
+      if (nowMs >= waiter.expiresAtMs) continue;
+      this.#setHolder({ ...waiter, name, token });
+      this.onGranted?.(waiter.ticket);
+      return token;
+    }
+    this.#locks.delete(name);
+    if (this.#locks.size === 0) this.#nextCheckMs = Infinity;
+    return 0;
+  }
+
+  #setHolder(lock: LockEntry): void {
+    this.#locks.set(lock.name, lock);
+    this.#firstExpiryMs = Math.min(this.#firstExpiryMs, lock.expiresAtMs);
+    this.#nextCheckMs = Math.min(this.#nextCheckMs, lock.expiresAtMs);
+  }
+
+  #addWaiter(name: string, waiter: LockWaiter): void {
+    const queue = this.#queues.get(name) ?? new Map<number, LockWaiter>();
+    this.#queues.set(name, queue.set(waiter.ticket, waiter));
+    this.#waiterCount++;
+    this.#firstExpiryMs = Math.min(this.#firstExpiryMs, waiter.expiresAtMs);
+  }
+
+  #removeWaiter(name: string, ticket: number): void {
+    const queue = this.#queues.get(name);
+    if (queue?.delete(ticket)) this.#waiterCount--;
+    if (queue?.size === 0) this.#queues.delete(name);
+  }
+
+  /** Removes expired entries. At a limit it always does, so that only live entries count towards the limit. */
+  #sweepIfDue(isAtLimit: boolean, nowMs: number): void {
+    if (nowMs < this.#firstExpiryMs || !(isAtLimit || this.#locks.size + this.#waiterCount >= this.#sweepAt)) return;
     this.#firstExpiryMs = Infinity;
+    for (const [name, queue] of this.#queues) {
+      for (const { ticket, expiresAtMs } of queue.values()) {
+        if (nowMs >= expiresAtMs) this.#removeWaiter(name, ticket);
+        else this.#firstExpiryMs = Math.min(this.#firstExpiryMs, expiresAtMs);
+      }
+    }
+    const expired: string[] = [];
     for (const [name, { expiresAtMs }] of this.#locks.range()) {
-      if (nowMs >= expiresAtMs) expired.push(name);
+      if (nowMs >= expiresAtMs && !this.#queues.has(name)) expired.push(name);
       else this.#firstExpiryMs = Math.min(this.#firstExpiryMs, expiresAtMs);
     }
     for (const name of expired) this.#locks.delete(name);
-    this.#sweepAt = 2 * this.#locks.size + thresholds.sweepSlack;
+    this.#sweepAt = 2 * (this.#locks.size + this.#waiterCount) + thresholds.sweepSlack;
   }
 }
 
-function* heldIn(view: OrderedMapView<LockEntry>, nowMs: number): IterableIterator<LockEntry> {
-  for (const [, lock] of view.range()) {
-    if (nowMs < lock.expiresAtMs) yield lock;
+function* visibleIn(
+  view: OrderedMapView<LockEntry>,
+  queues: ReadonlyMap<string, readonly LockWaiter[]>,
+  nowMs: number,
+): IterableIterator<FrozenLock> {
+  for (const [name, lock] of view.range()) {
+    const waiters = queues.get(name)?.filter(({ expiresAtMs }) => nowMs < expiresAtMs) ?? [];
+    if (nowMs < lock.expiresAtMs || waiters.length > 0) yield { ...lock, waiters };
   }
 }

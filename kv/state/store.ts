@@ -64,11 +64,11 @@ export type OperationFailure =
   | { readonly kind: "noKey" }
   /** The lock is already held. Unless it is renewed, it expires after `remainingMs` (at least 1) of cluster time. */
   | { readonly kind: "lockHeld"; readonly remainingMs: number }
-  /** The lock is not held under this token. */
+  /** The lock is not held under this token, or the waiter is no longer in its queue. */
   | { readonly kind: "lockNotHeld" }
   /** A check of an atomic write for `Deno.openKv` did not hold. */
   | { readonly kind: "checkFailed" }
-  /** An atomic write for `Deno.openKv` was rejected. The message is passed to the calling program. */
+  /** An atomic write for `Deno.openKv` or a lock waiter was rejected. The message is passed to the calling program. */
   | { readonly kind: "refused"; readonly message: string };
 
 /** A number if the operation succeeded, otherwise a failure. Each operation documents what its number means. */

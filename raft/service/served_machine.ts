@@ -37,6 +37,11 @@ export interface Protocol<Command, Result, Query, Answer> {
    */
   readonly sinceOf?: (command: Command) => number;
   /**
+   * Returns whether clients can do without a command. Until the cluster uses the command's version, the leader refuses
+   * it instead of raising the version, so that a downgrade stays possible.
+   */
+  readonly hasFallback?: (command: Command) => boolean;
+  /**
    * Returns whether another node may have a better answer to a long-poll query, for example because this node has
    * compacted the requested data. The client then tries the other nodes, too.
    */

@@ -31,6 +31,7 @@ const transactionExample =
 const known = {
   transaction: ["compare", "then", "else"],
   comparison: ["key", "value", "version", "absent"],
+  lockComparison: ["lock", "token"],
   put: ["kind", "key", "value", "lease"],
   append: ["kind", "key", "value"],
   delete: ["kind", "key"],
@@ -57,6 +58,10 @@ function readTransaction(text: string): Transaction {
 /** Parses a comparison. A comparison that has both a value and a version becomes two comparisons. */
 function readComparison(given: unknown): TransactionComparison[] {
   const members = new Members(given, "a comparison");
+  if (members.has("lock") || members.has("token")) {
+    members.check(known.lockComparison, "the comparison of a lock");
+    return [{ lock: members.text("lock"), token: members.number("token") }];
+  }
   members.check(known.comparison);
   const key = members.text("key");
   const expected: TransactionComparison[] = [

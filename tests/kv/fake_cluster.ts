@@ -12,6 +12,7 @@ import type { Operation } from "../../kv/operations/mod.ts";
 import type { KvQuery } from "../../kv/operations/queries.ts";
 import { KvMachine, type KvMachineOptions } from "../../kv/machine/machine.ts";
 import { setImmediate } from "node:timers";
+import { currentVersion } from "../../raft/core/version.ts";
 import type { CborValue } from "../../raft/encoding/cbor.ts";
 import type { ServiceRequest } from "../../raft/service/protocol.ts";
 import { itemReply, type Refusal, refusalToCbor } from "../../raft/service/replies.ts";
@@ -83,6 +84,8 @@ export class FakeCluster implements AsyncDisposable {
   machine: Machine = this.newMachine();
   /** Decides how a server reacts to each request. By default, every request is executed. */
   script: (seen: Seen) => Action = () => ({ kind: "serve" });
+  /** The cluster version in use. */
+  clusterVersion: number = currentVersion;
   /** The addresses that each server advertises to new connections. */
   named: readonly string[] = [];
   readonly #listeners = new Map<string, WireListener>();
@@ -223,7 +226,7 @@ export class FakeCluster implements AsyncDisposable {
   get #served(): Served<Operation, Outcome, KvQuery, KvAnswer> {
     const { machine, clock } = this;
     return {
-      node: { id: "", leader: "", isOutdated: false },
+      node: { id: "", leader: "", isOutdated: false, clusterVersion: this.clusterVersion },
       machine: machine.inner,
       submit: (command, _entry, callback) =>
         callback({ kind: "done", result: machine.apply(command, { clusterTimeMs: clock.wallMs() }) }),

@@ -42,6 +42,16 @@ const operationTable: Table<Operation> = [
   [{ kind: "acquireLock", name: "l", leaseMs: 100 }, [9, "l", 100]],
   [{ kind: "renewLock", name: "l", token: 7 }, [10, "l", 7]],
   [{ kind: "releaseLock", name: "l", token: 7 }, [11, "l", 7]],
+  [{ kind: "enqueueLock", name: "l", leaseMs: 100 }, [21, "l", 100]],
+  [{ kind: "renewLockWaiter", name: "l", ticket: 7 }, [22, "l", 7]],
+  [{ kind: "dequeueLock", name: "l", ticket: 7 }, [23, "l", 7]],
+  [{ kind: "grantLock", name: "l" }, [24, "l"]],
+  [{ kind: "transaction", comparisons: [{ kind: "lock", lock: "l", token: 7 }], then: [], else: [] }, [
+    5,
+    [[3, "l", 7]],
+    [],
+    [],
+  ]],
   [{ kind: "grantLease", ttlMs: 100 }, [12, 100]],
   [{ kind: "keepLeaseAlive", lease: 7 }, [13, 7]],
   [{ kind: "revokeLease", lease: 7 }, [14, 7]],
@@ -113,6 +123,7 @@ const queryTable: Table<KvQuery> = [
   [{ kind: "count", prefix: "a", from: "", to: "" }, [3, "a", "", ""]],
   [{ kind: "sizes", prefix: "a/", separators: "/", cursor: null }, [9, "a/", "/", null]],
   [{ kind: "lock", name: "l" }, [4, "l"]],
+  [{ kind: "lockGrant", name: "l", ticket: 7 }, [10, "l", 7]],
   [{ kind: "lease", lease: 7 }, [5, 7]],
   [{ kind: "leases", after: 0, limit: 1000 }, [6, 0, 1000]],
   [{ kind: "watch", isPrefix: true, key: "", index: 0, offset: 0, maxBytes: 1 }, [7, true, "", 0, 0, 1]],
@@ -215,7 +226,8 @@ const invalidOperations: readonly CborValue[] = [
   [5, [], []],
   [5, [], [], [], []],
   [5, null, [], []],
-  [5, [[3, "k", 1]], [], []],
+  [5, [[4, "k", 1]], [], []],
+  [5, [[3, "l", 0]], [], []],
   [5, [[1, "k", -1]], [], []],
   [5, [[1, "", 1]], [], []],
   [5, [[2, "k", 1]], [], []],
@@ -423,7 +435,7 @@ Deno.test("protocol: the keys of an operation select its shard; a transaction ha
   assertEquals(keysOf("put"), ["color"]);
   assertEquals(keysOf("append"), ["é"]);
   assertEquals(keysOf("rename"), ["k l"]);
-  assertEquals(keysOf("transaction"), ["", "a b c d e f g"]);
+  assertEquals(keysOf("transaction"), ["", "a b c d e f g", "l"]);
   for (const kind of ["putIfVersion", "delete", "increment", "putWithLease"] as const) {
     assertEquals(keysOf(kind), ["k"]);
   }
@@ -435,6 +447,7 @@ Deno.test("protocol: the keys of an operation select its shard; a transaction ha
     "",
     "",
     "",
+    "l",
     "l",
     "",
     "",

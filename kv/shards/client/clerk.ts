@@ -46,7 +46,7 @@ import { realPlatform } from "../../../raft/embed/open.ts";
 import { type Clock, type Random, realClock, realRandom } from "../../../raft/ports/clock.ts";
 import { defineThresholds } from "../../../raft/ports/thresholds.ts";
 import { networkWith } from "../../../raft/ports/tls_network.ts";
-import { notifyWaiting } from "../../../raft/service/client/options.ts";
+import { notifyWaiting, type ServiceWaitOptions } from "../../../raft/service/client/options.ts";
 
 const thresholds = defineThresholds("shardClerk", {
   /** Maximum number of shards that a cross-shard call queries concurrently. */
@@ -206,6 +206,8 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
 
   /** Cancels all calls and closes all connections. Writes in flight fail with "unknown". */
   async close(): Promise<void> {
+    const leaving = this.lockQueue.close();
+    if (leaving !== null) await leaving;
     this.#isClosed = true;
     this.#signal?.removeEventListener("abort", this.#onSignal);
     const clients = [...this.#shards.values(), this.#controllerClerk].map((client) => client.close());
@@ -241,6 +243,11 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
     toResult: (answer: KvAnswer) => Result,
   ): Promise<Result> {
     return this.#callShard(queries.keysOf(query), query, options, (shard, rest) => shard.ask(query, rest, toResult));
+  }
+
+  /** @internal */
+  protected override longPoll(query: KvQuery, options: ServiceWaitOptions): Promise<KvAnswer> {
+    return this.#callShard(queries.keysOf(query), query, options, (shard, rest) => shard.longPoll(query, rest));
   }
 
   /** @internal */
@@ -397,6 +404,10 @@ class SingleShardClient extends StoreCalls {
 
   override ask<Result>(query: KvQuery, options: GetOptions, toResult: (answer: KvAnswer) => Result): Promise<Result> {
     return super.ask(query, options, toResult);
+  }
+
+  override longPoll(query: KvQuery, options: ServiceWaitOptions): Promise<KvAnswer> {
+    return super.longPoll(query, options);
   }
 
   /**

@@ -66,6 +66,7 @@
  *
  * @module
  */
+import { lockQueuesSince } from "../../limits.ts";
 import type { Outcome } from "../../state/store.ts";
 import type { KvAnswer } from "../../operations/answers.ts";
 import { type KvQuery } from "../../operations/queries.ts";
@@ -163,8 +164,8 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   readonly commandCodec = groupCommandCodec;
   /** The group's number. */
   readonly group: GroupId;
-  /** Called after a command is applied or a snapshot is restored, if there are any leases. */
-  onLeases: (() => void) | null = null;
+  /** See `KvMachine.onLeases`. */
+  onLeases: ((expiryMs: number) => void) | null = null;
   readonly #options: KvMachineOptions;
   readonly #onChanged: () => void;
   /** An empty shard, used only to compute digests of results. Those digests do not depend on a shard's state. */
@@ -241,7 +242,7 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
       const bytesBefore = hosted.bytes;
       const result = hosted.applyWithin(this.#state.quotaBytes - this.#storeBytes, command.command, context);
       this.#storeBytes += hosted.bytes - bytesBefore;
-      if (this.onLeases !== null && hosted.store.nextExpiryMs(0) < Infinity) this.onLeases();
+      this.onLeases?.(hosted.store.nextExpiryMs(0));
       return result;
     }
     const bytesBefore = this.#storeBytes;
@@ -272,7 +273,7 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     this.#clusterVersion = clusterVersion;
   }
 
-  /** Returns the cluster time before which no lease of a served shard expires; Infinity if there are no leases. */
+  /** Returns the cluster time before which no lease or lock of a served shard expires; Infinity if there is none. */
   nextExpiryMs(nowMs: number): number {
     let firstMs = Infinity;
     for (const { store } of this.#state.serving.values()) firstMs = Math.min(firstMs, store.nextExpiryMs(nowMs));
@@ -351,7 +352,7 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     const all = [...serving.values(), ...[...lost.values()].map(({ hosted }) => hosted)];
     this.#storeBytes = all.reduce((sum, { bytes }) => sum + bytes, 0);
     this.#onChanged();
-    if (this.onLeases !== null && this.nextExpiryMs(0) < Infinity) this.onLeases();
+    this.onLeases?.(this.nextExpiryMs(0));
   }
 
   #step(
@@ -496,6 +497,8 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
         return { kind: "refused", reason: "damaged" };
       case "complete": {
         const { source, later } = incoming;
+        // Members that run an older release do not see the queues. The waiters notice, and fall back to polling.
+        if (this.#clusterVersion < lockQueuesSince) outcome.hosted.store.state.locks.forgetQueues();
         if (isReplacement(source)) outcome.hosted.skipNumbers(clusterTimeMs);
         if (configuration === null || !isGivenUp(configuration, source.group)) {
           obligations.set(copyKey(chunk), { shard, ...source });

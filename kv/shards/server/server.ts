@@ -4,9 +4,8 @@
  *
  * @module
  */
-import type { Operation } from "../../operations/mod.ts";
 import { type KvStatus, kvStatusOf } from "../../protocol.ts";
-import { LeaseExpirer } from "../../server/leader_tasks.ts";
+import { LeaseExpirer, proposeAll } from "../../server/leader_tasks.ts";
 import { quotaFor } from "../../server/quota.ts";
 import { VersionUpgrader } from "../../server/version_upgrader.ts";
 import { Connections } from "../connections.ts";
@@ -133,6 +132,7 @@ export class ShardServer implements AsyncDisposable {
     this.#versions = new VersionUpgrader({
       clock: opened.clock,
       upgradeAfterMs: options.upgradeAfterMs,
+      node: replica.node,
       due: () => machine.versionToKeep,
       isLeader: () => leader.leads,
       raiseVersion: (version, forMs) => replica.raiseVersion(version, forMs),
@@ -230,31 +230,23 @@ function validateShardOptions(
   if (!(pieceBytes >= 1 && pieceBytes <= 1024 * 1024)) fail(`pieceBytes is ${pieceBytes}; use 1 to 1048576`);
 }
 
-/** Starts a single {@link LeaseExpirer} that deletes the keys of expired leases in all shards that a group serves. */
+/** Starts a single {@link LeaseExpirer} for the leases and locks of all shards that a group serves. */
 function startLeaseExpirer(machine: ShardGroupMachine, replica: GroupReplica, clock: Clock): LeaseExpirer {
-  const propose = (operation: Operation, onEnded: () => void): void => {
-    const nowMs = Math.max(clock.wallMs(), replica.clusterTimeMs);
+  const submit = (command: GroupCommand, onSettled: () => void): void =>
+    replica.submitDecoded(command, machine.commandCodec.encode(command), onSettled);
+  const propose = (nowMs: number, onSettled: () => void): void => {
     // The group would not execute the command until it is open in this term.
     const isOpen = machine.isOpenIn(replica.node.readableState.currentTerm);
     const serving = isOpen ? [...machine.state.serving] : [];
     const expired = serving.filter(([, { store }]) => store.nextExpiryMs(nowMs) <= nowMs);
     // If nothing has expired, the expirer only wants to record the time, and any shard will do.
     const due = expired.length > 0 ? expired : serving.slice(0, 1);
-    let inFlight = due.length;
-    if (inFlight === 0) return onEnded();
-    for (const [shard] of due) {
-      const command = { kind: "shard", shard, command: { kind: "plain", commands: [operation] } } as const;
-      replica.submitDecoded(command, machine.commandCodec.encode(command), () => {
-        if (--inFlight === 0) onEnded();
-      });
-    }
+    const commands = due.flatMap(([shard, { store }]) =>
+      store.expiryOperations(nowMs).map((operation): GroupCommand => (
+        { kind: "shard", shard, command: { kind: "plain", commands: [operation] } }
+      ))
+    );
+    proposeAll(commands, submit, onSettled);
   };
-  const service = {
-    node: replica.node,
-    get clusterTimeMs(): number {
-      return replica.clusterTimeMs;
-    },
-    propose,
-  };
-  return new LeaseExpirer({ machine, service, clock });
+  return new LeaseExpirer({ machine, service: replica, propose, clock });
 }

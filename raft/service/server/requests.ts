@@ -8,6 +8,7 @@
  *
  * @module
  */
+import { currentVersion } from "../../core/version.ts";
 import type { CborValue } from "../../encoding/cbor.ts";
 import type { NotDoneReason, ReadOutcome, SubmitOutcome } from "../../node/errors.ts";
 import type { RaftNode } from "../../node/node.ts";
@@ -38,7 +39,7 @@ export interface Served<Command, Result, Query, Answer> {
     callback: (outcome: ReadOutcome<readonly Answer[] | Refusal>) => void,
   ): void;
   /** The underlying Raft node. */
-  readonly node: Pick<RaftNode, "id" | "leader" | "isOutdated">;
+  readonly node: Pick<RaftNode, "id" | "leader" | "isOutdated" | "clusterVersion">;
   /** Returns the reply for a command or query that was not executed. */
   refusal(reason: NotDoneReason, leader: string | null): Refusal;
   /** The node's status. */
@@ -114,6 +115,8 @@ function execute<Command, Result, Query, Answer>(
   { command, entry }: Request<Command, Query, "execute">,
   respond: Respond,
 ): void {
+  const problem = prematureIn(command, served);
+  if (problem !== null) return respond(refusalToCbor(refusalOfInvalid(problem, served)));
   served.submit(command, entry, (outcome) => {
     if (outcome.kind === "notDone") return respond(refusalToCbor(served.refusal(outcome.reason, outcome.leader)));
     if (outcome.kind === "unknown") {
@@ -127,6 +130,19 @@ function execute<Command, Result, Query, Answer>(
     else if (result.kind === "opened") respond(doneToCbor(result.session));
     else if (result.kind !== "changes") respond(refusalToCbor(result));
   });
+}
+
+/** Returns the reason for refusing commands that must not raise the cluster version, or null. */
+function prematureIn<Command, Result, Query, Answer>(
+  command: SessionCommand<Command>,
+  { machine: { protocol }, node: { clusterVersion } }: Served<Command, Result, Query, Answer>,
+): string | null {
+  if (clusterVersion >= currentVersion || command.kind === "open" || command.kind === "tokens") return null;
+  for (const one of command.commands) {
+    const since = one !== null && protocol.hasFallback?.(one) ? protocol.sinceOf?.(one) ?? 0 : 0;
+    if (since > clusterVersion) return `it needs cluster version ${since}, and the cluster uses ${clusterVersion}`;
+  }
+  return null;
 }
 
 function read<Command, Result, Query, Answer>(

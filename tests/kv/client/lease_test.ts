@@ -91,12 +91,12 @@ Deno.test("LeaseExpirer: the leader proposes expireLeases when a lease expires, 
     node: { id: "n1", leader: "n2", state: "running" },
     clusterTimeMs: clock.wallMs(),
     proposed: 0,
-    propose(_operation: unknown, callback: () => void): void {
-      this.proposed++;
-      clock.after(200, callback);
-    },
   };
-  const expirer = new LeaseExpirer({ machine, service, clock });
+  const propose = (_nowMs: number, callback: () => void): void => {
+    service.proposed++;
+    clock.after(200, callback);
+  };
+  const expirer = new LeaseExpirer({ machine, service, propose, clock });
   assertEquals(clock.pendingTimers, 0);
   const apply = (sequence: number, operation: Parameters<KvMachine["apply"]>[0]): void => {
     machine.apply(operation, { sequence, clusterTimeMs: clock.wallMs() });

@@ -159,7 +159,13 @@ Deno.test("KvMachine: a snapshot preserves locks with their tokens and expiry ti
   const frames = [...snapshot];
   const copy = restored(joined(frames));
   assertEquals(snapshotOf(copy), joined(frames));
-  assertEquals(copy.query({ kind: "lock", name: "l300" }), { kind: "lock", token: 300, remainingMs: 5000 });
+  assertEquals(copy.state.locks.held("l300", startMs), {
+    name: "l300",
+    token: 300,
+    ticket: 0,
+    leaseMs: 5000,
+    expiresAtMs: startMs + 5300,
+  });
   assertEquals(copy.query({ kind: "lock", name: "l50" }), { kind: "lock", token: 0, remainingMs: 0 });
   for (const target of [machine, copy]) {
     assertEquals(apply(target, 302, { kind: "renewLock", name: "l51", token: 51 }), 0);
@@ -187,7 +193,7 @@ Deno.test("KvMachine: a snapshot preserves the sequence number and cluster time 
   machine.apply({ kind: "delete", key: "missing" }, { sequence: 25, clusterTimeMs: lockedMs + 2000 });
   const copy = restored(snapshotOf(machine));
   assertEquals(copy.history.index, 25);
-  assertEquals(copy.query({ kind: "lock", name: "l" }), { kind: "lock", token: 21, remainingMs: 3000 });
+  assertEquals(copy.state.clusterTimeMs, lockedMs + 2000);
 });
 
 Deno.test("KvMachine: a snapshot preserves the highest version of any deleted key, but only once monotonic key versions are enabled", () => {

@@ -9,9 +9,9 @@ Deno.test("LockTable: a lock has one holder at a time, and tokens are the sequen
   assertEquals(locks.acquire("a", 1000, 5, 0), 5);
   assertEquals(locks.acquire("a", 1000, 6, 10), { kind: "lockHeld", remainingMs: 990 });
   assertEquals(locks.acquire("b", 1000, 7, 10), 7);
-  assertEquals(locks.release("a", 6, 20), notHeld);
-  assertEquals(locks.release("a", 5, 20), 0);
-  assertEquals(locks.release("a", 5, 20), notHeld);
+  assertEquals(locks.release("a", 6, 99, 20), notHeld);
+  assertEquals(locks.release("a", 5, 99, 20), 0);
+  assertEquals(locks.release("a", 5, 99, 20), notHeld);
   assertEquals(locks.acquire("a", 1000, 8, 20), 8);
   assertEquals([locks.held("a", 20)?.token, locks.held("b", 20)?.token, locks.held("c", 20)], [8, 7, null]);
 });
@@ -24,7 +24,7 @@ Deno.test("LockTable: a lease expires at the exact millisecond of cluster time, 
   assertEquals(locks.acquire("a", 500, 2, 1998), { kind: "lockHeld", remainingMs: 1 });
   assertEquals(locks.held("a", 1999), null);
   assertEquals(locks.renew("a", 1, 1999), notHeld);
-  assertEquals(locks.release("a", 1, 1999), notHeld);
+  assertEquals(locks.release("a", 1, 99, 1999), notHeld);
   assertEquals(locks.acquire("a", 500, 3, 1999), 3);
   assertEquals(locks.renew("a", 1, 2000), notHeld);
   assertEquals(locks.held("a", 2498)?.token, 3);

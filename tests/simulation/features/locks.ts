@@ -54,6 +54,14 @@ class RecordingClerk extends Clerk {
   constructor(history: FeatureHistory, addresses: readonly string[], options: ClerkOptions) {
     super(addresses, options);
     this.#history = history;
+    const wait = this.lockQueue.wait.bind(this.lockQueue);
+    // A waiter that has left the queue may have held the lock without noticing, so its outcome is unknown.
+    this.lockQueue.wait = (name, ...rest) =>
+      history.call(
+        { f: "acquire", key: name, value: "another" },
+        () => wait(name, ...rest),
+        (outcome) => outcome.kind === "granted" ? outcome.token : undefined,
+      );
   }
 
   override acquireLock(name: string, leaseMs: number, options?: CallOptions): Promise<AcquireResult> {

@@ -40,9 +40,9 @@ export const featureMutants: readonly Mutant[] = [
     name: "one-comparison-is-enough",
     origin: "all comparisons must hold",
     file: transaction,
-    find: "const holds = it.comparisons.every((comparison) => isTrue(store, comparison));",
+    find: "const holds = it.comparisons.every((comparison) => isTrue(state, comparison, context));",
     replace: "const holds = it.comparisons.length === 0 ||\n" +
-      "    it.comparisons.some((comparison) => isTrue(store, comparison));",
+      "    it.comparisons.some((comparison) => isTrue(state, comparison, context));",
     whyItMatters: "a transaction runs although one of its comparisons failed",
   },
   {
@@ -65,8 +65,8 @@ export const featureMutants: readonly Mutant[] = [
     name: "lock-released-by-anyone",
     origin: "Kleppmann 2016: a client that has lost the lock must not release the next holder's lock",
     file: locks,
-    find: "if (this.held(name, nowMs)?.token !== token) return notHeld;\n    this.#locks.delete(name);",
-    replace: "if (this.held(name, nowMs) === null) return notHeld;\n    this.#locks.delete(name);",
+    find: "if (this.held(name, nowMs)?.token !== token) return notHeld;",
+    replace: "if (this.held(name, nowMs) === null) return notHeld;",
     whyItMatters: "a late release frees another client's lock",
     focus: "features",
   },

@@ -143,6 +143,31 @@ export function freeLock(client: Client): Promise<void> {
   });
 }
 
+/** Tests the operations and the query of a lock's queue, and transactions that compare the lock's token. */
+export function lockQueue(client: Client): Promise<void> {
+  const { args, clerk, model, service } = client;
+  const [name, leaseMs] = [args.key(), args.integer([longMs])];
+  const enqueue = (): Promise<number> => service.execute({ kind: "enqueueLock", name, leaseMs }).then(Number);
+  const send = (kind: "renewLockWaiter" | "dequeueLock", ticket: number): Promise<unknown> =>
+    service.execute({ kind, name, ticket }).then(resultOf);
+  const tokenOf = async (ticket: number): Promise<number> =>
+    expectAnswer("lock", await service.read({ kind: "lockGrant", name, ticket })).token;
+  return client.call(enqueue, async (first) => {
+    const [second, third] = [await enqueue(), await enqueue()];
+    const found = [await tokenOf(first), await send("renewLockWaiter", third), await send("dequeueLock", second)];
+    found.push(await clerk.releaseLock(name, first), await tokenOf(second), await send("renewLockWaiter", second));
+    const token = await tokenOf(third);
+    model.locks.set(name, token);
+    const comparisons = [{ kind: "lock", lock: name, token: client.random.pick([first, token]) }] as const;
+    const then = [{ kind: "put", key: name, value: "fenced" }] as const;
+    await execute(client, { kind: "transaction", comparisons, then, else: [] });
+    model.locks.delete(name);
+    found.push(token > third, await send("renewLockWaiter", third), await send("dequeueLock", third));
+    const expected = [first, 0, 0, true, 0, "lockNotHeld", true, token, 0];
+    expectSame(found, expected, "the list of results of the queue's calls", "mutual-exclusion");
+  });
+}
+
 /** Tests `Lock` and `HeldLock`. */
 export function lock(client: Client): Promise<void> {
   const lock = new Lock(client.clerk, client.args.key(), { leaseMs: longMs });

@@ -14,7 +14,7 @@ import { clerkReads, protocolReads } from "./reads.ts";
 import { follow, watch, watchQuery } from "./watches.ts";
 import { clerkWrites, protocolWrites } from "./writes.ts";
 
-const { barrier, election, expiry, freeLock, heldLease, lock, lockCalls } = coordination;
+const { barrier, election, expiry, freeLock, heldLease, lock, lockCalls, lockQueue } = coordination;
 
 /** The generators of methods, by class and method name. A symbol key is listed by its description. */
 export const methodGenerators: Readonly<Record<string, Readonly<Record<string, Generator>>>> = {
@@ -58,6 +58,10 @@ export const operationGenerators: Readonly<Record<Operation["kind"], Generator>>
   acquireLock: lockCalls,
   renewLock: freeLock,
   releaseLock: freeLock,
+  enqueueLock: lockQueue,
+  renewLockWaiter: lockQueue,
+  dequeueLock: lockQueue,
+  grantLock: leadersOnly({ kind: "grantLock", name: "l" }),
   grantLease: coordination.grantLease,
   keepLeaseAlive: coordination.keepLeaseAlive,
   revokeLease: coordination.revokeLease,
@@ -71,6 +75,7 @@ export const operationGenerators: Readonly<Record<Operation["kind"], Generator>>
 export const queryGenerators: Readonly<Record<KvQuery["kind"], Generator>> = {
   ...protocolReads,
   lock: freeLock,
+  lockGrant: lockQueue,
   lease: coordination.timeToLive,
   leases: coordination.leasesQuery,
   watch: watchQuery,

@@ -61,6 +61,8 @@ export class Model {
   readonly leases = new Set<number>();
   /** The client's non-expiring keys in the `Deno.openKv` table. */
   readonly table = new Map<string, Uint8Array>();
+  /** The fencing tokens of the locks that the client holds, by name. */
+  readonly locks = new Map<string, number>();
   /** All changes so far. An operation changes a key at most once. */
   readonly changes: Change[] = [];
   #entries = new Map<string, Entry>();
@@ -181,6 +183,7 @@ export class Model {
   }
 
   #holds(comparison: Comparison): boolean {
+    if (comparison.kind === "lock") return this.locks.get(comparison.lock) === comparison.token;
     const entry = this.entry(comparison.key);
     if (comparison.kind === "version") return (entry?.version ?? 0) === comparison.version;
     return typeof entry?.value === typeof comparison.value &&

@@ -27,7 +27,7 @@ function replyOf(
 ): CborValue {
   const { submitted, read, waiting, leader = "n1", isOutdated = false } = node;
   const served: Node = {
-    node: { id: "n1", leader, isOutdated },
+    node: { id: "n1", leader, isOutdated, clusterVersion: 0 },
     machine: waiting === undefined ? { protocol } : { protocol, waiting },
     submit: (_command, _entry, callback) => submitted !== undefined && callback(submitted),
     read: (_queries, _consistency, callback) => read !== undefined && callback(read),

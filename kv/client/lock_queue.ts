@@ -1,0 +1,212 @@
+/**
+ * Waits in the queue of a lock; see `kv/state/locks.ts` for the cluster's side.
+ *
+ * A waiter renews its lease with commands, and learns of its grant from a long-poll query, or else from the next
+ * renewal. Invariants:
+ * 1. The lease of a grant counts from before the last acknowledged enqueue or renewal was first sent, and never from
+ *    the answer to a query. So a late or stale answer cannot make a client believe in a lock that it has lost.
+ * 2. A waiter keeps its place until the cluster reports that it is gone, however long the cluster is unreachable.
+ * 3. A waiter that gives up leaves the queue, which also releases a grant that it has not noticed. If the cluster does
+ *    not answer, the waiter's lease expires instead.
+ * 4. Once a grant is returned, its ticket is never used again. After a restore from a backup, the ticket may belong to
+ *    a waiter again, whose renewals would succeed while another client holds the lock.
+ *
+ * @module
+ */
+import { ClerkError } from "./errors.ts";
+import { anyOf, type CallOptions, defaultTimeoutMs } from "./options.ts";
+import { renewalShare } from "./renewed_lease.ts";
+import { expectAnswer, numberOf, type ToResult } from "./results.ts";
+import { clerkWatchWaitMs } from "../limits.ts";
+import type { KvAnswer } from "../operations/answers.ts";
+import { type Operation, operationText } from "../operations/mod.ts";
+import type { KvQuery } from "../operations/queries.ts";
+import { type Clock, sleep } from "../../raft/ports/clock.ts";
+import { ClusterScope } from "../../raft/service/client/cluster_scope.ts";
+import type { ServiceWaitOptions } from "../../raft/service/client/options.ts";
+
+/** How long a waiter that gives up waits for the cluster to confirm that it has left the queue, in milliseconds. */
+const leaveWaitMs = 500;
+
+/** The pause after the servers have refused a long-poll query, in milliseconds. */
+const refusedPauseMs = 250;
+
+/** The calls of a Clerk that a {@link LockQueue} uses. */
+interface QueueCalls {
+  readonly clock: () => Clock;
+  readonly execute: <Result>(operation: Operation, options: CallOptions, toResult: ToResult<Result>) => Promise<Result>;
+  readonly wait: (query: KvQuery, options: ServiceWaitOptions) => Promise<KvAnswer>;
+}
+
+/** How waiting in a queue has ended. */
+export type QueueOutcome =
+  /** The lock is held under `token`. Its lease counts from `sentAtMs`, in monotonic milliseconds. */
+  | { readonly kind: "granted"; readonly token: number; readonly sentAtMs: number; readonly scope: ClusterScope }
+  /** The waiter is no longer in the queue: it has given up, its lease has expired, or the cluster was replaced. */
+  | { readonly kind: "left" }
+  /** The cluster does not use queues yet. */
+  | { readonly kind: "unsupported" };
+
+const left: QueueOutcome = { kind: "left" };
+
+/**
+ * The lock waiters of one Clerk.
+ *
+ * @internal
+ */
+export class LockQueue {
+  readonly #calls: QueueCalls;
+  /** Maps the controller that stops each waiter to the waiter's outcome. */
+  readonly #waiters = new Map<AbortController, Promise<unknown>>();
+  #isClosed = false;
+
+  constructor(calls: QueueCalls) {
+    this.#calls = calls;
+  }
+
+  /** Waits for the lock until `signal` is aborted or the monotonic time `deadlineMs` is reached. */
+  async wait(name: string, leaseMs: number, deadlineMs: number, signal?: AbortSignal): Promise<QueueOutcome> {
+    const clock = this.#calls.clock();
+    const stop = new AbortController();
+    const timer = deadlineMs === Infinity ? null : clock.after(deadlineMs - clock.monotonicMs(), () => stop.abort());
+    try {
+      const outcome = this.#isClosed ? left : await this.#run(name, leaseMs, stop, signal);
+      if (!this.#isClosed) return outcome;
+      throw new ClerkError("closed", `Cannot acquire lock ${JSON.stringify(name)}: the client was closed`);
+    } finally {
+      timer?.cancel();
+      // Cancels the long-poll query.
+      stop.abort();
+      this.#waiters.delete(stop);
+    }
+  }
+
+  /** Makes all waiters leave their queues. Returns null if there are none, so that the Clerk can close at once. */
+  close(): Promise<unknown> | null {
+    this.#isClosed = true;
+    for (const stop of this.#waiters.keys()) stop.abort();
+    return this.#waiters.size === 0 ? null : Promise.allSettled(this.#waiters.values());
+  }
+
+  #run(name: string, leaseMs: number, stop: AbortController, signal?: AbortSignal): Promise<QueueOutcome> {
+    const outcome = new QueuedWaiter(this.#calls, name, leaseMs, anyOf(stop.signal, signal)).run();
+    this.#waiters.set(stop, outcome);
+    return outcome;
+  }
+}
+
+/** One place in a queue. */
+class QueuedWaiter {
+  readonly #calls: QueueCalls;
+  readonly #clock: Clock;
+  readonly #name: string;
+  readonly #leaseMs: number;
+  /** Aborted when the waiter must give up. */
+  readonly #signal: AbortSignal;
+  readonly #scope = new ClusterScope();
+  /** When the last acknowledged enqueue or renewal was sent, in monotonic milliseconds. */
+  #sentAtMs: number;
+  /** The long-poll query in flight. It outlasts renewals. */
+  #longPoll: Promise<number> | null = null;
+
+  constructor(calls: QueueCalls, name: string, leaseMs: number, signal: AbortSignal) {
+    this.#calls = calls;
+    this.#clock = calls.clock();
+    this.#name = name;
+    this.#leaseMs = leaseMs;
+    this.#signal = signal;
+    this.#sentAtMs = this.#clock.monotonicMs();
+  }
+
+  async run(): Promise<QueueOutcome> {
+    if (this.#signal.aborted) return left;
+    // Without the signal, because a waiter that gives up needs its ticket to leave the queue.
+    const limits = { timeoutMs: this.#leaseMs + defaultTimeoutMs, scope: this.#scope };
+    const operation = { kind: "enqueueLock", name: this.#name, leaseMs: this.#leaseMs } as const;
+    const enqueuing = this.#calls.execute(operation, limits, ticketOf);
+    try {
+      const ticket = await this.#within(Infinity, enqueuing, this.#signal);
+      const token = ticket === null ? null : await this.#awaitGrant(ticket);
+      if (token !== null && !this.#signal.aborted) {
+        return { kind: "granted", token, sentAtMs: this.#sentAtMs, scope: this.#scope };
+      }
+    } catch (error) {
+      if (!(error instanceof ClerkError) || error.code === "storeFull" || error.code === "closed") throw error;
+      if (error.code === "invalid") return { kind: "unsupported" };
+      // The caller's next attempt to acquire the lock reports the error, if it persists.
+    }
+    await this.#within(leaveWaitMs, enqueuing.then((ticket) => this.#leave(ticket)).catch(() => {}));
+    return left;
+  }
+
+  /** Returns the token, with at least half of the lease left unless a renewal was slow. Null if the waiter is gone. */
+  async #awaitGrant(ticket: number): Promise<number | null> {
+    const ageMs = (): number => this.#clock.monotonicMs() - this.#sentAtMs;
+    while (!this.#signal.aborted) {
+      const untilRenewalMs = this.#leaseMs * renewalShare - ageMs();
+      if (untilRenewalMs > 0) {
+        const granted = await this.#within(untilRenewalMs, this.#longPoll ??= this.#askForGrant(ticket));
+        if (granted !== null) this.#longPoll = null;
+        if (granted === 0) continue;
+        if (granted !== null && ageMs() < this.#leaseMs / 2) return granted;
+      }
+      const token = await this.#renew(ticket);
+      if (token === null || (token !== 0 && ageMs() < this.#leaseMs)) return token;
+    }
+    return null;
+  }
+
+  /** Returns the token, or 0 if there is no grant yet. A failure only delays the waiter until its next renewal. */
+  async #askForGrant(ticket: number): Promise<number> {
+    const options = { waitMs: clerkWatchWaitMs, signal: this.#signal, scope: this.#scope };
+    try {
+      const answer = await this.#calls.wait({ kind: "lockGrant", name: this.#name, ticket }, options);
+      return expectAnswer("lock", answer).token;
+    } catch {
+      await sleep(this.#clock, refusedPauseMs, this.#signal).catch(() => {});
+      return 0;
+    }
+  }
+
+  /** Returns the token, 0 if there is no grant yet, or null if the waiter is gone. */
+  async #renew(ticket: number): Promise<number | null> {
+    const sentAtMs = this.#clock.monotonicMs();
+    const limits = { timeoutMs: Infinity, signal: this.#signal, scope: this.#scope };
+    try {
+      const token = await this.#calls.execute({ kind: "renewLockWaiter", name: this.#name, ticket }, limits, tokenOf);
+      this.#sentAtMs = sentAtMs;
+      return token;
+    } catch (error) {
+      // If the session has expired, the next renewal opens a new one.
+      if (error instanceof ClerkError && error.code === "unknown" && !this.#scope.isReplaced) return 0;
+      throw error;
+    }
+  }
+
+  #leave(ticket: number): Promise<void> {
+    const limits = { timeoutMs: this.#leaseMs, scope: this.#scope };
+    return this.#calls.execute({ kind: "dequeueLock", name: this.#name, ticket }, limits, () => {});
+  }
+
+  /** Returns the result of a promise, or null if `delayMs` passes or `signal` is aborted first. */
+  #within<Result>(delayMs: number, promise: Promise<Result>, signal?: AbortSignal): Promise<Result | null> {
+    const { promise: first, resolve, reject } = Promise.withResolvers<Result | null>();
+    const giveUp = (): void => resolve(null);
+    const timer = delayMs === Infinity ? null : this.#clock.after(delayMs, giveUp);
+    signal?.addEventListener("abort", giveUp);
+    promise.then(resolve, reject);
+    return first.finally(() => {
+      timer?.cancel();
+      signal?.removeEventListener("abort", giveUp);
+    });
+  }
+}
+
+const ticketOf: ToResult<number> = (outcome, operation) => {
+  if (typeof outcome === "number" || outcome.kind !== "refused") return numberOf(outcome, operation);
+  const advice = "try again when fewer clients wait";
+  throw new ClerkError("storeFull", `Cannot ${operationText(operation)}: ${outcome.message}; ${advice}`);
+};
+
+const tokenOf: ToResult<number | null> = (outcome, operation) =>
+  typeof outcome === "object" && outcome.kind === "lockNotHeld" ? null : numberOf(outcome, operation);
