@@ -49,6 +49,7 @@ const plannedNames = [
 /** The scenarios that each seed runs after its main fault-injection run; see `scenario.ts`. */
 export const scenarioNames = [
   "distances",
+  "locks",
   "operations",
   "recoveries",
   "rebuilds",

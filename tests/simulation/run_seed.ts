@@ -14,6 +14,7 @@ import { runDistances } from "./distances/distances.ts";
 import { Features } from "./features/features.ts";
 import { drawRun, type FocusName, type PlannedFocus, type ScenarioName, scenarioNames } from "./focused_plans.ts";
 import { healAndCheck, type Healing, healTemporarily } from "./healing.ts";
+import { runLocks } from "./locks/locks.ts";
 import { Monitor } from "./monitor.ts";
 import { Nemesis } from "./nemesis.ts";
 import { observe } from "./observation.ts";
@@ -135,6 +136,7 @@ class Run {
 
 const scenarios: Readonly<Record<ScenarioName, (seed: number, options: RunOptions) => Promise<SeedReport>>> = {
   distances: runDistances,
+  locks: runLocks,
   operations: runOperations,
   recoveries: runRecoveries,
   rebuilds: runRebuilds,

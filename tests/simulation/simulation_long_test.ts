@@ -74,6 +74,7 @@ Deno.test("a focused run injects the faults of its focus, and passes", async () 
     lines: "snapshot taken",
     timeouts: "disk in stalling phase",
     distances: "run between distant nodes",
+    locks: "lock passed on by a release",
     operations: "backup compared with the model",
     rebuilds: "cluster replaced under its clients",
     recoveries: "cluster recovered from a directory",

@@ -13,6 +13,7 @@ export type EndCheckName =
   | "linearizability"
   | "acknowledged-writes"
   | "mutual-exclusion"
+  | "lock-queue"
   | "watch"
   | "lease"
   | "access"

@@ -13,6 +13,7 @@ import { failoverMutants } from "./failover.ts";
 import { featureMutants } from "./features.ts";
 import { keyValueMutants } from "./key_value.ts";
 import { leaseMutants } from "./leases.ts";
+import { lockQueueMutants } from "./lock_queue.ts";
 import { memberMutants } from "./members.ts";
 import type { Mutant } from "./mutant.ts";
 import { nodeMutants } from "./node_and_machine.ts";
@@ -45,6 +46,7 @@ export const catalogue: readonly Mutant[] = [
   ...featureMutants,
   ...watchMutants,
   ...leaseMutants,
+  ...lockQueueMutants,
   ...upgradeMutants,
   ...replicateMutants,
   ...connectMutants,

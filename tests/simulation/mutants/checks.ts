@@ -15,6 +15,7 @@ const endChecks: Readonly<Record<EndCheckName, string | null>> = {
   "linearizability": null,
   "acknowledged-writes": null,
   "mutual-exclusion": null,
+  "lock-queue": null,
   "watch": null,
   "lease": null,
   "access": null,

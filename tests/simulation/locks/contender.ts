@@ -1,0 +1,85 @@
+/**
+ * The programs of the lock scenario.
+ *
+ * @module
+ */
+import { Clerk, ClerkError, type HeldLock, Lock, type LockClerk } from "../../../kv/mod.ts";
+import type { CallOptions } from "../../../kv/client/options.ts";
+import { sleep } from "../../../raft/ports/clock.ts";
+import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
+import { Violation } from "../violation.ts";
+
+/** The lock that all programs contend for. */
+export const lockName = "job";
+
+/** What the programs share. */
+export interface Contest {
+  readonly simulation: Simulation;
+  readonly addresses: readonly string[];
+  /** Whether transactions may compare the lock. That would end an upgrade early. */
+  readonly comparesLocks: boolean;
+  /** Every acquisition so far. */
+  readonly holders: { readonly name: string; readonly held: HeldLock }[];
+}
+
+/** One run of a program. */
+export class Contender {
+  readonly name: string;
+  readonly clerk: Clerk;
+  readonly #contest: Contest;
+  readonly #lockClerk: LockClerk;
+
+  /** Starts the process `name`. A polling program uses only the calls that earlier releases have. */
+  constructor(contest: Contest, name: string, isPolling = false) {
+    this.name = name;
+    this.#contest = contest;
+    const clerk = this.clerk = new Clerk(contest.addresses, contest.simulation.process(name).start());
+    this.#lockClerk = !isPolling ? clerk : {
+      clock: clerk.clock,
+      random: clerk.random,
+      acquireLock: clerk.acquireLock.bind(clerk),
+      renewLock: clerk.renewLock.bind(clerk),
+      releaseLock: clerk.releaseLock.bind(clerk),
+      lockState: clerk.lockState.bind(clerk),
+    };
+  }
+
+  /** Acquires the lock, and checks that no other program believes that it holds the lock. */
+  async acquire(leaseMs: number, options: CallOptions = {}): Promise<HeldLock> {
+    const held = await new Lock(this.#lockClerk, lockName, { leaseMs }).acquire(options);
+    const { holders } = this.#contest;
+    const other = holders.find((holder) => holder.held.isHeld);
+    if (other !== undefined && held.isHeld) {
+      const text = `${this.name} holds token ${held.token}, while ${other.name} holds token ${other.held.token}`;
+      throw new Violation("mutual-exclusion", text);
+    }
+    holders.push({ name: this.name, held });
+    return held;
+  }
+
+  /** Takes turns with the other programs until the process is killed. */
+  async contend(random: SeededRandom): Promise<void> {
+    for (;;) {
+      await sleep(this.clerk.clock, random.pick([0, 0, 300]));
+      try {
+        await this.#takeTurn(random);
+      } catch (error) {
+        if (!(error instanceof ClerkError)) throw error;
+      }
+    }
+  }
+
+  async #takeTurn(random: SeededRandom): Promise<void> {
+    const { clock } = this.clerk;
+    const cancel = new AbortController();
+    if (random.chance(0.15)) clock.after(random.between(0, 1_000), () => cancel.abort());
+    const timeoutMs = random.chance(0.15) ? random.between(1, 1_000) : Infinity;
+    const held = await this.acquire(random.pick([600, 1_500, 3_000]), { timeoutMs, signal: cancel.signal });
+    await sleep(clock, random.pick([0, 100, 400, 1_200]));
+    const wasReleased = await held.release();
+    if (!this.#contest.comparesLocks || !(wasReleased && random.chance(0.3))) return;
+    if (await this.clerk.transaction({ compare: [{ lock: lockName, token: held.token }] })) {
+      throw new Violation("mutual-exclusion", `a transaction accepted token ${held.token} after its release`);
+    }
+  }
+}

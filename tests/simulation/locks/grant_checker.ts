@@ -1,0 +1,83 @@
+/**
+ * Checks each grant of a lock against the commands in the log. It shares no code with the lock table.
+ *
+ * @module
+ */
+import { KvMachine } from "../../../kv/machine/machine.ts";
+import type { Operation } from "../../../kv/operations/mod.ts";
+import type { Outcome } from "../../../kv/state/store.ts";
+import type { CommandContext } from "../../../raft/service/served_machine.ts";
+import type { Counters } from "../counters.ts";
+import { Violation } from "../violation.ts";
+
+/** Follows one lock on all replicas until it is disposed of. */
+export class GrantChecker implements Disposable {
+  readonly #name: string;
+  readonly #counters: Counters;
+  readonly #apply = KvMachine.prototype.apply;
+  /** The waiters by ticket. Each is certainly alive before the cluster time `aliveUntilMs`. */
+  readonly #waiters = new Map<number, { readonly leaseMs: number; aliveUntilMs: number }>();
+  /** The holder's token after each command, or 0, by sequence number. */
+  readonly #tokenAfter = new Map<number, number>();
+  #latestToken = 0;
+
+  constructor(name: string, counters: Counters, onViolation: (violation: Violation) => void) {
+    this.#name = name;
+    this.#counters = counters;
+    const apply = this.#apply;
+    const check = this.#check.bind(this);
+    KvMachine.prototype.apply = function (operation: Operation, context: CommandContext): Outcome {
+      const outcome = apply.call(this, operation, context);
+      const violation = check(this, operation, context, outcome);
+      if (violation !== null) onViolation(violation);
+      return outcome;
+    };
+  }
+
+  [Symbol.dispose](): void {
+    KvMachine.prototype.apply = this.#apply;
+  }
+
+  #check(machine: KvMachine, operation: Operation, context: CommandContext, outcome: Outcome): Violation | null {
+    const { sequence, clusterTimeMs } = context;
+    const { token = 0, ticket = 0 } = machine.state.locks.held(this.#name, clusterTimeMs) ?? {};
+    const known = this.#tokenAfter.get(sequence);
+    if (known !== undefined) {
+      const text = `after command ${sequence}, the lock has token ${known} on one replica and ${token} on another`;
+      return known === token ? null : new Violation("mutual-exclusion", text);
+    }
+    this.#tokenAfter.set(sequence, token);
+    this.#track(operation, outcome, clusterTimeMs);
+    if (token === 0 || token === this.#latestToken) return null;
+    if (token !== sequence) {
+      return new Violation("mutual-exclusion", `command ${sequence} granted the lock under token ${token}`);
+    }
+    this.#latestToken = token;
+    this.#waiters.delete(ticket);
+    if (operation.kind === "releaseLock") this.#counters.add("lock passed on by a release");
+    if (operation.kind === "grantLock") this.#counters.add("lock passed on after its holder expired");
+    for (const [earlier, { aliveUntilMs }] of this.#waiters) {
+      if (ticket !== 0 && earlier > ticket) break;
+      if (clusterTimeMs < aliveUntilMs) {
+        const winner = ticket === 0 ? "a polling client" : `waiter ${ticket}`;
+        return new Violation("lock-queue", `${winner} overtook waiter ${earlier} in command ${sequence}`);
+      }
+      this.#waiters.delete(earlier);
+      this.#counters.add("expired lock waiter skipped");
+    }
+    return null;
+  }
+
+  #track(operation: Operation, outcome: Outcome, nowMs: number): void {
+    if (typeof outcome !== "number") return;
+    if (operation.kind === "enqueueLock") {
+      this.#waiters.set(outcome, { leaseMs: operation.leaseMs, aliveUntilMs: nowMs + operation.leaseMs });
+    } else if (operation.kind === "renewLockWaiter") {
+      const waiter = this.#waiters.get(operation.ticket);
+      if (waiter !== undefined) waiter.aliveUntilMs = nowMs + waiter.leaseMs;
+    } else if (operation.kind === "dequeueLock") {
+      this.#waiters.delete(operation.ticket);
+      this.#counters.add("lock waiter left the queue");
+    }
+  }
+}

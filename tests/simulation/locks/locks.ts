@@ -1,0 +1,179 @@
+/**
+ * Programs contend for one lock, while nodes and programs are killed, paused and cut off. Some programs give up waiting,
+ * and one polls as earlier releases do. No two programs may hold the lock at once, and no live waiter may be overtaken.
+ * After the faults, the scenario checks that the lock passes on promptly, and expires on a quiet cluster.
+ *
+ * @module
+ */
+import { lockQueuesSince } from "../../../kv/limits.ts";
+import { currentVersion } from "../../../raft/core/version.ts";
+import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
+import { shrinkThresholds } from "../../support/thresholds.ts";
+import { Counters } from "../counters.ts";
+import { Machines } from "../recoveries/machines.ts";
+import { runScenario, type Scenario } from "../scenario.ts";
+import type { RunOptions, SeedReport } from "../seed_report.ts";
+import { Violation, violationOf } from "../violation.ts";
+import { Contender, type Contest, lockName } from "./contender.ts";
+import { GrantChecker } from "./grant_checker.ts";
+
+/** The programs that contend during the faults. The last one polls. */
+const programs = ["p1", "p2", "p3", "p4", "poller"];
+
+const faultCount = 10;
+
+/** How long a handover may take on a healthy cluster, in milliseconds. A renewal comes much later. */
+const promptMs = 500;
+
+/** A lease that is not renewed during the checks on the healthy cluster, in milliseconds. */
+const longLeaseMs = 60_000;
+
+/** Injects a fault, and returns the function that ends it. */
+type Fault = () => () => void;
+
+class Locks implements Scenario, Contest {
+  readonly simulation: Simulation;
+  readonly counters = new Counters();
+  readonly holders: Contest["holders"] = [];
+  /** Whether the cluster starts without queues. Nodes that restart then run the current release. */
+  readonly #isUpgraded: boolean;
+  readonly #random: SeededRandom;
+  readonly #machines: Machines;
+
+  constructor(seed: number, { record = false }: RunOptions) {
+    this.simulation = new Simulation({ seed: `locks ${seed}`, record });
+    this.#random = this.simulation.random.stream("plan");
+    this.#isUpgraded = seed % 5 === 0;
+    const options = {
+      timing: { tickMs: 50, heartbeatTicks: 4, electionTimeoutTicks: 10, clockDriftBound: 1.1 },
+      maxRaftState: this.#random.pick([-1, 1_000, 1_000]),
+      upgradeAfterMs: 1_000,
+    };
+    this.#machines = new Machines(this.simulation, 3, options);
+  }
+
+  get names(): readonly string[] {
+    return this.#machines.names;
+  }
+
+  get addresses(): readonly string[] {
+    return this.#machines.addresses;
+  }
+
+  get answered(): number {
+    return this.holders.length;
+  }
+
+  get comparesLocks(): boolean {
+    return !this.#isUpgraded;
+  }
+
+  async live(): Promise<void> {
+    const { simulation, names } = this;
+    this.#machines.version = this.#isUpgraded ? lockQueuesSince - 1 : currentVersion;
+    for (const name of names) this.#machines.start(name);
+    this.#machines.version = currentVersion;
+    await simulation.sleep(2_000);
+    for (const name of programs) this.#startProgram(name);
+    for (let count = 0; count < faultCount; count++) {
+      if (this.#isUpgraded && count < names.length) await this.#restart(names[count] ?? "");
+      await simulation.sleep(this.#random.between(0, 1_000));
+      const end = this.#random.pick(this.#faults)();
+      await simulation.sleep(this.#random.pick([100, 800, 2_500]));
+      end();
+    }
+    for (const name of programs) simulation.process(name).kill();
+    await simulation.sleep(8_000);
+    await this.#checkHandovers();
+  }
+
+  get #faults(): readonly Fault[] {
+    const { simulation, simulation: { network } } = this;
+    const node = (): string => {
+      const leader = this.names.find((name) => this.#machines.server(name)?.status().role === "leader");
+      return leader !== undefined && this.#random.chance(0.6) ? leader : this.#random.pick(this.names);
+    };
+    const program = (): string => this.#random.pick(programs);
+    const kill = (name: string, restart: (name: string) => void): () => void => {
+      simulation.process(name).kill();
+      return () => restart(name);
+    };
+    const cutOff = (name: string): () => void => {
+      network.disconnect(name, this.#random.pick(["drop", "hold"] as const));
+      return () => network.reconnect(name);
+    };
+    const pause = (name: string): () => void => {
+      simulation.process(name).pause();
+      return () => simulation.process(name).resume();
+    };
+    return [
+      () => kill(node(), (name) => this.#machines.start(name)),
+      () => cutOff(node()),
+      () => pause(node()),
+      () => kill(program(), (name) => this.#startProgram(name)),
+      () => cutOff(program()),
+      () => pause(program()),
+    ];
+  }
+
+  #startProgram(name: string): void {
+    const contender = new Contender(this, name, name === programs.at(-1));
+    const random = this.#random.stream(`${name} ${this.simulation.process(name).lives}`);
+    contender.contend(random).catch((error) => this.simulation.scheduler.fail(violationOf(error)));
+  }
+
+  async #restart(name: string): Promise<void> {
+    this.#machines.stop(name);
+    this.#machines.start(name);
+    await this.simulation.sleep(500);
+  }
+
+  /** Passes the lock down a queue of which one waiter gives up, one closes its Clerk, and two die holding the lock. */
+  async #checkHandovers(): Promise<void> {
+    const { simulation } = this;
+    const join = async (name: string, leaseMs: number, signal?: AbortSignal) => {
+      const contender = new Contender(this, name);
+      await contender.clerk.put(name, "");
+      const acquiring = contender.acquire(leaseMs, { signal });
+      acquiring.catch(() => {});
+      await simulation.sleep(promptMs);
+      return { clerk: contender.clerk, acquiring };
+    };
+    const first = await this.#within(15_000, "the first acquisition", (await join("first", longLeaseMs)).acquiring);
+    const cancel = new AbortController();
+    await join("cancels", longLeaseMs, cancel.signal);
+    const closes = await join("closes", longLeaseMs);
+    const second = await join("second", longLeaseMs);
+    const dies = await join("dies", 1_000);
+    const last = await join("last", longLeaseMs);
+    cancel.abort();
+    await closes.clerk.close();
+    await first.release();
+    await (await this.#within(promptMs, "the handover after a release", second.acquiring)).release();
+    await this.#within(promptMs, "the second handover", dies.acquiring);
+    simulation.process("dies").kill();
+    await (await this.#within(1_000 + promptMs, "the handover after a death", last.acquiring)).release();
+
+    await last.clerk.acquireLock(lockName, 1_000);
+    await simulation.sleep(1_000 + promptMs);
+    const { token } = await last.clerk.lockState(lockName);
+    if (token !== 0) throw new Violation("lock-queue", `token ${token} has not expired on a quiet cluster`);
+  }
+
+  async #within<Result>(timeoutMs: number, what: string, promise: Promise<Result>): Promise<Result> {
+    const result = await Promise.race([promise, this.simulation.sleep(timeoutMs).then(() => null)]);
+    if (result === null) throw new Violation("lock-queue", `${what} took more than ${timeoutMs} ms`);
+    return result;
+  }
+}
+
+/** Runs the lock scenario for a seed. Failures of the system under test are reported, not thrown. */
+export async function runLocks(seed: number, options: RunOptions = {}): Promise<SeedReport> {
+  const scenario = new Locks(seed, options);
+  const { simulation, counters } = scenario;
+  using _tiny = shrinkThresholds(simulation.random.stream("thresholds"), seed % 3 === 0 ? 0.5 : 0);
+  using _checker = new GrantChecker(lockName, counters, (violation) => {
+    if (options.only?.has(violation.check) !== false) simulation.scheduler.fail(violation);
+  });
+  return await runScenario(seed, options, scenario);
+}
