@@ -40,3 +40,5 @@ export {
   type WatchTarget,
 } from "./mod.ts";
 export { maxTtlMs, minTtlMs } from "./limits.ts";
+export { backupGroup } from "./shards/config.ts";
+export { checkShardServer } from "./shards/server/server.ts";

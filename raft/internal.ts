@@ -24,6 +24,7 @@ export {
   type MemberList,
   type MembersClientOptions,
   nameOf,
+  type NodeFindings,
   openBackup,
   realClock,
   recoverDataDirectory,

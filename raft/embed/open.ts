@@ -33,7 +33,8 @@ import type { BodyReader } from "../wire/rpc.ts";
 import { type RequestFailure, type RpcHandler, RpcServer } from "../wire/rpc_server.ts";
 import { TcpTransport, type TcpTransportOptions } from "../wire/tcp_transport.ts";
 
-export { checkNode, type NodeFindings, type NodeOptions, NodeOptionsError, validateNodeOptions } from "./options.ts";
+export { checkNode, type NodeFindings } from "./check.ts";
+export { type NodeOptions, NodeOptionsError, validateNodeOptions } from "./options.ts";
 export type { OperatorRefusal } from "../members/known_cluster.ts";
 export type { Platform } from "./platform.ts";
 

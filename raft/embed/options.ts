@@ -3,20 +3,12 @@
  *
  * @module
  */
-import { X509Certificate } from "node:crypto";
-import { lookup } from "node:dns/promises";
-import { stat } from "node:fs/promises";
 import type { NodeEvent } from "../monitoring/events.ts";
 import type { RaftLimits } from "../node/options.ts";
 import { defaultTiming, type Timing } from "../node/timing.ts";
 import type { Platform } from "./platform.ts";
-import { realNetwork } from "../ports/real_network.ts";
-import { messageOf } from "../ports/file_system.ts";
 import { type Address, isLoopback, isUnspecified, parseAddress } from "../ports/network.ts";
-import { folderOf, RealFileSystem, whyNotWritable } from "../ports/real_file_system.ts";
-import { certificateExpiryOf, TlsFiles, type TlsOptions } from "../ports/tls_files.ts";
-import { problemOfHost } from "../ports/tls_network.ts";
-import { checkDirectory } from "../storage/directory.ts";
+import type { TlsOptions } from "../ports/tls_files.ts";
 
 /** Options of one node of a cluster. */
 export interface NodeOptions {
@@ -189,118 +181,4 @@ function validateTiming(id: string, timing: Timing): void {
       `${electionTimeoutTicks}; tick counts must be positive integers, and the election timeout must exceed two ` +
       "heartbeat intervals",
   );
-}
-
-// The checks of `balsa node --check`.
-
-/** The result of checking a node's options against its host. */
-export interface NodeFindings {
-  /**
-   * Problems that would keep the node from starting or serving, each paired with the option that causes it. Each
-   * message says what to do next.
-   */
-  readonly problems: readonly (readonly [option: string, problem: string])[];
-  /** Informational notes that are not problems. */
-  readonly remarks: readonly string[];
-}
-
-/**
- * Checks whether a node could start with these options, including its certificates, directory and addresses. Starts no
- * node and writes nothing. `resolveName` resolves a host name, and rejects if the name is unknown.
- */
-export async function checkNode(
-  options: NodeOptions & { readonly backups?: { readonly directory: string } | undefined },
-  resolveName: (hostname: string) => Promise<unknown> = (hostname) => lookup(hostname),
-): Promise<NodeFindings> {
-  validateNodeOptions(options);
-  const { listen, http, peers = {}, join = [], tls, backups } = options;
-  const problems: [string, string][] = [];
-  const remarks: string[] = [];
-  const check = async (option: string, run: () => Promise<unknown> | string | void): Promise<void> => {
-    try {
-      const remark = await run();
-      if (typeof remark === "string") remarks.push(remark);
-    } catch (error) {
-      problems.push([option, messageOf(error)]);
-    }
-  };
-  if (tls !== undefined) await check("tls", () => checkCertificate(options, tls));
-  await check("dataDir", () => checkDataDirectory(options));
-  if (backups !== undefined) await check("backups", async () => void await writableFolder(backups.directory));
-  await check("listen", () => checkListening(listen));
-  if (http !== undefined) await check("http", () => checkListening(http));
-  const named = [
-    ...Object.values(peers).map((at) => ["peers", at] as const),
-    ...join.map((at) => ["join", at] as const),
-  ];
-  for (const [option, address] of named) {
-    const { hostname } = parseAddress(address);
-    await check(option, async () => {
-      await resolveName(hostname).catch((error) => {
-        throw new Error(
-          `No address is known for ${hostname} (${messageOf(error)}); correct the name, or add it to DNS`,
-        );
-      });
-    });
-  }
-  return { problems, remarks };
-}
-
-/** Throws if other nodes or clients would refuse this node's certificate. */
-function checkCertificate({ id, peers = {} }: NodeOptions, tls: TlsOptions): string | void {
-  const { contents: { cert, authorities } } = new TlsFiles(tls);
-  const chain = cert.match(/-----BEGIN[^]*?-----END.*/g)?.map((block) => new X509Certificate(block)) ?? [];
-  const isTrusted = chain.some((one) =>
-    authorities.some(({ certificate, publicKey }) => one.checkIssued(certificate) && one.verify(publicKey))
-  );
-  if (!isTrusted) {
-    throw new Error(`No authority in ${tls.ca} has signed ${tls.cert}; give files that belong to the same cluster`);
-  }
-  const [own] = chain;
-  const address = peers[id];
-  const problem = own === undefined || address === undefined
-    ? null
-    : problemOfHost(own, parseAddress(address).hostname);
-  if (problem !== null) throw new Error(`Others cannot connect to ${id}: its certificate ${problem}`);
-  const end = certificateExpiryOf(tls);
-  if (end === null || Date.now() < end.warnMs) return;
-  return `The certificate expires on ${new Date(end.expiresMs).toISOString().slice(0, 10)}; renew it`;
-}
-
-/** Throws if the node cannot use its directory. */
-async function checkDataDirectory({ id, dataDir, clusterName = "balsa" }: NodeOptions): Promise<string> {
-  const nearest = await writableFolder(dataDir);
-  const meta = nearest !== dataDir
-    ? null
-    : await checkDirectory({ fileSystem: new RealFileSystem(dataDir), clusterName, newMemberId: `${id}#` });
-  return meta === null ? `${dataDir} has no data: the node would start empty` : `${dataDir} has the data of ${id}`;
-}
-
-/**
- * Returns `path` if it exists, and otherwise its nearest existing ancestor. Throws if this process cannot write there.
- */
-async function writableFolder(path: string, wanted = path): Promise<string> {
-  const found = await stat(path).catch((error) => error);
-  const isMissing = found instanceof Error && "code" in found && /^(?:ENOENT|ENOTDIR)$/.test(String(found.code));
-  if (isMissing && folderOf(path) !== path) return await writableFolder(folderOf(path), wanted);
-  // Deno's permissions may cover only the directory to be created, and not its ancestors.
-  if (found instanceof Error) return path;
-  if (!found.isDirectory()) throw new Error(`${path} is not a directory; give another one`);
-  const problem = await whyNotWritable(wanted, path);
-  if (problem === null) return path;
-  throw new Error(`Cannot write to ${path}: ${problem}. Let this user write there, or give another directory`);
-}
-
-/**
- * Throws unless the address belongs to this host. A port in use is not an error, because this node may already be
- * running.
- */
-async function checkListening(address: string): Promise<string | void> {
-  const isBusy = (error: unknown): boolean => /the port is in use/.test(messageOf(error));
-  try {
-    (await realNetwork.listen(address, (socket) => socket.close("this was only a check"))).close();
-  } catch (error) {
-    if (!isBusy(error)) throw error;
-    return `${address} is in use; unless this node is already running, choose another port`;
-  }
 }

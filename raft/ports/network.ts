@@ -97,7 +97,9 @@ export function parseAddress(text: string): Address {
   const hostname = match?.[1] ?? match?.[2];
   const port = Number(match?.[3]);
   if (hostname === undefined || !(port <= 65_535)) {
-    throw new AddressError(`Cannot use the address "${text}": write HOST:PORT, for example 127.0.0.1:7001`);
+    const example = /^\[|::/.test(text) ? "[fd00::1]:7001" : "127.0.0.1:7001";
+    const zone = /:.*%/.test(text) ? "; an IPv6 zone is not supported, so use an address that is not link-local" : "";
+    throw new AddressError(`Cannot use the address "${text}": write HOST:PORT, for example ${example}${zone}`);
   }
   return { hostname, port };
 }

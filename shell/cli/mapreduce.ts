@@ -28,10 +28,10 @@ import { hasOutput, readParameters } from "../mapreduce/job_files.ts";
 import { countersOf, LocalJob, notifyCoordinators, ProgressBar, renderTaskCounts } from "../mapreduce/local_job.ts";
 import { describeExit, isKilledByJob } from "../mapreduce/local_processes.ts";
 import { type ClusterSettings, defaultMapReduceClusterName, workerCommandLine } from "../mapreduce/settings.ts";
-import { readNodeSettings, serverChoices, serverOptionRows } from "../process/node_settings.ts";
+import { serverChoices, serverOptionRows } from "../process/node_settings.ts";
 import type { Output } from "../common/output.ts";
-import { runInForeground } from "../process/run_server.ts";
 import { onTermination, Termination } from "../process/signals.ts";
+import { checkOption, runOrCheck } from "./node.ts";
 import { readTimeout, readTls } from "../common/target.ts";
 
 const clusterOption: Option = [
@@ -94,9 +94,10 @@ export const mapReduceCommands: readonly Command<Output>[] = [
       clusterOption,
       ["--insecure", "Allow --listen on a non-loopback address without authentication"],
       ...serverOptionRows,
+      checkOption,
     ],
     choices: serverChoices,
-    run: (_output, flags) => runInForeground(readNodeSettings(flags), (options) => CoordinatorServer.start(options)),
+    run: (output, flags) => runOrCheck(output, flags, (options) => CoordinatorServer.start(options)),
   },
   {
     name: "mapreduce worker",

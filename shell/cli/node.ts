@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { KvServer } from "../../mod.ts";
-import { checkNode } from "../../raft/internal.ts";
-import type { Command, Flags } from "../common/command.ts";
+import { KvServer, type KvServerOptions } from "../../mod.ts";
+import { checkNode, type NodeFindings } from "../../raft/internal.ts";
+import type { Command, Flags, Option } from "../common/command.ts";
 import { exitOk, UsageError } from "../common/failure.ts";
 import {
   defaultClusterName,
@@ -15,7 +15,13 @@ import {
   upgradeOption,
 } from "../process/node_settings.ts";
 import type { Output } from "../common/output.ts";
-import { runInForeground, serverOptions } from "../process/run_server.ts";
+import { runInForeground, serverOptions, type StartServer } from "../process/run_server.ts";
+
+/** The option of the commands that use {@link runOrCheck}. */
+export const checkOption: Option = [
+  "--check",
+  "Only check settings, certificates, directory and addresses; exit with 2 if the node could not start",
+];
 
 /** The `node` command. */
 export const nodeCommand: Command<Output> = {
@@ -38,22 +44,25 @@ export const nodeCommand: Command<Output> = {
     ["--backup-keep <count:string>", "Number of backups to keep; 14 by default"],
     ["--max-raft-state <size:string>", "Log size at which a snapshot is taken; 32MiB by default"],
     upgradeOption,
-    ["--check", "Only check settings, certificates, directory and addresses; exit with 2 if the node could not start"],
+    checkOption,
   ],
   choices: serverChoices,
-  run: (output, flags) =>
-    flags.isSet("check")
-      ? check(output, flags)
-      : runInForeground(readNodeSettings(flags), (options) => KvServer.start(options)),
+  run: (output, flags) => runOrCheck(output, flags, (options) => KvServer.start(options)),
 };
 
 /** Maps a server option to its command-line flag, for the options whose flag has a different name. */
 const flagsOf: Readonly<Record<string, string>> = { dataDir: "--data", tls: "--tls-cert" };
 
-/** Checks whether the node could start, without starting it. */
-async function check(output: Output, flags: Flags): Promise<number> {
+/** Runs a server until it is stopped. With `--check`, only checks whether it could start. */
+export async function runOrCheck(
+  output: Output,
+  flags: Flags,
+  start: StartServer,
+  check: (options: KvServerOptions) => Promise<NodeFindings> = checkNode,
+): Promise<number> {
   const settings = readNodeSettings(flags);
-  const { problems, remarks } = await checkNode(serverOptions(settings, () => {}));
+  if (!flags.isSet("check")) return await runInForeground(settings, start);
+  const { problems, remarks } = await check(serverOptions(settings, () => {}));
   for (const remark of remarks) output.note(remark);
   if (problems.length > 0) {
     throw new UsageError(problems.map(([option, text]) => `${flagsOf[option] ?? `--${option}`}: ${text}`).join("\n"));

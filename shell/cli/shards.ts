@@ -5,18 +5,19 @@
  * @module
  */
 import { ShardClerk, ShardController, ShardServer } from "../../mod.ts";
+import { checkShardServer } from "../../kv/internal.ts";
 import { readServers } from "../common/addresses.ts";
 import { type Command, type Flags, jsonOption, type Option } from "../common/command.ts";
 import { keyCommands } from "../commands/table.ts";
 import { Narrator } from "../demo/story.ts";
 import { exitFailed, exitOk } from "../common/failure.ts";
 import { LocalShards } from "../process/local_cluster.ts";
-import { readNodeSettings, serverChoices, serverOptionRows, upgradeOption } from "../process/node_settings.ts";
+import { serverChoices, serverOptionRows, upgradeOption } from "../process/node_settings.ts";
 import type { Output } from "../common/output.ts";
 import { palette, renderDuration, renderShards } from "../common/render.ts";
 import { Announcer } from "../repl/repl.ts";
-import { runInForeground } from "../process/run_server.ts";
 import { interruptible, unlessAborted } from "../process/signals.ts";
+import { checkOption, runOrCheck } from "./node.ts";
 import { type ShellCommand, withShell } from "../common/session.ts";
 import { findServers, localShards, readIdentity, readTarget, readTimeout, timeoutOption } from "../common/target.ts";
 import { changeShards, type ControllerTarget, giveUpGroup, recoverController, showShards } from "./shards_changes.ts";
@@ -79,12 +80,18 @@ export const shardCommands: readonly Command<Output>[] = [
       ["--insecure", "Allow --listen on a non-loopback address without authentication"],
       ...serverOptionRows,
       upgradeOption,
+      checkOption,
     ],
     choices: serverChoices,
-    run(_output, flags) {
+    run(output, flags) {
       const group = flags.neededInteger("group", 1, Number.MAX_SAFE_INTEGER);
       const controllers = readServers(flags.needed("controllers"), "--controllers");
-      return runInForeground(readNodeSettings(flags), (own) => ShardServer.start({ ...own, group, controllers }));
+      return runOrCheck(
+        output,
+        flags,
+        (own) => ShardServer.start({ ...own, group, controllers }),
+        (own) => checkShardServer({ ...own, group, controllers }),
+      );
     },
   },
   {

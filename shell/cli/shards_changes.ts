@@ -281,10 +281,9 @@ async function existing(controller: ShardController, timeoutMs: number): Promise
 }
 
 /** Returns whether some keys are unreadable or some group is not following the controller. */
-function isImpaired({ number, groups, abandoned }: ShardConfiguration, reports: readonly GroupReport[]): boolean {
+function isImpaired({ number, abandoned }: ShardConfiguration, reports: readonly GroupReport[]): boolean {
   const isUnused = abandoned === null || abandoned.every((group) => group === 0);
   return !isUnused ||
-    reports.some(({ group, latest }) =>
-      latest === null ? Object.hasOwn(groups, group) : latest.problem !== "" || latest.number > number
-    );
+    // A group that has left is reported only while another group waits for its shards.
+    reports.some(({ latest }) => latest === null || latest.problem !== "" || latest.number > number);
 }

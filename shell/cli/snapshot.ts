@@ -19,7 +19,7 @@ import {
   type SnapshotOptions,
 } from "../../kv/internal.ts";
 import { type Backup, type BackupInfo, openBackup, restoreBackup, saveBackup } from "../../raft/internal.ts";
-import { readPeers, readServers } from "../common/addresses.ts";
+import { readAddress, readPeers, readServers } from "../common/addresses.ts";
 import { type Command, type Flags, jsonOption, type Option } from "../common/command.ts";
 import { CommandFailed, UsageError } from "../common/failure.ts";
 import { defaultClusterName } from "../process/node_settings.ts";
@@ -124,6 +124,7 @@ export const shardSnapshotCommands: readonly Command<Output>[] = [
         "--listen <address:string>",
         "HOST:PORT on this machine from which groups fetch the shards; required for remote groups",
       ],
+      ["--advertise <address:string>", "HOST:PORT at which groups reach this machine, if it differs from --listen"],
       ["--insecure", "Allow --listen on a non-loopback address without authentication"],
     ],
     run: restoreShards,
@@ -289,7 +290,10 @@ async function restoreShards(output: Output, flags: Flags, [file = ""]: readonly
     }
     groups[group] = addresses;
   }
-  const listen = flags.text("listen") ?? undefined;
+  const [listen, advertise] = ["listen", "advertise"].map((name) => {
+    const text = flags.text(name);
+    return text === null ? undefined : readAddress(`--${name}`, text, true);
+  });
   const { servers, tls, token } = await readTarget(flags, output, localShards);
   const backup = await openShardsBackup(file);
   const notice = new WaitingNotice(output);
@@ -297,6 +301,7 @@ async function restoreShards(output: Output, flags: Flags, [file = ""]: readonly
   const { shards } = await restoreShardsBackup(backup, servers, {
     groups,
     listen,
+    advertise,
     tls,
     token,
     insecure: flags.isSet("insecure"),

@@ -32,12 +32,25 @@ function addressProblem(text: string): string {
   if (text === "") return "an address is missing";
   if (/^[a-z]+:\/\//i.test(text)) return `"${text}" is a URL`;
   if (/\s/.test(text)) return `"${text}" contains a space`;
+  if (text.includes("%") && /:.*:/.test(text)) {
+    return `"${text}" has an IPv6 zone, which means something only on one machine (use an address that is not link-local)`;
+  }
+  const [, inBrackets, rest = ""] = /^\[([^\]]*)\](.*)$/.exec(text) ?? [];
+  if (inBrackets !== undefined) {
+    if (!/^[0-9a-f:.]+$/i.test(inBrackets)) return `"${inBrackets}" is not an IPv6 address`;
+    if (rest === "" || rest === ":") return `"${text}" has no port`;
+    return rest.startsWith(":") ? `"${rest.slice(1)}" is not a port` : `"${text}" has no colon before its port`;
+  }
+  if (text.startsWith("[")) return `"${text}" has no closing bracket`;
+  if (/^[0-9a-f.]*:[0-9a-f.]*:[0-9a-f:.]*$/i.test(text)) {
+    return `"${text}" has several colons (an IPv6 address goes between brackets, before the port: [::1]:7001)`;
+  }
   const colon = text.lastIndexOf(":");
   if (colon === -1) return `"${text}" has no port`;
   if (colon === 0) return `"${text}" has no host`;
   const port = text.slice(colon + 1);
   if (!/^\d+$/.test(port)) return port === "" ? `"${text}" has no port` : `"${port}" is not a port`;
-  return `"${text.slice(0, colon)}" is not a host (an IPv6 address goes between brackets: [::1]:7001)`;
+  return `"${text.slice(0, colon)}" is not a host`;
 }
 
 /** Parses an option that takes one address. `allowZero` permits port 0, which means any free port. */

@@ -6,6 +6,7 @@
 import { unicodeWidth } from "jsr:@std/cli@^1.0.0/unicode-width";
 import type { KvStatus } from "../../mod.ts";
 import {
+  backupGroup,
   type GroupReport,
   type GroupWait,
   type ShardConfiguration,
@@ -346,7 +347,9 @@ export function renderShards(
 export function waitingText(waits: readonly GroupWait[]): string {
   const silent = new Set(waits.flatMap((wait) => wait.silent ?? []));
   const advice = [...silent].map((group) =>
-    `start group ${group}'s servers on their data directories; if the directories are permanently lost: balsa shards give-up ${group}`
+    group === backupGroup
+      ? "the restore does not answer; run balsa shards snapshot restore with a --listen or --advertise that the groups can reach"
+      : `start group ${group}'s servers on their data directories; if the directories are permanently lost: balsa shards give-up ${group}`
   );
   const texts = waits.map((wait) => {
     const { bytes, allBytes } = wait;

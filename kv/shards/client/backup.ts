@@ -15,7 +15,7 @@
  * clients, and hands its shards over to the joining groups like any group that leaves. The joining groups therefore
  * need no special code: a shard is served only once it is complete, and calls for incomplete shards wait. The
  * configurations record the progress. If the restore is interrupted, the groups wait until the same backup is served
- * again at the same address.
+ * again, at the same address or at another one.
  *
  * @module
  */
@@ -61,6 +61,7 @@ import {
 import type { CborValue } from "../../../raft/encoding/cbor.ts";
 import { CborError } from "../../../raft/encoding/cbor.ts";
 import { ShapeError } from "../../../raft/encoding/fields.ts";
+import { advertisedAddress } from "../../../raft/members/own_address.ts";
 import { BackupError, type BackupInfo } from "../../../raft/mod.ts";
 import { encodeSnapshotHeader, openSnapshot } from "../../../raft/node/state_machine.ts";
 import {
@@ -252,10 +253,15 @@ export interface RestoreShardsOptions
   /** The groups of the new store. Their servers must be running with empty data directories. */
   readonly groups: Groups;
   /**
-   * The address, `HOST:PORT`, at which the groups can reach this machine to fetch the shards. Required unless all
-   * groups run on this machine.
+   * The address, `HOST:PORT`, on which this program listens for the groups that fetch the shards. Either this or
+   * `advertise` is required, unless all groups run on this machine.
    */
   readonly listen?: string | undefined;
+  /**
+   * The address, `HOST:PORT`, at which the groups and this program itself reach that port. Defaults to `listen`. Port 0
+   * stands for the port on which the program listens.
+   */
+  readonly advertise?: string | undefined;
   /** Called about once a second with the groups that are waiting, and what they are waiting for. */
   readonly onWaiting?: (waits: readonly GroupWait[]) => void;
 }
@@ -263,7 +269,7 @@ export interface RestoreShardsOptions
 /**
  * Restores a backup into a new sharded store. The servers of the controller and of the groups must be running with
  * empty data directories. Resolves when the groups have all shards. If the restore is interrupted, call this again with
- * the same arguments.
+ * the same backup and groups; `listen` and `advertise` may change.
  */
 export async function restoreShardsBackup(
   backup: ShardsBackup,
@@ -281,7 +287,8 @@ export async function restoreShardsBackup(
   await using controller = new ShardController(controllers, clientOptionsOf(options));
   const initial = await initializeStore(backup, controllers, controller, options);
   if (isGivenUp(initial, backupGroup)) return initial;
-  const [listen = listenFor(options)] = initial.known[backupGroup]?.servers ?? [];
+  const stored = initial.known[backupGroup]?.servers ?? [];
+  const listen = listenFor(options, stored[0]);
   const source = new BackupSource(backup, initial);
   {
     using port = await source.serve({ ...options, listen });
@@ -290,7 +297,9 @@ export async function restoreShardsBackup(
     };
     // Skip the steps that an interrupted restore has already completed.
     const hasJoined = Object.hasOwn(initial.known, backupGroup);
-    if (!hasJoined) await change(controller.join({ [backupGroup]: [port.address] }, limits));
+    const address = advertisedAddress({ advertise: options.advertise, listen, bound: port.address });
+    if (!hasJoined) await change(controller.join({ [backupGroup]: [address] }, limits));
+    else if (!stored.includes(address)) await change(controller.relocate(backupGroup, stored, [address], limits));
     const joining = Object.entries(groups).filter(([group]) => !Object.hasOwn(initial.groups, group));
     if (joining.length > 0) await change(controller.join(Object.fromEntries(joining), { ...limits, onWaiting }));
     if (!hasJoined || Object.hasOwn(initial.groups, backupGroup)) await change(controller.leave([backupGroup], limits));
@@ -304,18 +313,27 @@ export async function restoreShardsBackup(
 /** Returns the configuration that results from a change; throws if the change was refused. */
 function changed(change: ShardChange): ShardConfiguration {
   if (change.kind === "changed" || change.kind === "unchanged") return change.configuration;
+  if ((change.kind === "silentGroup" || change.kind === "foreignGroup") && change.group === backupGroup) {
+    throw new BackupError(
+      `Cannot offer the shards to the groups: ${change.problem}; correct the address or certificate`,
+    );
+  }
   const group = "group" in change && change.group !== backupGroup ? ` group ${change.group}` : " these groups";
   const why = "problem" in change ? change.problem : change.kind === "noGroups" ? "no group is given" : change.kind;
   throw new BackupError(`Cannot restore into${group}: ${why}`);
 }
 
-/** Returns the address to listen on; throws if the groups could not dial it. */
-function listenFor({ listen, groups }: RestoreShardsOptions): string {
+/**
+ * Returns the address to listen on; throws if the groups would have no address to dial. `stored` is the address at which
+ * an interrupted restore offered the shards.
+ */
+function listenFor({ listen, advertise, groups }: RestoreShardsOptions, stored: string | undefined): string {
   const areAllLocal = Object.values(groups).flat().every((server) => isLoopback(parseAddress(server).hostname));
-  const address = listen ?? (areAllLocal ? "127.0.0.1:0" : "");
-  if (address !== "" && !isUnspecified(parseAddress(address).hostname)) return address;
-  const at = address && ` at ${address}`;
-  const needed = "`listen` must be an address, HOST:PORT, at which they can reach this machine";
+  const address = listen ?? advertise ?? stored ?? (areAllLocal ? "127.0.0.1:0" : "");
+  const offered = advertise ?? address;
+  if (offered !== "" && !isUnspecified(parseAddress(offered).hostname)) return address;
+  const at = offered && ` at ${offered}`;
+  const needed = "`listen` or `advertise` must be an address, HOST:PORT, at which they can reach this machine";
   throw new NodeOptionsError(`Cannot offer the shards to the groups${at}: ${needed}`);
 }
 

@@ -28,7 +28,7 @@ import {
   writeOf,
 } from "../controller/configurations.ts";
 import { ControllerChoice, type FoundStore } from "./controller_choice.ts";
-import { identityFrom, introductionsOf } from "../server/addresses.ts";
+import { identityFrom, introductionsOf, relocate } from "../server/addresses.ts";
 import {
   type GroupReport,
   type GroupWait,
@@ -198,6 +198,23 @@ export class ShardController implements AsyncDisposable {
   /** Distributes the shards evenly again after manual moves. */
   rebalance(options: CallOptions = {}): Promise<ShardChange> {
     return this.#change(rebalance, this.#shared(options));
+  }
+
+  /**
+   * Changes a group's addresses from `before` to `servers`, once its servers answer there. Used to resume a restore.
+   *
+   * @internal
+   */
+  async relocate(
+    group: GroupId,
+    before: readonly string[],
+    servers: readonly string[],
+    options: JoinOptions = {},
+  ): Promise<ShardChange> {
+    const limits = this.#shared(options);
+    const identities = await this.#identitiesOf({ [group]: servers }, (await this.#latest(limits)).store, limits);
+    if ("kind" in identities) return identities;
+    return await this.#change((latest) => relocate(latest, group, before, servers), limits);
   }
 
   /**

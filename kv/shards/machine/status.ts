@@ -168,7 +168,8 @@ function silenceOf(report: GroupReport | undefined): string {
     : "none of its servers answers";
 }
 
-async function askStatus(
+/** Returns the status of one server of a group, or null if it does not answer. */
+export async function askStatus(
   group: GroupId,
   address: string,
   connections: Connections,

@@ -10,7 +10,7 @@ import { quotaFor } from "../../server/quota.ts";
 import { VersionUpgrader } from "../../server/version_upgrader.ts";
 import { Connections } from "../connections.ts";
 import { ConfigurationWatch, ConfigurationWriter } from "./configuration_watch.ts";
-import { GroupAddresses } from "./addresses.ts";
+import { AddressWatch } from "./address_watch.ts";
 import { type GroupReplica, GroupService } from "./service.ts";
 import { GroupLeader, Mover } from "./mover.ts";
 import { clusterNameOf, type GroupId, maxGroupId } from "../config.ts";
@@ -19,7 +19,7 @@ import type { GroupCommand } from "../commands.ts";
 import { type GroupAnswer, type GroupQuery, type GroupResult, ShardGroupMachine } from "../machine/machine.ts";
 import { type GroupRequest, type GroupStatus, readGroupRequest } from "../protocol.ts";
 import { NodeOptionsError, type RaftNode } from "../../../raft/mod.ts";
-import { realPlatform } from "../../../raft/embed/open.ts";
+import { checkNode, type NodeFindings, realPlatform } from "../../../raft/embed/open.ts";
 import type { Clock } from "../../../raft/ports/clock.ts";
 import { networkWith } from "../../../raft/ports/tls_network.ts";
 import { type RequestHandler, type ServiceOptions, ServingNode } from "../../../raft/service/server/server.ts";
@@ -88,7 +88,7 @@ export class ShardServer implements AsyncDisposable {
   readonly #connections: Connections;
   readonly #leader: GroupLeader;
   readonly #watch: ConfigurationWatch;
-  readonly #addresses: GroupAddresses;
+  readonly #addresses: AddressWatch;
   readonly #mover: Mover;
   readonly #leaseExpirer: LeaseExpirer;
   readonly #versions: VersionUpgrader;
@@ -126,7 +126,7 @@ export class ShardServer implements AsyncDisposable {
     const { members, tell } = opened;
     const watching = { ...common, id: this.id, controller, members, quotaBytes, askTimeoutMs, tell };
     this.#watch = new ConfigurationWatch(watching);
-    this.#addresses = new GroupAddresses(watching);
+    this.#addresses = new AddressWatch(watching);
     this.#mover = new Mover({ ...common, configurations: controller, askTimeoutMs, onFailed });
     this.#leaseExpirer = startLeaseExpirer(machine, replica, opened.clock);
     this.#versions = new VersionUpgrader({
@@ -213,6 +213,12 @@ export class ShardServer implements AsyncDisposable {
     await this.#running;
     await this.#serving[Symbol.asyncDispose]();
   }
+}
+
+/** Checks whether a server of a group could start with these options; see {@link checkNode}. */
+export async function checkShardServer(options: ShardServerOptions): Promise<NodeFindings> {
+  validateShardOptions(options);
+  return await checkNode({ ...options, clusterName: clusterNameOf(options.group) });
 }
 
 /** Throws a NodeOptionsError if an option that `openRaft` does not check is invalid. */

@@ -22,6 +22,11 @@ Deno.test("address: invalid addresses are refused with a message that shows the 
   }
 });
 
+Deno.test("address: the message for an invalid IPv6 address shows brackets, and names a zone as the cause", () => {
+  assertThrows(() => parseAddress("fd00::1"), AddressError, "for example [fd00::1]:7001");
+  assertThrows(() => parseAddress("[fe80::1%lo]:7001"), AddressError, "an IPv6 zone is not supported");
+});
+
 Deno.test("address: isLoopback accepts only loopback hosts", () => {
   for (const host of ["localhost", "127.0.0.1", "127.8.8.8", "::1", "::ffff:127.0.0.1"]) assert(isLoopback(host), host);
   for (const host of ["0.0.0.0", "::", "10.0.0.1", "127.evil.com", "1270.0.1.1"]) assert(!isLoopback(host), host);

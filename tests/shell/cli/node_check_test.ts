@@ -1,8 +1,9 @@
 /** `balsa node --check` reports what would keep a node from starting, and changes nothing. */
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
-import { KvServer } from "../../../kv/mod.ts";
-import { checkNode } from "../../../raft/mod.ts";
+import { KvServer, ShardServer } from "../../../kv/mod.ts";
+import { checkNode, type NodeOptions } from "../../../raft/mod.ts";
 import { runProgram } from "../../../shell/program.ts";
+import { TestCertificates } from "../../support/certificates.ts";
 import { freePorts } from "../../support/free_ports.ts";
 import { balsa } from "../../support/machines.ts";
 import { RecordedOutput } from "../fakes.ts";
@@ -106,4 +107,57 @@ Deno.test("node --check: needs no more permissions than the node itself", async 
     `--backups: Cannot write to ${directory}: Deno lacks the permission; start it with --allow-write=`,
   );
   await Deno.remove(directory, { recursive: true });
+});
+
+Deno.test("node --check: reports a port or a peer's address that is given twice", async () => {
+  const dataDir = await Deno.makeTempDir();
+  const listen = `127.0.0.1:${port}`;
+  const node = { id: "n1", listen, peers: { n1: listen }, dataDir };
+  const problemsOf = async (options: Partial<NodeOptions>) =>
+    (await checkNode({ ...node, ...options })).problems.join();
+  assertMatch(await problemsOf({ http: listen }), /^http,Cannot serve HTTP on .*: the node itself listens on /);
+  assertEquals(await problemsOf({ http: "127.0.0.1:0", listen: "127.0.0.1:0" }), "");
+  assertEquals(await problemsOf({ http: `127.0.0.2:${port}` }), "");
+  assertMatch(await problemsOf({ peers: { n1: listen, n2: listen } }), /^peers,n1 and n2 have the address /);
+  {
+    await using _server = await KvServer.start({ ...node, onEvent: () => {} });
+    assertMatch(await problemsOf({ http: listen }), /^http,Cannot serve HTTP/, "also while the node runs");
+  }
+  await Deno.remove(dataDir, { recursive: true });
+});
+
+Deno.test("node --check: with --join, reports a certificate of a client or of another node", async () => {
+  const certificates = await TestCertificates.make();
+  const extensions = "subjectAltName=IP:192.0.2.2";
+  await certificates.add({ name: "n2", extensions });
+  await certificates.add({ name: "server", extensions: "subjectAltName=IP:127.0.0.1\nextendedKeyUsage=serverAuth" });
+  const problemsOf = async (name: string, options: Partial<NodeOptions> = {}): Promise<string> => {
+    const node = { id: "n1", listen: `127.0.0.1:${port}`, join: ["127.0.0.1:1"], dataDir: certificates.path("data") };
+    return (await checkNode({ ...node, tls: certificates.of(name), ...options })).problems.join();
+  };
+  assertEquals(await problemsOf("node"), "");
+  assertStringIncludes(await problemsOf("client"), "its certificate is a client's");
+  assertStringIncludes(await problemsOf("server"), "its certificate is for another purpose");
+  assertStringIncludes(await problemsOf("n2"), "its certificate is for 192.0.2.2, not for this machine");
+  assertStringIncludes(await problemsOf("node", { advertise: "192.0.2.2:1" }), "not for 192.0.2.2");
+  // Behind NAT, a machine does not have the address at which it is reached.
+  assertEquals([await problemsOf("n2", { id: "n2" }), await problemsOf("n2", { advertise: "192.0.2.2:1" })], ["", ""]);
+});
+
+Deno.test("--check: shard servers and MapReduce coordinators are checked too", async () => {
+  const dataDir = await Deno.makeTempDir();
+  const listen = `127.0.0.1:${port}`;
+  const node = { id: "a", listen, peers: { a: listen }, dataDir, onEvent() {} };
+  await (await ShardServer.start({ ...node, group: 1, controllers: [`127.0.0.1:${other}`] }))[Symbol.asyncDispose]();
+  const check = async (...words: string[]): Promise<string> => {
+    const output = new RecordedOutput();
+    const flags = ["--check", "--id", "a", "--listen", listen, "--peers", `a=${listen}`, "--data", dataDir];
+    return `${await runProgram([...words, ...flags], output)} ${[...output.results, ...output.notes].join("\n")}`;
+  };
+  const shards = ["shards", "node", "--controllers", `127.0.0.1:${other}`, "--group"];
+  assertMatch(await check(...shards, "1"), /^0 a can start/);
+  assertMatch(await check(...shards, "2"), /^2 .*--data: .*shard-group-1/s);
+  assertMatch(await check(...shards, "1", "--http", listen), /^2 .*--http: Cannot serve HTTP/s);
+  assertMatch(await check("mapreduce", "coordinator"), /^2 .*--data: .*shard-group-1/s);
+  await Deno.remove(dataDir, { recursive: true });
 });

@@ -1,6 +1,7 @@
 /** Tests the output of `shards status` and `shards give-up`. */
 import { assertEquals } from "@std/assert";
 import type { GroupReport, GroupStatus, ShardConfiguration, ShardStatus } from "../../../kv/mod.ts";
+import { backupGroup } from "../../../kv/internal.ts";
 import { lossText, palette, renderShards } from "../../../shell/common/render.ts";
 
 const known = (servers: readonly string[]) => ({ servers, clusterId: "", givenUpAt: 0 });
@@ -67,6 +68,14 @@ Deno.test("shards status: shows an unreachable group, the groups that wait for i
     "group 2 waits for 2 shards (1, 2) of group 1: none of its servers answers",
     "start group 1's servers on their data directories; if the directories are permanently lost: balsa shards give-up 1",
   ]);
+});
+
+Deno.test("shards status: if groups wait for an interrupted restore, the advice is to resume it", () => {
+  const waiting = status(2, { shards: [row(1, "gaining", 0, 0, backupGroup)] });
+  assertEquals(
+    render([report(2, [waiting]), report(backupGroup, [null])]).at(-1),
+    "the restore does not answer; run balsa shards snapshot restore with a --listen or --advertise that the groups can reach",
+  );
 });
 
 Deno.test("shards status: after the last group has left, it shows where the data is instead of reporting success", () => {

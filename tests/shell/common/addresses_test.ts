@@ -16,7 +16,19 @@ const badAddresses: readonly (readonly [address: string, problem: string])[] = [
   ["localhost:http", '"http" is not a port'],
   ["localhost:70000", "port 70000 does not exist (1 to 65535)"],
   ["local host:1", '"local host:1" contains a space'],
-  ["::1:7001", '"::1" is not a host (an IPv6 address goes between brackets: [::1]:7001)'],
+  ...["::1:7001", "fd00::a"].map((text) =>
+    [text, `"${text}" has several colons (an IPv6 address goes between brackets, before the port: [::1]:7001)`] as const
+  ),
+  ["[fd00::1]", '"[fd00::1]" has no port'],
+  ["[fd00::1]:http", '"http" is not a port'],
+  ["[fd00::1]7001", '"[fd00::1]7001" has no colon before its port'],
+  ["[fd00::1:7001", '"[fd00::1:7001" has no closing bracket'],
+  ["[node]:7001", '"node" is not an IPv6 address'],
+  ["host:1:2", '"host:1" is not a host'],
+  [
+    "[fe80::1%lo]:7001",
+    '"[fe80::1%lo]:7001" has an IPv6 zone, which means something only on one machine (use an address that is not link-local)',
+  ],
   ["http://localhost:7001", '"http://localhost:7001" is a URL'],
 ];
 

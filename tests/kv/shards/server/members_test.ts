@@ -1,7 +1,6 @@
 /** The membership of a shard group changes like that of any cluster. */
 import { assertEquals } from "@std/assert";
 import { KvServer } from "../../../../kv/kv_server.ts";
-import { addressesOf } from "../../../../kv/shards/server/addresses.ts";
 import { ShardServer } from "../../../../kv/shards/server/server.ts";
 import { MembersClient, MemoryPlatform } from "../../../../raft/mod.ts";
 
@@ -30,27 +29,4 @@ Deno.test("shards: servers can be added to a group and removed from it", async (
   assertEquals((await members.list()).members.map(({ name, role }) => `${name} ${role}`), ["n1 voter", "n2 voter"]);
   await members.remove("n1");
   assertEquals((await members.list()).members.map(({ name }) => name), ["n2"]);
-});
-
-Deno.test("shards: a group's addresses are updated when its members change, and addresses that only clients use are kept", () => {
-  const member = (name: string, address: string, isHeard = true) => ({ name, address, isHeard });
-  const [a, b, c] = [member("a", "a:1"), member("b", "b:1"), member("c", "c:1")];
-  const next = (members: readonly ReturnType<typeof member>[], found: Readonly<Record<string, string | null>>) =>
-    addressesOf(members, new Map(Object.entries(found)));
-  const moved = member("b", "new:1");
-  assertEquals(next([a, moved, c], { "a:1": "a", "b:1": null, "c:1": "c" }), ["a:1", "c:1", "new:1"]);
-  assertEquals(next([moved], { "b:1": null }), ["new:1"]);
-  assertEquals(next([a, b], { "a:1": "a", "b:1": "b", "c:1": "c" }), ["a:1", "b:1"]);
-  assertEquals(next([a, b, c], { "a:1": "a" }), ["a:1", "b:1", "c:1"]);
-  // A member that is down may come back at its old address, so no address is dropped until all members are found.
-  const down = member("b", "b:1", false);
-  assertEquals(next([a, down, c], { "a:1": "a", "b:1": null, "c:1": "c" }), ["a:1", "b:1", "c:1"]);
-  assertEquals(next([a, member("b", "new:1", false), c], { "a:1": "a", "b:1": null, "c:1": "c" }), [
-    "a:1",
-    "b:1",
-    "c:1",
-  ]);
-  // Clients use different addresses than the members do.
-  assertEquals(next([a, b], { "public:1": "a", "public:2": "b" }), ["public:1", "public:2"]);
-  assertEquals(next([a, down], { "public:1": "a", "public:2": null }), ["public:1", "public:2"]);
 });

@@ -1,0 +1,182 @@
+/**
+ * Runs on a group's leader, and updates the group's addresses in the configuration when members are added, removed or
+ * moved.
+ *
+ * The group's log has the addresses that the members use. The configuration has the addresses that clients and other
+ * groups use. If such an address was never in the log, it is a *separate* address, and only a probe can show to which
+ * member it leads. **An unanswered probe proves nothing**: the network may lose it, and a server may be unable to reach
+ * the clients' addresses at all. So every change needs evidence: a change in the log, or an answer.
+ *
+ * @module
+ */
+import { ClerkError } from "../../client/errors.ts";
+import { relocate } from "./addresses.ts";
+import type { WatchOptions } from "./configuration_watch.ts";
+import { askStatus } from "../machine/status.ts";
+import { Pause } from "./mover.ts";
+import type { ShardConfiguration } from "../config.ts";
+import { nameOf } from "../../../raft/core/types.ts";
+
+/** A member of a group, as the group's leader sees it. */
+export interface GroupMember {
+  readonly name: string;
+  /** Its address in the group's log. */
+  readonly address: string;
+  /** Whether the leader is connected to this member. */
+  readonly isHeard: boolean;
+  /** Whether it was added or has moved since the addresses were last known to be right. */
+  readonly isNew: boolean;
+}
+
+/** What a group's leader knows about the group's addresses. */
+export interface AddressEvidence {
+  readonly members: readonly GroupMember[];
+  /** Addresses that members have left, according to the group's log. */
+  readonly former: readonly string[];
+  /** Whether a member was added, removed or moved since the addresses were last known to be right. */
+  readonly hasChanged: boolean;
+  /** Maps each address in the configuration to the name of the server that answered there, or to null. */
+  readonly found: ReadonlyMap<string, string | null>;
+}
+
+/**
+ * Returns the addresses that the configuration should have, and whether they lead to all members.
+ *
+ * - A member's address in the log is added unless the member answers at a separate address. While a separate address is
+ *   silent, it may be that member's, so only new members are added.
+ * - Addresses are removed only if the others lead to all members. A silent separate address is removed only after a
+ *   change of the membership.
+ */
+export function addressesOf(
+  { members, former, hasChanged, found }: AddressEvidence,
+): { readonly servers: readonly string[]; readonly isComplete: boolean } {
+  const isLogged = (address: string): boolean => members.some((member) => member.address === address);
+  const separate = new Map([...found].filter(([address]) => !isLogged(address) && !former.includes(address)));
+  const answers = new Set(separate.values());
+  const missing = members.filter(({ name, address }) => !found.has(address) && !answers.has(name));
+  const added = missing.filter(({ address, isNew, isHeard }) =>
+    address !== "" && (!answers.has(null) || (isNew && isHeard))
+  );
+  const isComplete = added.length === missing.length;
+  const kept = [...found].filter(([address, name]) =>
+    !isComplete || isLogged(address) ||
+    (name === null ? separate.has(address) && !hasChanged : members.some((member) => member.name === name))
+  );
+  const servers = new Set([...kept.map(([address]) => address), ...added.map(({ address }) => address)]);
+  return { servers: [...servers], isComplete };
+}
+
+/** Interval between two checks of the members, in milliseconds. */
+const addressPollMs = 1_000;
+
+/** Number of probes that an address may leave unanswered before a change of the membership is applied to it. */
+const maxProbes = 5;
+
+/** Keeps a group's addresses in the configuration up to date as its members change and move. */
+export class AddressWatch {
+  readonly #options: WatchOptions;
+  readonly #pause: Pause;
+  /**
+   * The members' names and addresses when the configuration was last known to be right. Null until the group has joined.
+   * Followers record this too, because they may become the leader in the middle of a change.
+   */
+  #baseline: ReadonlySet<string> | null = null;
+  /** The addresses in the configuration that were found to be right for {@link #baseline}, joined by commas. */
+  #verified = "";
+
+  /** Creates the task. Call {@link run} to start it. */
+  constructor(options: WatchOptions) {
+    this.#options = options;
+    this.#pause = new Pause(options.clock);
+  }
+
+  /** Call this when the group gets a configuration, and when the server stops, so that {@link run} returns promptly. */
+  wake(): void {
+    const { machine, leader } = this.#options;
+    if (leader.stopped.aborted) this.#pause.wake();
+    // A change of the members may follow the join before the next poll.
+    else if (machine.state.configuration?.known[machine.group] !== undefined) this.#baseline ??= this.#firstBaseline();
+  }
+
+  /** Runs until the server stops. */
+  async run(): Promise<void> {
+    const { machine, leader } = this.#options;
+    while (!leader.stopped.aborted) {
+      this.wake();
+      const [{ configuration }, baseline] = [machine.state, this.#baseline];
+      if (configuration !== null && baseline !== null && leader.leads && machine.isOpenIn(leader.term)) {
+        await this.#compare(configuration, baseline);
+      }
+      if (!leader.stopped.aborted) await this.#pause.wait(addressPollMs);
+    }
+  }
+
+  /**
+   * Returns the members with which this server started. A server that has just joined its group has not seen the
+   * membership without it, so it counts itself as new.
+   */
+  #firstBaseline(): ReadonlySet<string> {
+    const { id, members: { options: { peers, stored } } } = this.#options;
+    if (stored.voters.length > 0) return new Set(this.#members(stored).map(keyOf));
+    return new Set(this.#members().filter(({ name }) => peers !== null || name !== id).map(keyOf));
+  }
+
+  async #compare(configuration: ShardConfiguration, baseline: ReadonlySet<string>): Promise<void> {
+    const { machine: { group }, members: cluster, controller, askTimeoutMs } = this.#options;
+    const before = configuration.known[group]?.servers ?? [];
+    const logged = cluster.configuration;
+    const members = this.#members().map((member) => ({ ...member, isNew: !baseline.has(keyOf(member)) }));
+    const present = new Set(members.map(keyOf));
+    const hasChanged = present.size !== baseline.size || members.some(({ isNew }) => isNew);
+    if (before.length === 0 || (!hasChanged && before.join() === this.#verified)) return;
+    const former = logged.formerAddresses;
+    const unlisted = before.filter((address) => !members.some((member) => member.address === address));
+    const probes = hasChanged || unlisted.some((address) => former.includes(address)) ? maxProbes : 1;
+    const names = await this.#probe(unlisted, probes);
+    if (cluster.configuration !== logged || !this.#options.leader.leads) return;
+    const found = new Map(before.map((address) => [address, names.get(address) ?? null]));
+    const { servers, isComplete } = addressesOf({ members, former, hasChanged, found });
+    if (servers.join() === before.join()) {
+      if (isComplete) [this.#baseline, this.#verified] = [present, before.join()];
+      return;
+    }
+    try {
+      await controller.change(
+        (latest) =>
+          latest.store === configuration.store
+            ? relocate(latest, group, before, servers)
+            : { kind: "unknownGroup", group },
+        { timeoutMs: 4 * askTimeoutMs },
+      );
+    } catch (error) {
+      // The next poll retries.
+      if (!(error instanceof ClerkError)) throw error;
+    }
+  }
+
+  /** Returns the names of this group's servers that answer, by address. Probes each address up to `count` times. */
+  async #probe(addresses: readonly string[], count: number): Promise<ReadonlyMap<string, string>> {
+    const { machine: { group }, leader, members, connections, askTimeoutMs } = this.#options;
+    const names = new Map<string, string>();
+    await Promise.all(addresses.map(async (address) => {
+      for (let sent = 0; sent < count && !names.has(address) && leader.leads; sent++) {
+        const status = await askStatus(group, address, connections, askTimeoutMs);
+        if (status?.clusterId === members.clusterId) names.set(address, status.id);
+      }
+    }));
+    return names;
+  }
+
+  #members({ addresses } = this.#options.members.configuration): Omit<GroupMember, "isNew">[] {
+    const { id: own, members } = this.#options;
+    const heard = [own, ...members.peers().filter(({ connected }) => connected).map(({ id }) => id)];
+    return [...addresses].map(([id, address]) => (
+      { name: nameOf(id), address, isHeard: heard.includes(nameOf(id)) }
+    ));
+  }
+}
+
+/** A member keeps its key when it replaces its disk. */
+function keyOf({ name, address }: Pick<GroupMember, "name" | "address">): string {
+  return `${name} ${address}`;
+}

@@ -1,0 +1,143 @@
+/** A group's addresses in the configuration follow its membership, and nothing else. */
+import { assertEquals } from "@std/assert";
+import { KvServer, ShardClerk, ShardController, ShardServer, type ShardServerOptions } from "../../../../kv/mod.ts";
+import { addressesOf, type GroupMember } from "../../../../kv/shards/server/address_watch.ts";
+import { MembersClient, type Platform } from "../../../../raft/mod.ts";
+import { courseUnreliable, Simulation } from "../../../../raft/testing/mod.ts";
+import { onHost } from "../../../support/host_network.ts";
+import { SimulatedCluster } from "../../../support/simulated_cluster.ts";
+
+Deno.test("shard addresses: change only on evidence", () => {
+  const member = (name: string, more: Partial<GroupMember> = {}): GroupMember => (
+    { name, address: `${name}:1`, isHeard: true, isNew: false, ...more }
+  );
+  const next = (members: GroupMember[], found: Record<string, string | null>, former: string[] = []): string => {
+    const hasChanged = former.length > 0 || members.some(({ isNew }) => isNew);
+    return addressesOf({ members, former, hasChanged, found: new Map(Object.entries(found)) }).servers.join();
+  };
+  const [a, b] = [member("a"), member("b")];
+  const moved = member("b", { address: "new:1", isNew: true });
+  // Clients use the members' addresses, so the log is enough.
+  assertEquals(next([a, b], { "a:1": null, "b:1": null }), "a:1,b:1");
+  assertEquals(next([a, b], { "a:1": null }), "a:1,b:1");
+  assertEquals(next([a], { "a:1": null, "b:1": "b" }, ["b:1"]), "a:1");
+  assertEquals(next([a, moved], { "a:1": null, "b:1": null }, ["b:1"]), "a:1,new:1");
+  assertEquals(next([a, moved], { "a:1": null, "b:1": "b" }, ["b:1"]), "a:1,b:1,new:1");
+  // Clients use separate addresses.
+  assertEquals(next([a, b], { "A:1": "a", "B:1": null }), "A:1,B:1");
+  assertEquals(next([a, b], { "A:1": null, "B:1": null }), "A:1,B:1");
+  assertEquals(next([a, b], { "A:1": "a", "B:1": "b", "both:1": null }), "A:1,B:1,both:1");
+  assertEquals(next([a, moved], { "A:1": "a", "B:1": "b" }, ["b:1"]), "A:1,B:1");
+  assertEquals(next([a, moved], { "A:1": "a", "B:1": null }, ["b:1"]), "A:1,new:1");
+  assertEquals(next([a, moved], { "A:1": null, "B:1": null }, ["b:1"]), "A:1,B:1,new:1");
+  assertEquals(next([a, { ...moved, isHeard: false }], { "A:1": "a", "B:1": null }, ["b:1"]), "A:1,B:1");
+  assertEquals(next([a], { "A:1": "a", "B:1": null }, ["b:1"]), "A:1");
+  assertEquals(next([a], { "A:1": null, "B:1": null }, ["b:1"]), "A:1,B:1");
+  assertEquals(next([member("a", { address: "", isNew: true })], { "A:1": null }), "A:1");
+});
+
+const controllers = ["127.0.0.1:6001"];
+
+/** Group 1, whose members dial each other at 127.0.0.1. The host `public` leads to the same ports. */
+class Group extends SimulatedCluster<ShardServer, ShardServerOptions, ShardController, unknown> {
+  readonly controller: ShardController;
+
+  /** Unless `reachesPublic` is set, only clients can use the host `public`. */
+  constructor(simulation: Simulation, reachesPublic: boolean) {
+    super(simulation, {
+      start: (options) =>
+        ShardServer.start({
+          ...options,
+          group: 1,
+          controllers,
+          platform: reachesPublic ? withPublic(options.platform) : options.platform,
+        }),
+      connect: (_addresses, platform) =>
+        new ShardController(controllers, { ...withPublic(platform), shardCount: 4, timeoutMs: Infinity }),
+    }, { onEvent() {} });
+    this.controller = this.client();
+  }
+
+  /** Starts the servers, and joins the group with its addresses on `host`. */
+  async join(host: string): Promise<void> {
+    const listen = controllers[0] ?? "";
+    const node = { id: "c1", listen, peers: { c1: listen }, dataDir: "data", clusterName: "shard-controller" };
+    await KvServer.start({ ...node, platform: this.platform("c1"), onEvent() {} });
+    await this.startAll();
+    await this.controller.join({ 1: this.addresses.map((address) => address.replace("127.0.0.1", host)) });
+    await this.controller.settled();
+  }
+
+  members(): MembersClient {
+    return new MembersClient(this.addresses, this.platform());
+  }
+
+  untilAt(...servers: string[]): Promise<void> {
+    const areListed = async () => (await this.controller.query())?.groups[1]?.join() === servers.join();
+    return this.until(`the addresses ${servers}`, areListed, 60_000);
+  }
+}
+
+function withPublic(platform: Platform): Platform {
+  return { ...platform, network: onHost(platform.network, "127.0.0.1", { public: "127.0.0.1" }) };
+}
+
+async function inGroup(host: string, reachesPublic: boolean, test: (group: Group) => Promise<void>): Promise<void> {
+  using simulation = new Simulation({ seed: 1 });
+  await simulation.run(async () => {
+    const group = new Group(simulation, reachesPublic);
+    await group.join(host);
+    await test(group);
+  }, { timeoutMs: 600_000 });
+}
+
+for (const reachesPublic of [true, false]) {
+  const how = `servers ${reachesPublic ? "can" : "cannot"} reach the clients' addresses`;
+  Deno.test(`shard addresses: 10 % loss and restarts leave the configuration alone if ${how}`, () =>
+    inGroup("public", reachesPublic, async (group) => {
+      const { simulation, controller } = group;
+      const joined = await controller.query();
+      simulation.network.setFaults(courseUnreliable);
+      await using clerk = new ShardClerk(controllers, { ...withPublic(group.platform()), timeoutMs: Infinity });
+      for (let round = 0; round < 8; round++) {
+        await group.until("a leader", () => group.leader() !== null, 60_000);
+        const leader = group.leader() ?? "";
+        group.kill(leader);
+        await clerk.append("log", `${round}`);
+        await group.start(leader);
+        await simulation.sleep(4_000);
+      }
+      assertEquals(await clerk.get("log"), "01234567");
+      assertEquals(await controller.query(), joined);
+    }));
+}
+
+for (const host of ["127.0.0.1", "public"]) {
+  Deno.test(`shard addresses: with 10 % loss, clients at ${host} follow a move, an addition and a removal`, () =>
+    inGroup(host, true, async (group) => {
+      group.simulation.network.setFaults(courseUnreliable);
+      await group.stop("n2");
+      await group.start("n2", { listen: "127.0.0.1:7012", join: group.addresses });
+      await group.untilAt(`${host}:7001`, `${host}:7003`, "127.0.0.1:7012");
+      await group.start("n4", { listen: "127.0.0.1:7004", join: group.addresses });
+      await group.members().add("n4", "127.0.0.1:7004");
+      await group.untilAt(`${host}:7001`, `${host}:7003`, "127.0.0.1:7012", "127.0.0.1:7004");
+      group.kill("n3");
+      await group.members().remove("n3");
+      await group.untilAt(`${host}:7001`, "127.0.0.1:7012", "127.0.0.1:7004");
+    }));
+}
+
+Deno.test("shard addresses: a new server that replaced all others while the controller was away lists itself", () =>
+  inGroup("public", true, async (group) => {
+    group.simulation.network.disconnect("c1");
+    await group.start("n4", { listen: "127.0.0.1:7004", join: group.addresses });
+    const members = group.members();
+    await members.add("n4", "127.0.0.1:7004");
+    for (const id of group.ids) {
+      await members.remove(id);
+      group.kill(id);
+    }
+    group.simulation.network.reconnect("c1");
+    await group.untilAt("127.0.0.1:7004");
+  }));
