@@ -20,9 +20,11 @@ if (isOldNode || !("withResolvers" in Promise && "Iterator" in globalThis)) {
   );
 }
 
-// Clients work on older versions of Bun, so this is only a warning.
+// Some programs work on older versions of Bun, so this is only a warning.
 if (bun !== undefined && bun.localeCompare(oldestBun, "en", { numeric: true }) < 0) {
-  console.warn(`Balsa needs Bun ${oldestBun} or later; on Bun ${bun}, a node may fail to open its data directory`);
+  console.warn(
+    `Balsa needs Bun ${oldestBun} or later; on Bun ${bun}, certificates do not work, and a node may not start`,
+  );
 }
 
 /** The subset of the standard DisposableStack that Balsa uses, for Node 22 and browsers. */
