@@ -24,33 +24,39 @@ export function isRenewal({ kind }: Operation): boolean {
 /** Sends a renewal on one connection. */
 type Send<Result> = (options: CallOptions) => Promise<Result>;
 
-/** Calls `usual`, and also `spare` if the answer is late. Resolves with the first answer; rejects if there is none. */
+/** Calls `usual`, and also `spare` if the answer is late. The first outcome counts, and cancels the other request. */
 export async function sendRenewal<Result>(
   clock: Clock,
   options: CallOptions,
   usual: Send<Result>,
   spare: Send<Result>,
 ): Promise<Result> {
-  const answered = new AbortController();
+  const settled = new AbortController();
   const { timeoutMs = Infinity, sinceMs = clock.monotonicMs() } = options;
-  const limits = { ...options, sinceMs, signal: anyOf(answered.signal, options.signal) };
-  const { promise, resolve, reject } = Promise.withResolvers<Result>();
-  let inFlight = 0;
-  let failure: unknown;
+  const limits = { ...options, sinceMs, signal: anyOf(settled.signal, options.signal) };
+  const { promise: first, resolve, reject } = Promise.withResolvers<Result>();
+  const errors: Promise<unknown>[] = [];
   const start = (send: Send<Result>): void => {
-    inFlight++;
-    send(limits).then(resolve, (error) => {
-      // If either request may have been executed, the outcome is unknown.
-      if (failure === undefined || error instanceof ClerkError && error.code === "unknown") failure = error;
-      if (--inFlight === 0) reject(failure);
-    });
+    const request = send(limits);
+    request.then(resolve, reject);
+    errors.push(request.then(() => null, (error) => error));
   };
   start(usual);
   const timer = clock.after(Math.min(maxDelayMs, timeoutMs / 4), () => start(spare));
-  try {
-    return await promise;
-  } finally {
+  const stop = (): void => {
     timer.cancel();
-    if (inFlight > 1) answered.abort();
+    if (errors.length > 1) settled.abort();
+  };
+  try {
+    return await first.finally(stop);
+  } catch (error) {
+    // The other request may have been executed.
+    const mayHaveRun = (await Promise.all(errors)).some((one) => one === null || isUnknown(one));
+    if (!mayHaveRun || isUnknown(error) || !(error instanceof ClerkError)) throw error;
+    throw new ClerkError("unknown", error.message, { cause: error });
   }
+}
+
+function isUnknown(error: unknown): boolean {
+  return error instanceof ClerkError && error.code === "unknown";
 }

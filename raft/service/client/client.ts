@@ -62,7 +62,7 @@ const overloadPauseMs = 50;
 /** Reads the reply to {@link openRequest}. */
 const readOpened = replyReader((reader) => reader.unsigned());
 
-/** Maps the options of a long-poll client to what its parent knows about the cluster. */
+/** Maps the options of a long-poll or spare client to what its parent knows about the cluster. */
 const sharedMembers = new WeakMap<ServiceClientOptions, KnownMembers>();
 
 /** Sends commands and queries to the current leader. */
@@ -170,11 +170,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   wait(query: Query, options: ServiceWaitOptions): Promise<Answer> {
     // Long polls use separate connections, because a node stops reading from a connection that has too many open
     // requests or unread replies.
-    if (!this.#isClosed && this.#longPollClient === null) {
-      const settings = { ...this.#options };
-      sharedMembers.set(settings, this.#members);
-      this.#longPollClient = new ServiceClient(this.#addresses, this.#protocol, settings);
-    }
+    if (!this.#isClosed) this.#longPollClient ??= this.#sibling();
     const call = { ...options, timeoutMs: Infinity };
     return (this.#longPollClient ?? this).#call("wait", this.#protocol.query, query, call, undefined, true) as Promise<
       Answer
@@ -190,8 +186,14 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   get spare(): ServiceClient<Command, Result, Query, Answer> {
     if (this.#isClosed) return this;
     const { connect, connectSpare = connect } = this.#options;
-    const options = { ...this.#options, connect: connectSpare, onWaiting: undefined };
-    return this.#spare ??= new ServiceClient(this.#addresses, this.#protocol, options);
+    return this.#spare ??= this.#sibling({ connect: connectSpare, onWaiting: undefined });
+  }
+
+  /** Creates a client that shares this client's knowledge of the members. */
+  #sibling(changes: Partial<ServiceClientOptions> = {}): ServiceClient<Command, Result, Query, Answer> {
+    const options = { ...this.#options, ...changes };
+    sharedMembers.set(options, this.#members);
+    return new ServiceClient(this.#addresses, this.#protocol, options);
   }
 
   /** Fails all pending calls and closes all connections. */
