@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { maxLeases, maxLocks } from "../limits.ts";
+import { maxLeases, maxLocks, maxWaitingWatches } from "../limits.ts";
 import type { Outcome, WriteFailure } from "../state/store.ts";
 import { type Operation, operationText } from "../operations/mod.ts";
 import { isQuery, type KvQuery, queryText } from "../operations/queries.ts";
@@ -139,7 +139,8 @@ export function callFailure({ outcome, reason, message, cause }: CallError, item
   const text = isQuery(call) ? queryText(call) : operationText(call);
   if (outcome === "notDone") {
     const code = reason === "expired" ? "timeout" : reason === "tooManyWaiting" ? "tooManyWatches" : reason;
-    return new ClerkError(code, `Cannot ${text}: ${message}`, options);
+    const limit = code === "tooManyWatches" ? `; a node holds at most ${maxWaitingWatches} watches` : "";
+    return new ClerkError(code, `Cannot ${text}: ${message}${limit}`, options);
   }
   return new ClerkError(
     "unknown",

@@ -104,6 +104,11 @@ export class Monitor implements AsyncDisposable {
     );
   }
 
+  /** Limits the number of connections to the HTTP server. */
+  limitConnections(count: number): void {
+    this.#http?.limitConnections(count);
+  }
+
   /** The warnings of the last health check, as messages for operators. */
   get concerns(): readonly string[] {
     return this.#concerns;

@@ -13,6 +13,7 @@ import { mintMemberId } from "../members/bootstrap.ts";
 import type { OperatorRefusal } from "../members/known_cluster.ts";
 import { Members } from "../members/members.ts";
 import { openStorage } from "../members/open_storage.ts";
+import { planConnections } from "./connection_budget.ts";
 import { type ClusterStatusSource, Monitor } from "./monitor.ts";
 import type { Tell } from "../monitoring/events.ts";
 import type { NodePorts } from "../node/options.ts";
@@ -22,6 +23,7 @@ import type { Platform } from "./platform.ts";
 import { type Clock, realClock, realRandom } from "../ports/clock.ts";
 import { isDenoBefore, realNetwork } from "../ports/real_network.ts";
 import type { Network } from "../ports/network.ts";
+import { freeDescriptors } from "../ports/descriptors.ts";
 import { RealFileSystem } from "../ports/real_file_system.ts";
 import { networkWith } from "../ports/tls_network.ts";
 import { latestConfiguration } from "../storage/directory.ts";
@@ -44,6 +46,7 @@ export const realPlatform: Platform = {
   random: realRandom,
   network: realNetwork,
   fileSystem: (directory) => new RealFileSystem(directory),
+  freeDescriptors,
 };
 
 /**
@@ -151,8 +154,9 @@ async function openMonitored<Request>(
   const clusterClock = new ClusterClock(clock, () => members.clocks.majorityMs());
   const transport = peerTransport(members, { id, network, clock, random, limits, tell });
   const rpcServer = service === undefined ? null : serverOf(service, clock, tell);
-  const { maxConnections = wireLimits.maxConnections } = options;
   try {
+    const budget = planConnections(options, platform, tell);
+    monitor.limitConnections(budget.httpConnections);
     const listener = await WireListener.listen(network, listen, {
       version,
       clusterName,
@@ -160,7 +164,8 @@ async function openMonitored<Request>(
       clock,
       tell,
       metrics,
-      limits: { maxConnections },
+      limits: budget.limits,
+      isLimitLowered: budget.isLowered,
       origin: () => meta.meta.origin ?? undefined,
       ...connectionHandlers(members, transport, rpcServer),
     });
@@ -181,7 +186,7 @@ async function openMonitored<Request>(
       timing: options.timing,
       limits: options.limits,
       clientCount: () => rpcServer?.connectionCount ?? 0,
-      maxConnections,
+      maxConnections: budget.limits.maxConnections,
       concerns: () => monitor.concerns,
       network,
       async [Symbol.asyncDispose]() {

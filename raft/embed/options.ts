@@ -61,7 +61,10 @@ export interface NodeOptions {
    * `HOST:PORT` on which to serve the status page, `/livez`, `/readyz` and `/metrics` over HTTP. Disabled by default.
    */
   readonly http?: string | undefined;
-  /** Maximum number of client connections; defaults to 4,096. Connections of members and operators do not count. */
+  /**
+   * Maximum number of client connections; defaults to 4,096. Connections of members and operators do not count. One
+   * remote address may use three quarters of them. The node lowers the limit if the process cannot open enough files.
+   */
   readonly maxConnections?: number | undefined;
   /** Called for each event of the node. Use it for logging, for example with {@link consoleLog}. */
   readonly onEvent?: ((event: NodeEvent) => void) | undefined;

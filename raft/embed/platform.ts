@@ -33,6 +33,11 @@ export interface Platform {
    * host.
    */
   readonly heapLimitBytes?: number;
+  /**
+   * Returns how many more files and sockets the process may open. It need not count beyond `enough`. `directory` is the
+   * node's data directory. Without this function, there is no limit.
+   */
+  readonly freeDescriptors?: (directory: string, enough: number) => number;
 }
 
 /**

@@ -13,6 +13,7 @@ export type EventLevel = "info" | "warn" | "error";
 export const nodeEvents = {
   listening: ["info", "The node has loaded its data directory and is listening."],
   httpListening: ["info", "The node serves HTTP; the message gives the address."],
+  connectionLimit: ["info", "The number of client connections that the node accepts; logged at startup."],
   waiting: ["info", "The node is not in a cluster yet; the message gives the reason and the next step."],
   leaderChanged: ["info", "The node became the leader, follows a new leader, or lost its leader."],
   membersChanged: ["info", "The leader is changing the cluster's membership."],
@@ -31,7 +32,8 @@ export const nodeEvents = {
     "The changed certificate files are unusable; the node keeps using the old ones.",
   ],
   certificateExpires: ["warn", "The node's certificate expires soon; nobody can connect after that."],
-  connectionsFull: ["warn", "The connection limit is reached: each new connection evicts the longest-idle one."],
+  connectionsFull: ["warn", "A connection limit is reached; the message names it and says how to raise it."],
+  fewDescriptors: ["warn", "The process can open too few files, so the node has lowered its connection limit."],
   messageRefused: ["warn", "An invalid message from another member was ignored."],
   diskSlow: ["warn", "Writes to the log are slow, and callers wait for them."],
   diskNearlyFull: ["warn", "Less than 10 % of the disk is free."],

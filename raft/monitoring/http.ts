@@ -59,6 +59,8 @@ function text(status: number, body: string): Response {
 
 /** An HTTP server that runs until it is disposed of. */
 export interface HttpServer extends AsyncDisposable {
+  /** From now on, closes new connections while `count` connections are open. */
+  limitConnections(count: number): void;
   /** The listening address, `HOST:PORT`; if port 0 was requested, it contains the assigned port. */
   readonly address: string;
 }
@@ -83,7 +85,8 @@ export async function serveHttp(
     outgoing.end(method === "HEAD" ? undefined : await response.text());
   });
   return await new Promise((resolve, reject) => {
-    server.once("error", (error) => {
+    // Later errors are failures to accept a connection, which must not crash the process.
+    server.on("error", (error) => {
       reject(new Error(`Cannot serve HTTP on ${address}: ${describeListenError(error, host)}`, { cause: error }));
     });
     server.listen({ host, port }, () => {
@@ -91,6 +94,7 @@ export async function serveHttp(
       if (bound === null || typeof bound === "string") return reject(new Error(`Cannot serve HTTP on ${address}`));
       resolve({
         address: formatAddress({ hostname: bound.address, port: bound.port }),
+        limitConnections: (count) => void (server.maxConnections = count),
         [Symbol.asyncDispose]: () =>
           new Promise((closed) => {
             server.close(() => closed());

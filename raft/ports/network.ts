@@ -59,8 +59,19 @@ export interface Listener {
 /**
  * Called when a connection without a valid certificate is refused; `reason` is a sentence fragment. Returns the bytes
  * to send before the connection is closed, or an empty array to send nothing. The peer may be unable to read them.
+ * `first` holds the first bytes of a peer that does not use TLS.
  */
-export type Refuse = (remoteAddress: string, reason: string) => Uint8Array;
+export type Refuse = (remoteAddress: string, reason: string, first?: Uint8Array) => Uint8Array;
+
+/** Limits on the sockets of a port. A network without real sockets ignores them. */
+export interface ListenLimits {
+  /** Maximum number of accepted sockets that are open. Further connections are closed at once. */
+  readonly maxSockets: number;
+  /** Maximum number of sockets in each stage before they are accepted, such as the TLS handshake. */
+  readonly maxPending: number;
+  /** Called when a limit keeps a connection out. `problem` is a sentence that names the limit. */
+  readonly onLimit: (problem: string) => void;
+}
 
 /** The remote machine reported that nothing listens at the address. */
 export class ConnectionRefusedError extends Error {
@@ -73,7 +84,7 @@ export interface Network {
    * Listens on `HOST:PORT`, or rejects with a message that gives the reason. A network that requires certificates calls
    * `refuse` instead of `accept` for each connection without a valid certificate.
    */
-  listen(address: string, accept: (socket: Socket) => void, refuse?: Refuse): Promise<Listener>;
+  listen(address: string, accept: (socket: Socket) => void, refuse?: Refuse, limits?: ListenLimits): Promise<Listener>;
   /** Connects to `HOST:PORT`. Rejects if that fails (see {@link ConnectionRefusedError}) or if `signal` is aborted. */
   connect(address: string, options?: { readonly signal?: AbortSignal }): Promise<Socket>;
 }

@@ -11,14 +11,17 @@
  * @module
  */
 import { connect, createServer, type Socket as TcpSocket } from "node:net";
+import { isOutOfDescriptors } from "./descriptors.ts";
 import {
   connectError,
   describeListenError,
   describeSocketError,
   formatAddress,
   type Listener,
+  type ListenLimits,
   type Network,
   parseAddress,
+  type Refuse,
   type Socket,
   type SocketHandler,
   WriteQueue,
@@ -41,15 +44,20 @@ const acceptRetryMs = 100;
 export class DenoNetwork implements Network {
   /** See {@link Network.listen}. */
   // deno-lint-ignore require-await
-  async listen(address: string, accept: (socket: Socket) => void): Promise<Listener> {
-    return this.listenNow(address, accept);
+  async listen(
+    address: string,
+    accept: (socket: Socket) => void,
+    _refuse?: Refuse,
+    limits?: ListenLimits,
+  ): Promise<Listener> {
+    return this.listenNow(address, accept, limits);
   }
 
   /** Like {@link listen}, but synchronous: with port 0 the caller gets the assigned port immediately. */
-  listenNow(address: string, accept: (socket: Socket) => void): Listener {
+  listenNow(address: string, accept: (socket: Socket) => void, limits?: ListenLimits): Listener {
     const { hostname, port } = parseAddress(address);
     try {
-      return new DenoListener(Deno.listen({ hostname, port }), accept);
+      return new DenoListener(Deno.listen({ hostname, port }), new Acceptor(accept, limits));
     } catch (error) {
       throw new Error(`Cannot listen on ${address}: ${describeListenError(error, hostname)}`, { cause: error });
     }
@@ -80,16 +88,50 @@ export class DenoNetwork implements Network {
   }
 }
 
+/** Passes the accepted sockets of a port on, within the port's limits. */
+class Acceptor {
+  readonly #accept: (socket: Socket) => void;
+  readonly #limits: ListenLimits | undefined;
+  #openSockets = 0;
+
+  constructor(accept: (socket: Socket) => void, limits: ListenLimits | undefined) {
+    this.#accept = accept;
+    this.#limits = limits;
+  }
+
+  accept(socket: RuntimeSocket): void {
+    const limits = this.#limits;
+    if (limits !== undefined && this.#openSockets >= limits.maxSockets) {
+      socket.close("too many sockets are open");
+      return limits.onLimit(
+        `The limit of ${limits.maxSockets} open sockets is reached, so new connections are closed; ` +
+          "raise --max-connections and the limit on open files (ulimit -n)",
+      );
+    }
+    this.#openSockets++;
+    socket.onEnded = () => this.#openSockets--;
+    this.#accept(socket);
+  }
+
+  /** Called when the system could not accept a connection. */
+  failed(error: unknown): void {
+    if (!isOutOfDescriptors(error)) return;
+    this.#limits?.onLimit(
+      "Cannot accept connections: the process has too many open files; raise its limit (ulimit -n)",
+    );
+  }
+}
+
 class DenoListener implements Listener {
   readonly address: string;
   readonly #listener: Deno.TcpListener;
   #isOpen = true;
   #retryTimer: ReturnType<typeof setTimeout> | undefined;
 
-  constructor(listener: Deno.TcpListener, accept: (socket: Socket) => void) {
+  constructor(listener: Deno.TcpListener, acceptor: Acceptor) {
     this.#listener = listener;
     this.address = formatAddress(listener.addr);
-    this.#acceptNext(accept);
+    this.#acceptNext(acceptor);
   }
 
   close(): void {
@@ -99,13 +141,14 @@ class DenoListener implements Listener {
     this.#listener.close();
   }
 
-  #acceptNext(accept: (socket: Socket) => void): void {
+  #acceptNext(acceptor: Acceptor): void {
     this.#listener.accept().then((connection) => {
       // Start accepting the next connection first, so that an error in the callback cannot stop the loop.
-      if (this.#isOpen) this.#acceptNext(accept);
-      accept(new DenoSocket(connection));
-    }, () => {
-      if (this.#isOpen) this.#retryTimer = setTimeout(() => this.#acceptNext(accept), acceptRetryMs);
+      if (this.#isOpen) this.#acceptNext(acceptor);
+      acceptor.accept(new DenoSocket(connection));
+    }, (error) => {
+      acceptor.failed(error);
+      if (this.#isOpen) this.#retryTimer = setTimeout(() => this.#acceptNext(acceptor), acceptRetryMs);
     });
   }
 }
@@ -120,6 +163,8 @@ const lingerTimeoutMs = 1_000;
  */
 abstract class RuntimeSocket implements Socket {
   abstract readonly remoteAddress: string;
+  /** Called once, when the socket has released its descriptor. */
+  onEnded: (() => void) | null = null;
   /**
    * In the "ending" state, the socket writes its queued bytes, waits for the other side to close, and discards any
    * input.
@@ -189,6 +234,7 @@ abstract class RuntimeSocket implements Socket {
     clearTimeout(this.#endTimer);
     this.queue.clear();
     this.destroy();
+    this.onEnded?.();
   }
 
   /**
@@ -304,10 +350,19 @@ const addressTimeoutMs = 2_500;
  */
 export class NodeNetwork implements Network {
   /** See {@link Network.listen}. */
-  async listen(address: string, accept: (socket: Socket) => void): Promise<Listener> {
+  async listen(
+    address: string,
+    accept: (socket: Socket) => void,
+    _refuse?: Refuse,
+    limits?: ListenLimits,
+  ): Promise<Listener> {
     const { hostname, port } = parseAddress(address);
+    const acceptor = new Acceptor(accept, limits);
     return await new Promise((resolve, reject) => {
-      const server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => accept(new NodeSocket(socket)));
+      const server = createServer(
+        { allowHalfOpen: true, noDelay: true },
+        (socket) => acceptor.accept(new NodeSocket(socket)),
+      );
       server.once("error", (error) => {
         reject(new Error(`Cannot listen on ${address}: ${describeListenError(error, hostname)}`, { cause: error }));
       });
@@ -315,7 +370,7 @@ export class NodeNetwork implements Network {
         const bound = server.address();
         if (bound === null || typeof bound === "string") return reject(new Error(`Cannot listen on ${address}`));
         // Accepting fails when the process runs out of file descriptors. That must not crash the process.
-        server.on("error", () => {});
+        server.on("error", (error) => acceptor.failed(error));
         resolve({
           address: formatAddress({ hostname: bound.address, port: bound.port }),
           close: () => void server.close(),

@@ -15,6 +15,7 @@ import { isDenoBefore } from "./real_network.ts";
 import {
   isUnspecified,
   type Listener,
+  type ListenLimits,
   type Network,
   parseAddress,
   type Refuse,
@@ -59,9 +60,14 @@ export class TlsNetwork implements Network {
   }
 
   /** See {@link Network.listen}. */
-  async listen(address: string, accept: (socket: Socket) => void, refuse?: Refuse): Promise<Listener> {
-    const handshakes = new Handshakes(this.#files, accept, refuse ?? (() => new Uint8Array()));
-    const listener = await this.#network.listen(address, (socket) => handshakes.receive(socket));
+  async listen(
+    address: string,
+    accept: (socket: Socket) => void,
+    refuse?: Refuse,
+    limits?: ListenLimits,
+  ): Promise<Listener> {
+    const handshakes = new Handshakes(this.#files, accept, refuse ?? (() => new Uint8Array()), limits);
+    const listener = await this.#network.listen(address, (socket) => handshakes.receive(socket), undefined, limits);
     return {
       address: listener.address,
       close() {
@@ -120,13 +126,15 @@ class Handshakes {
   readonly #files: TlsFiles;
   readonly #accept: (socket: Socket) => void;
   readonly #refuse: Refuse;
+  readonly #limits: ListenLimits | undefined;
   /** Connections that have sent nothing yet, oldest first. */
   readonly #silent = new Set<Socket>();
   readonly #handshaking = new Set<Socket>();
   /** Pending steps of handshakes, in order. */
   readonly #steps: (() => void)[] = [];
 
-  constructor(files: TlsFiles, accept: (socket: Socket) => void, refuse: Refuse) {
+  constructor(files: TlsFiles, accept: (socket: Socket) => void, refuse: Refuse, limits: ListenLimits | undefined) {
+    this.#limits = limits;
     this.#files = files;
     this.#accept = accept;
     this.#refuse = refuse;
@@ -165,18 +173,22 @@ class Handshakes {
     });
     this.#silent.add(socket);
     const [oldest] = this.#silent;
-    if (this.#silent.size > maxSilent) oldest?.close("it sent nothing, and newer connections are waiting");
+    if (this.#silent.size > Math.min(maxSilent, this.#limits?.maxPending ?? Infinity)) {
+      oldest?.close("it sent nothing, and newer connections are waiting");
+    }
   }
 
   /** Decides from a connection's first bytes whether it may start a handshake. Closes the connection if not. */
   #admits(socket: Socket, first: Uint8Array): boolean {
-    if (this.#handshaking.size >= maxHandshakes) {
+    const limit = Math.min(maxHandshakes, this.#limits?.maxPending ?? Infinity);
+    if (this.#handshaking.size >= limit) {
+      this.#limits?.onLimit(`The limit of ${limit} concurrent TLS handshakes is reached; further clients must retry`);
       socket.close("too many connections in the handshake");
       return false;
     }
     this.#handshaking.add(socket);
     if (first[0] === handshakeByte) return true;
-    this.#reject(socket, "the client does not use TLS; it needs --tls-cert, --tls-key and --tls-ca");
+    this.#reject(socket, "the client does not use TLS; it needs --tls-cert, --tls-key and --tls-ca", first);
     return false;
   }
 
@@ -229,8 +241,8 @@ class Handshakes {
     return below;
   }
 
-  #reject(socket: Socket, reason: string): void {
-    socket.write(this.#refuse(socket.remoteAddress, reason));
+  #reject(socket: Socket, reason: string, first?: Uint8Array): void {
+    socket.write(this.#refuse(socket.remoteAddress, reason, first));
     socket.close(reason, { flush: true });
   }
 }

@@ -274,14 +274,26 @@ async function* chunksOf(
 ): AsyncGenerator<Uint8Array> {
   try {
     let chunk = first;
+    let receivedMs = options.clock.monotonicMs();
     yield chunk.bytes;
     while (!chunk.isLast) {
-      chunk = await ask(client, request(chunk.view), options);
+      const pausedMs = options.clock.monotonicMs() - receivedMs;
+      chunk = await ask(client, request(chunk.view), options).catch((error) => {
+        throw error instanceof FetchError && pausedMs >= holdMs ? pauseError(pausedMs) : error;
+      });
+      receivedMs = options.clock.monotonicMs();
       yield chunk.bytes;
     }
   } finally {
     client.close();
   }
+}
+
+function pauseError(pausedMs: number): FetchError {
+  return new FetchError(
+    `the reader paused for ${Math.round(pausedMs / 1000)} s, and a server holds an unread snapshot for only ` +
+      `${holdMs / 1000} s; start over, and write the data to a file if its consumer is slow`,
+  );
 }
 
 function connect(

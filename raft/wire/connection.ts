@@ -30,6 +30,8 @@ export interface ConnectionHandler {
    * Called exactly once, when the connection has closed. See `SocketHandler.closed` for the meaning of `isFinished`.
    */
   closed(reason: string, isFinished?: boolean): void;
+  /** Called with the four bytes of a length that exceeds the limit, before the connection is closed for that reason. */
+  oversized?(header: Uint8Array): void;
 }
 
 /** Limits and timeouts after the handshake. */
@@ -194,6 +196,9 @@ export class Connection {
     this.#silentChecks = 0;
     this.#receivedBytes += bytes.length;
     const problem = this.#assembler.push(bytes);
+    if (problem?.kind === "frameTooLong") {
+      this.#handler.oversized?.(Uint8Array.of(24, 16, 8, 0).map((shift) => problem.lengthBytes >>> shift));
+    }
     if (problem !== null) this.close(`it sent ${describeFrameProblem(problem)}`);
   }
 

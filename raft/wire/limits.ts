@@ -51,13 +51,15 @@ export interface WireLimits {
    * partition heals.
    */
   readonly peerKeepaliveMs: number;
-  /** Maximum connections per role from one non-loopback address. */
-  readonly connectionsPerAddress: number;
-  /**
-   * Maximum number of client connections. A separate limit of the same size applies to connections that are still in
-   * the handshake.
-   */
+  /** Maximum number of client connections, and of connections that are still in the handshake. */
   readonly maxConnections: number;
+  /** The part of `maxConnections` that one non-loopback address may use, so that one host cannot lock out the others. */
+  readonly addressShare: number;
+  /**
+   * The number of sockets that the port may have open in addition to `maxConnections`. They are for members, and for
+   * connections that are in the handshake or closing. It is at least four times `reservedConnections`.
+   */
+  readonly spareConnections: number;
   /** Maximum connections for each of the roles "peer" and "member". They do not count toward maxConnections. */
   readonly reservedConnections: number;
   /** Maximum requests in flight on one connection. At the limit, the server stops reading from that connection. */
@@ -107,8 +109,9 @@ export const wireLimits: WireLimits = {
   idleTimeoutMs: 600_000,
   keepaliveMs: 20_000,
   peerKeepaliveMs: 1_500,
-  connectionsPerAddress: 256,
   maxConnections: 4_096,
+  addressShare: 3 / 4,
+  spareConnections: 16_384,
   reservedConnections: 256,
   maxInflightRequests: 4_096,
   maxInflightBytes: 64 * mebibyte,

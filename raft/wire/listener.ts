@@ -1,10 +1,6 @@
 /**
- * Listens on one port for both peers and clients. This module implements the accepting side of the handshake, and
- * enforces the connection limits.
- *
- * Each role has its own connection slots, so that clients cannot crowd out members and operators. When all slots are
- * taken, a new connection replaces the connection that has been idle the longest. As a result, connections that a
- * program forgot to close do not lock out other clients.
+ * Listens on one port for both peers and clients. This module implements the accepting side of the handshake. The
+ * connection limits are in `connection_slots.ts`.
  *
  * @module
  */
@@ -13,17 +9,18 @@ import { currentVersion, firstVersion } from "../core/version.ts";
 import type { Tell } from "../monitoring/events.ts";
 import type { NodeMetrics } from "../monitoring/metrics.ts";
 import type { Clock } from "../ports/clock.ts";
-import { isLoopback, type Listener, type Network, parseAddress, type Socket } from "../ports/network.ts";
+import { type Listener, type Network, parseAddress, type Socket } from "../ports/network.ts";
 import { Connection, type ConnectionHandler, type ConnectionTerms } from "./connection.ts";
+import { ConnectionSlots, type ReachedLimit, type Slot } from "./connection_slots.ts";
 import {
   type Caller,
-  type ConnectionRole,
   decodeHello,
   encodeHelloReply,
   type Hello,
   type HelloErrorCode,
   type HelloReply,
 } from "./hello.ts";
+import { httpHintFor, httpRefusal } from "./http_hint.ts";
 import type { ClusterOrigin } from "../encoding/origin_codec.ts";
 import { type WireLimits, wireLimits } from "./limits.ts";
 
@@ -39,6 +36,8 @@ export interface WireListenerOptions {
   readonly clock: Clock;
   /** Limits that differ from {@link wireLimits}. */
   readonly limits?: Partial<WireLimits>;
+  /** Whether `maxConnections` was lowered because the process cannot open enough files. Messages then say so. */
+  readonly isLimitLowered?: boolean;
   /** Returns the id of this node's cluster, or "" (the default) if it has not joined one. */
   readonly clusterId?: () => string;
   /** Returns the predecessors of this node's cluster, or undefined (the default) if there are none. */
@@ -82,7 +81,7 @@ export class WireListener {
     this.#options = options;
     const limits = { ...wireLimits, ...options.limits };
     this.#limits = limits;
-    this.#slots = new ConnectionSlots(limits, (role) => this.#reportDisplaced(role));
+    this.#slots = new ConnectionSlots(limits, (limit, isDisplaced) => this.#reportLimit(limit, isDisplaced));
     options.metrics?.onRead(({ connections, maxConnections }) => {
       for (const role of ["peer", "member", "client"] as const) connections.set(this.#slots.count(role), { role });
       maxConnections.set(limits.maxConnections);
@@ -92,12 +91,19 @@ export class WireListener {
   /** Listens on `HOST:PORT`. Rejects when the port cannot be opened. */
   static async listen(network: Network, address: string, options: WireListenerOptions): Promise<WireListener> {
     const listener = new WireListener(options);
+    const { maxConnections, spareConnections } = listener.#limits;
     listener.#listener = await network.listen(
       address,
       (socket) => listener.#accept(socket),
-      (remoteAddress, reason) => {
-        listener.#reportRefusal(remoteAddress, reason);
-        return listener.#encodeReply({ errorCode: "certificate", message: reason, addresses: [] });
+      (remoteAddress, reason, first) => {
+        const hint = first === undefined ? null : httpHintFor(first);
+        listener.#reportRefusal(remoteAddress, hint === null ? reason : httpRefusal);
+        return hint ?? listener.#encodeReply({ errorCode: "certificate", message: reason, addresses: [] });
+      },
+      {
+        maxSockets: maxConnections + spareConnections,
+        maxPending: Math.ceil(spareConnections / 3),
+        onLimit: (problem) => options.tell?.("connectionsFull", problem),
       },
     );
     return listener;
@@ -128,6 +134,12 @@ export class WireListener {
         hasSentHello = true;
         this.#receiveHello(slot, item);
       },
+      oversized: (header) => {
+        const hint = httpHintFor(header);
+        if (hint === null) return;
+        connection.send(hint);
+        connection.close(httpRefusal, { flush: true });
+      },
       closed: (reason) => {
         this.#slots.free(slot);
         this.#reportRefusal(connection.remoteAddress, reason);
@@ -137,15 +149,28 @@ export class WireListener {
     if (!this.#isOpen) connection.close("the node is stopping");
   }
 
-  #reportDisplaced(role: SlotRole): void {
+  #reportLimit(limit: ReachedLimit, isDisplaced: boolean): void {
     const { metrics, tell } = this.#options;
-    if (role === "client") metrics?.instruments.displacedClients.add();
-    tell?.(
-      "connectionsFull",
-      `All slots for connections ${role === "new" ? "without a handshake" : `with the role ${role}`} are taken: ` +
-        "a new connection replaces the one that has been idle the longest; " +
-        "raise --max-connections to allow more clients",
-    );
+    if (limit.role === "client" && isDisplaced) metrics?.instruments.displacedClients.add();
+    const effect = isDisplaced ? "a new connection replaces the one that has been idle the longest" : "all are in use";
+    tell?.("connectionsFull", `Reached ${this.#describe(limit, effect)}`);
+  }
+
+  /** Names a limit, its effect, and how to raise it. */
+  #describe({ role, count, host }: ReachedLimit, effect: string): string {
+    const kind = role === "new" ? "connections in the handshake" : `${role} connections`;
+    const limit = `the limit of ${count} ${kind}${host === undefined ? "" : ` from one address (${host})`}: ${effect}`;
+    if (role === "peer" || role === "member") return limit;
+    const { isLimitLowered = false } = this.#options;
+    return `${limit}; raise the node's ${isLimitLowered ? "limit on open files (ulimit -n)" : "--max-connections"}`;
+  }
+
+  /** Gives a connection a slot for its role. Returns the refusal if there is none. */
+  #takeSlot(slot: Slot, { role }: Hello): HelloRefusal | null {
+    const limit = this.#slots.move(slot, role);
+    if (limit === null) return null;
+    const message = `the node has reached ${this.#describe(limit, "all are in use")}`;
+    return { errorCode: "tooManyConnections", message };
   }
 
   #receiveHello(slot: Slot, item: Uint8Array): void {
@@ -176,7 +201,7 @@ export class WireListener {
 
   #admit(slot: Slot, hello: Hello): void {
     const { connection } = slot;
-    const refusal = this.#checkHello(hello) ?? (this.#slots.move(slot, hello.role) ? null : tooManyConnections);
+    const refusal = this.#checkHello(hello) ?? this.#takeSlot(slot, hello);
     if (refusal !== null) return this.#refuse(connection, refusal);
     const { onPeer, onMember, onClient, addresses } = this.#options;
     const isClient = hello.role === "client";
@@ -245,11 +270,6 @@ export class WireListener {
   }
 }
 
-const tooManyConnections: HelloRefusal = {
-  errorCode: "tooManyConnections",
-  message: "too many connections, and all of them are in use",
-};
-
 function hostOf(remoteAddress: string): string {
   try {
     return parseAddress(remoteAddress).hostname;
@@ -302,99 +322,5 @@ export class AcceptedConnection {
         handler.closed(reason, isFinished);
       },
     });
-  }
-}
-
-/** The role of a connection, or "new" until its hello has arrived. */
-type SlotRole = ConnectionRole | "new";
-
-/** The slot of one connection. */
-interface Slot {
-  /** The connection. */
-  readonly connection: Connection;
-  /** The remote host. */
-  readonly host: string;
-  /**
-   * The value of the listener's frame counter when this connection last received a frame. The connection with the
-   * lowest value has been idle the longest.
-   */
-  usedAt: number;
-  /** Whether a request is being processed. Such a connection is not idle. */
-  isBusy: () => boolean;
-}
-
-/** The connections that a node has accepted. */
-export class ConnectionSlots {
-  readonly #limits: WireLimits;
-  readonly #onDisplaced: (role: SlotRole) => void;
-  readonly #slots: Readonly<Record<SlotRole, Set<Slot>>> = {
-    new: new Set(),
-    peer: new Set(),
-    member: new Set(),
-    client: new Set(),
-  };
-  #frames = 0;
-
-  /** Calls `onDisplaced` when a new connection has replaced an idle one. */
-  constructor(limits: WireLimits, onDisplaced: (role: SlotRole) => void) {
-    this.#limits = limits;
-    this.#onDisplaced = onDisplaced;
-  }
-
-  /** Returns the number of open connections of a role. */
-  count(role: SlotRole): number {
-    return this.#slots[role].size;
-  }
-
-  /** Iterates over all connections. */
-  *connections(): Generator<Connection> {
-    for (const slots of Object.values(this.#slots)) for (const { connection } of slots) yield connection;
-  }
-
-  /** Adds a connection whose hello has not arrived yet. */
-  take(connection: Connection, host: string): Slot {
-    const slot = { connection, host, usedAt: ++this.#frames, isBusy: () => false };
-    this.#enter(slot, "new");
-    return slot;
-  }
-
-  /** Moves a connection to the slots for the role that its hello declares. Returns false if no slot is available. */
-  move(slot: Slot, role: ConnectionRole): boolean {
-    this.#slots.new.delete(slot);
-    return this.#enter(slot, role);
-  }
-
-  /** Records that a frame has arrived. */
-  used(slot: Slot): void {
-    slot.usedAt = ++this.#frames;
-  }
-
-  /** Removes a connection that has closed. */
-  free(slot: Slot): void {
-    for (const slots of Object.values(this.#slots)) slots.delete(slot);
-  }
-
-  #enter(slot: Slot, role: SlotRole): boolean {
-    const slots = this.#slots[role];
-    const { maxConnections, connectionsPerAddress, reservedConnections } = this.#limits;
-    const limit = role === "client" || role === "new" ? maxConnections : reservedConnections;
-    const fromHost = isLoopback(slot.host) ? [] : [...slots].filter(({ host }) => host === slot.host);
-    const candidates = fromHost.length >= connectionsPerAddress ? fromHost : slots.size >= limit ? [...slots] : null;
-    if (candidates !== null && !this.#displace(candidates, role)) return false;
-    slots.add(slot);
-    return true;
-  }
-
-  /** Closes the connection that has been idle the longest. Returns false if none is idle. */
-  #displace(candidates: readonly Slot[], role: SlotRole): boolean {
-    let idlest: Slot | null = null;
-    for (const candidate of candidates) {
-      if (candidate.usedAt < (idlest?.usedAt ?? Infinity) && !candidate.isBusy()) idlest = candidate;
-    }
-    if (idlest === null) return false;
-    this.free(idlest);
-    idlest.connection.close("it was idle, and a new connection needed its slot");
-    this.#onDisplaced(role);
-    return true;
   }
 }

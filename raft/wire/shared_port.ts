@@ -196,8 +196,8 @@ class WaitingSocket implements Socket {
     this.#early = early;
     if (this.#isDecided || early.length < frameHeaderBytes) return;
     const length = new DataView(early.buffer).getUint32(0);
-    if (length > wireLimits.maxHelloFrameBytes) return this.close("its first frame is too long");
-    if (early.length < frameHeaderBytes + length) return;
+    // A first frame that is too long belongs to another protocol.
+    if (length <= wireLimits.maxHelloFrameBytes && early.length < frameHeaderBytes + length) return;
     this.#decided();
     const accept = this.#acceptOf(early.subarray(frameHeaderBytes, frameHeaderBytes + length));
     if (accept === null) return this.close("several clusters share this port: name one");

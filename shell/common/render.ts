@@ -213,6 +213,8 @@ function renderMs(durationMs: number): string {
 /** Returns a sentence for each problem that keeps the cluster from serving normally. */
 export function clusterProblems(reports: readonly ServerReport[]): string[] {
   const up = reports.filter((report): report is ReachableServer => report.kind === "up");
+  const isRefused = reports.some((report) => report.kind === "down" && report.reason.startsWith("it refuses"));
+  if (up.length === 0 && isRefused) return ["A server is running, but refuses this client."];
   if (up.length === 0) return ["No server answers; is the cluster running?"];
   const problems = [...clustersOf(up), ...up.flatMap(problemsOf)];
   // The leader may not be among these servers, so rely on what the followers report. A node in the "waiting" state

@@ -47,7 +47,7 @@ function errorCodeIn(response: Uint8Array): string {
 }
 
 const firstFrames: Record<string, [frame: Uint8Array, errorCode: string]> = {
-  "another protocol": [new TextEncoder().encode("GET / HTTP/1.1\r\nHost: balsa\r\n\r\n"), "none"],
+  "another protocol": [new TextEncoder().encode("SSH-2.0-OpenSSH_9.6\r\n"), "none"],
   "wrong magic": [frameOf(["salsa", 2, "balsa", "client", "", "", "", 0, ""]), "none"],
   "not an array": [frameOf("balsa"), "none"],
   "a version that is too old": [frameOf(["balsa", 2, "balsa", "client", "", "", "", 0, ""]), "version"],

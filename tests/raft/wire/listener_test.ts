@@ -27,7 +27,7 @@ interface ScriptedListener {
   /** Connects from an address. */
   connectFrom(from: string): ScriptedSocket;
   /** Connects, sends a hello, and returns the reply. */
-  greet(hello: Partial<Hello>): { readonly socket: ScriptedSocket; readonly reply: HelloReply };
+  greet(hello: Partial<Hello>, from?: string): { readonly socket: ScriptedSocket; readonly reply: HelloReply };
 }
 
 async function listenScripted(options: Partial<WireListenerOptions> = {}): Promise<ScriptedListener> {
@@ -40,8 +40,8 @@ async function listenScripted(options: Partial<WireListenerOptions> = {}): Promi
     onClient: (accepted) => accepted.start(ignoreAll),
     ...options,
   });
-  const greet: ScriptedListener["greet"] = (hello) => {
-    const socket = network.dial("127.0.0.1:9");
+  const greet: ScriptedListener["greet"] = (hello, from = "127.0.0.1:9") => {
+    const socket = network.dial(from);
     socket.receive(encodeHello({ ...anonymousHello, ...hello }));
     const answer = decodeHelloReply(socket.written[0]?.subarray(4) ?? new Uint8Array(0));
     assert(answer.kind === "ok" && socket.written.length === 1);
@@ -86,7 +86,7 @@ Deno.test("listener: if all clients have requests in flight, a new client is ref
   const { reply, socket } = greet({});
   assertEquals([reply.errorCode, reply.message], [
     "tooManyConnections",
-    "too many connections, and all of them are in use",
+    "the node has reached the limit of 2 client connections: all are in use; raise the node's --max-connections",
   ]);
   assertEquals([socket.closeReason, socket.isFlushed], [reply.message, true]);
   last.hangUp();
@@ -108,7 +108,7 @@ Deno.test("listener: members and operators have reserved slots, and a connection
 });
 
 Deno.test("listener: a remote host that reaches the per-address limit displaces only its own connections", async () => {
-  const { listener, connectFrom } = await listenScripted({ limits: { connectionsPerAddress: 2, maxConnections: 5 } });
+  const { listener, connectFrom } = await listenScripted({ limits: { addressShare: 0.4, maxConnections: 5 } });
   const sockets = ["10.0.0.1:1", "10.0.0.1:2", "10.0.0.2:1", "127.0.0.1:1", "10.0.0.1:3"].map(connectFrom);
   assertEquals(sockets.map(({ closeReason }) => closeReason), [displaced, null, null, null, null]);
   const local = ["127.0.0.1:2", "127.0.0.1:3"].map(connectFrom);
@@ -117,6 +117,40 @@ Deno.test("listener: a remote host that reaches the per-address limit displaces 
   await microtasks();
   assertEquals(listener.connectionCount, 0);
   assertEquals(connectFrom("10.0.0.9:1").closeReason, "the node is stopping");
+});
+
+Deno.test("listener: the limit for one address follows the connection limit, and each refusal names the limit that was hit", async () => {
+  const events: string[] = [];
+  const { greet } = await listenScripted({
+    limits: { maxConnections: 400, reservedConnections: 1 },
+    isLimitLowered: true,
+    onPeer: (accepted) => accepted.start(ignoreAll, () => true),
+    onClient: (accepted) => accepted.start(ignoreAll, () => true),
+    tell: (event, message) => void (event === "connectionsFull" && events.push(message)),
+  });
+  const refusalAfter = (count: number, hello: Partial<Hello>, from: string): string => {
+    for (let at = 0; at < count; at++) assertEquals(greet(hello, from).reply.message, "");
+    return greet(hello, from).reply.message;
+  };
+  const raise = "all are in use; raise the node's limit on open files (ulimit -n)";
+  const limits = [
+    `the limit of 300 client connections from one address (10.0.0.1): ${raise}`,
+    `the limit of 400 client connections: ${raise}`,
+    "the limit of 1 peer connections: all are in use",
+  ];
+  assertEquals(
+    [refusalAfter(300, {}, "10.0.0.1:9"), refusalAfter(100, {}, "10.0.0.2:9"), refusalAfter(1, peer, "10.0.0.1:9")],
+    limits.map((limit) => `the node has reached ${limit}`),
+  );
+  assertEquals(events, limits.map((limit) => `Reached ${limit}`));
+});
+
+Deno.test("listener: connections without a hello use only the sockets that clients leave, and some spare ones", async () => {
+  const { connectFrom, greet } = await listenScripted({ limits: { maxConnections: 10, spareConnections: 8 } });
+  for (let count = 0; count < 9; count++) greet({});
+  const silent = Array.from({ length: 10 }, () => connectFrom("127.0.0.1:9"));
+  assertEquals(silent.filter(({ closeReason }) => closeReason === null).length, 3);
+  assertEquals(greet(peer).reply.errorCode, "");
 });
 
 Deno.test("listener: a hello must match the node's cluster name and member id", async () => {

@@ -53,6 +53,11 @@ Deno.test("renderStatus reports when no server answers", () => {
   ]);
 });
 
+Deno.test("renderStatus does not ask whether the cluster is running if a server has refused the client", () => {
+  const report = { kind: "down", address: "127.0.0.1:7001", reason: "it refuses: too many connections" } as const;
+  assertEquals(renderStatus([report], plain).split("\n").at(-1), "A server is running, but refuses this client.");
+});
+
 Deno.test("renderStatus shows a failed node's state instead of its last role", () => {
   const lines = renderStatus([{ ...someLeader, state: "failed" }], plain).split("\n");
   assertStringIncludes(lines[1] ?? "", "failed");

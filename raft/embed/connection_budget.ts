@@ -1,0 +1,71 @@
+/**
+ * Divides the file descriptors of the process among a node's disk, peers, monitoring port and clients. A node that
+ * cannot open a file must stop, so connections must never take the last descriptors.
+ *
+ * @module
+ */
+import type { Tell } from "../monitoring/events.ts";
+import { type WireLimits, wireLimits } from "../wire/limits.ts";
+import type { NodeOptions } from "./options.ts";
+import type { Platform } from "./platform.ts";
+
+/** How many connections of each kind a node accepts. */
+export interface ConnectionBudget {
+  /** The limits of the port for peers and clients. */
+  readonly limits: Pick<WireLimits, "maxConnections" | "reservedConnections" | "spareConnections">;
+  /** Whether `limits.maxConnections` is lower than was asked for. */
+  readonly isLowered: boolean;
+  /** Maximum number of connections to the monitoring port. */
+  readonly httpConnections: number;
+}
+
+/** A part of the free descriptors, with lower and upper bounds. */
+interface Reserve {
+  readonly share: number;
+  readonly min: number;
+  readonly max: number;
+}
+
+/** For files, outgoing connections, and the program in which the node runs. */
+const ownReserve: Reserve = { share: 1 / 8, min: 32, max: 256 };
+const httpReserve: Reserve = { share: 1 / 16, min: 8, max: 512 };
+/** For accepted connections that are not clients: those of members, and those that are opening or closing. */
+const spareReserve: Reserve = { share: 1 / 8, min: 32, max: 512 };
+
+/** The descriptors that a node needs in addition to those for its clients. */
+const fullReserve = ownReserve.max + httpReserve.max + spareReserve.max;
+
+/** Further descriptors that a node with TLS uses, if it has them, for connections in the TLS handshake. */
+const tlsReserve = 1_536;
+
+/** Returns the budget of a node that is asked to serve `wanted` clients with `free` descriptors. */
+export function budgetOf(free: number, wanted: number): ConnectionBudget {
+  const sizeOf = ({ share, min, max }: Reserve): number => Math.max(min, Math.min(max, Math.floor(share * free)));
+  const httpConnections = sizeOf(httpReserve);
+  const sockets = free - sizeOf(ownReserve) - httpConnections;
+  const maxConnections = Math.max(1, Math.min(wanted, sockets - sizeOf(spareReserve)));
+  const spareConnections = Math.max(spareReserve.min, sockets - maxConnections);
+  const reservedConnections = Math.min(wireLimits.reservedConnections, Math.floor(spareConnections / 4));
+  const limits = { maxConnections, reservedConnections, spareConnections };
+  return { limits, isLowered: maxConnections < wanted, httpConnections };
+}
+
+/** Returns the budget of a node whose data directory is open, and reports it. */
+export function planConnections(options: NodeOptions, platform: Platform, tell: Tell | undefined): ConnectionBudget {
+  const { dataDir, tls, maxConnections: wanted = wireLimits.maxConnections } = options;
+  if (platform.freeDescriptors === undefined) return budgetOf(Infinity, wanted);
+  const free = platform.freeDescriptors(dataDir, wanted + fullReserve + (tls === undefined ? 0 : tlsReserve));
+  const budget = budgetOf(free, wanted);
+  const accepts = `accepts up to ${budget.limits.maxConnections} client connections`;
+  if (!budget.isLowered) tell?.("connectionLimit", accepts);
+  else {
+    // The runtime has already opened a few dozen descriptors.
+    const needed = wanted + fullReserve + 64;
+    tell?.(
+      "fewDescriptors",
+      `${accepts} instead of ${wanted}, because the process can open only ${free} more files; ` +
+        `raise its limit to ${needed} (ulimit -n, or LimitNOFILE in systemd), or lower --max-connections`,
+    );
+  }
+  return budget;
+}

@@ -1,0 +1,60 @@
+/**
+ * Finds out how many more file descriptors this process may open (`ulimit -n`). Sockets and files both use them.
+ *
+ * No runtime has a call for this. Linux reports the limit in `/proc`, which Deno can read only with all permissions.
+ * Otherwise the descriptors are counted by opening them, once per process.
+ *
+ * @module
+ */
+import { closeSync, openSync, readdirSync, readFileSync } from "node:fs";
+import process from "node:process";
+
+/** Maximum number of descriptors that are opened to count them. A process that can open more counts as unlimited. */
+const maxProbed = 131_072;
+
+/** The result of the last count. `isAll` is false if the count stopped before it reached the limit. */
+let probed = { count: 0, isAll: false };
+
+/**
+ * Returns the number of free descriptors, or Infinity if it is unknown. If at least `enough` are free, the result may
+ * be too low, but is at least `enough`. `directory` is any directory that the process may read.
+ */
+export function freeDescriptors(directory: string, enough: number): number {
+  // Windows has no such limit for files and sockets.
+  if (process.platform === "win32") return Infinity;
+  const reported = reportedByLinux();
+  if (reported !== null) return reported;
+  if (!probed.isAll && probed.count < enough) probed = probe(directory, enough);
+  return probed.count;
+}
+
+function reportedByLinux(): number | null {
+  // Query the permission first, so that Deno does not prompt for it at the terminal.
+  if (globalThis.Deno?.permissions.querySync({ name: "read" }).state === "prompt") return null;
+  try {
+    const [, limit] = /^Max open files +(\d+)/m.exec(readFileSync("/proc/self/limits", "utf8")) ?? [];
+    return limit === undefined ? null : Number(limit) - readdirSync("/proc/self/fd").length;
+  } catch {
+    return null;
+  }
+}
+
+/** Synchronous, so that no other JavaScript runs while the descriptors are taken. */
+function probe(directory: string, enough: number): typeof probed {
+  const opened: number[] = [];
+  try {
+    while (opened.length < Math.min(enough, maxProbed)) opened.push(openSync(directory, "r"));
+    return { count: opened.length < enough ? Infinity : enough, isAll: false };
+  } catch (error) {
+    return { count: isOutOfDescriptors(error) ? opened.length : Infinity, isAll: true };
+  } finally {
+    for (const descriptor of opened) closeSync(descriptor);
+  }
+}
+
+/** Whether a call has failed because the process or the system has no free descriptor. */
+export function isOutOfDescriptors(error: unknown): boolean {
+  if (!(error instanceof Error)) return false;
+  return ("code" in error && (error.code === "EMFILE" || error.code === "ENFILE")) ||
+    /too many open files/i.test(error.message);
+}

@@ -1,0 +1,149 @@
+/**
+ * The connection limits of a port.
+ *
+ * Each role has its own connection slots, so that clients cannot crowd out members and operators. When all slots are
+ * taken, a new connection replaces the connection that has been idle the longest. As a result, connections that a
+ * program forgot to close do not lock out other clients.
+ *
+ * @module
+ */
+import { isLoopback } from "../ports/network.ts";
+import type { Connection } from "./connection.ts";
+import type { ConnectionRole } from "./hello.ts";
+import type { WireLimits } from "./limits.ts";
+
+/** The role of a connection, or "new" until its hello has arrived. */
+type SlotRole = ConnectionRole | "new";
+
+/** The slot of one connection. */
+export interface Slot {
+  /** The connection. */
+  readonly connection: Connection;
+  /** The remote host. */
+  readonly host: string;
+  /**
+   * The value of the listener's frame counter when this connection last received a frame. The connection with the
+   * lowest value has been idle the longest.
+   */
+  usedAt: number;
+  /** Whether a request is being processed. Such a connection is not idle. */
+  isBusy: () => boolean;
+}
+
+/** A limit that a new connection has reached. */
+export interface ReachedLimit {
+  readonly role: SlotRole;
+  /** The number of connections that the limit allows. */
+  readonly count: number;
+  /** The remote host, if the limit is the one for a single address. */
+  readonly host?: string;
+}
+
+/** The slots of one role. */
+class RoleSlots {
+  readonly all = new Set<Slot>();
+  /** No set is empty. */
+  readonly byHost = new Map<string, Set<Slot>>();
+
+  add(slot: Slot): void {
+    this.all.add(slot);
+    this.byHost.set(slot.host, (this.byHost.get(slot.host) ?? new Set<Slot>()).add(slot));
+  }
+
+  delete(slot: Slot): void {
+    this.all.delete(slot);
+    const fromHost = this.byHost.get(slot.host);
+    if (fromHost?.delete(slot) && fromHost.size === 0) this.byHost.delete(slot.host);
+  }
+}
+
+/** The connections that a node has accepted. */
+export class ConnectionSlots {
+  readonly #limits: WireLimits;
+  readonly #onLimit: (limit: ReachedLimit, isDisplaced: boolean) => void;
+  readonly #slots: Readonly<Record<SlotRole, RoleSlots>> = {
+    new: new RoleSlots(),
+    peer: new RoleSlots(),
+    member: new RoleSlots(),
+    client: new RoleSlots(),
+  };
+  #frames = 0;
+
+  /** Calls `onLimit` when a new connection reaches a limit. `isDisplaced` is true if it has replaced an idle one. */
+  constructor(limits: WireLimits, onLimit: (limit: ReachedLimit, isDisplaced: boolean) => void) {
+    this.#limits = limits;
+    this.#onLimit = onLimit;
+  }
+
+  /** Returns the number of open connections of a role. */
+  count(role: SlotRole): number {
+    return this.#slots[role].all.size;
+  }
+
+  /** Iterates over all connections. */
+  *connections(): Generator<Connection> {
+    for (const slots of Object.values(this.#slots)) for (const { connection } of slots.all) yield connection;
+  }
+
+  /** Adds a connection whose hello has not arrived yet. */
+  take(connection: Connection, host: string): Slot {
+    const slot = { connection, host, usedAt: ++this.#frames, isBusy: () => false };
+    this.#enter(slot, "new");
+    return slot;
+  }
+
+  /** Moves a connection to the slots for the role that its hello declares. Returns the limit if no slot is available. */
+  move(slot: Slot, role: ConnectionRole): ReachedLimit | null {
+    this.#slots.new.delete(slot);
+    return this.#enter(slot, role);
+  }
+
+  /** Records that a frame has arrived. */
+  used(slot: Slot): void {
+    slot.usedAt = ++this.#frames;
+  }
+
+  /** Removes a connection that has closed. */
+  free(slot: Slot): void {
+    for (const slots of Object.values(this.#slots)) slots.delete(slot);
+  }
+
+  #enter(slot: Slot, role: SlotRole): ReachedLimit | null {
+    const slots = this.#slots[role];
+    const limit = this.#reachedBy(slot, role);
+    if (limit !== null) {
+      const isDisplaced = this.#displace(limit.host === undefined ? slots.all : slots.byHost.get(limit.host) ?? []);
+      this.#onLimit(limit, isDisplaced);
+      if (!isDisplaced) return limit;
+    }
+    slots.add(slot);
+    return null;
+  }
+
+  /** Returns the limit that one more connection would exceed, or null. */
+  #reachedBy({ host }: Slot, role: SlotRole): ReachedLimit | null {
+    const { all, byHost } = this.#slots[role];
+    const { maxConnections, addressShare, reservedConnections, spareConnections } = this.#limits;
+    if (role === "peer" || role === "member") {
+      return all.size >= reservedConnections ? { role, count: reservedConnections } : null;
+    }
+    const perAddress = Math.ceil(addressShare * maxConnections);
+    if (!isLoopback(host) && (byHost.get(host)?.size ?? 0) >= perAddress) return { role, count: perAddress, host };
+    // Handshakes may use the sockets that clients leave, and a quarter of the spare ones.
+    const available = maxConnections - this.count("client") + Math.ceil(spareConnections / 4);
+    const count = role === "new" ? Math.min(maxConnections, available) : maxConnections;
+    return all.size >= count ? { role, count } : null;
+  }
+
+  /** Closes the connection that has been idle the longest. Returns false if none is idle. */
+  #displace(candidates: Iterable<Slot>): boolean {
+    let idlest: Slot | null = null;
+    for (const candidate of candidates) {
+      if (candidate.usedAt < (idlest?.usedAt ?? Infinity) && !candidate.isBusy()) idlest = candidate;
+    }
+    if (idlest === null) return false;
+    this.free(idlest);
+    idlest.connection.close("it was idle, and a new connection needed its slot");
+    return true;
+  }
+}

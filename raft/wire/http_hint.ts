@@ -1,0 +1,23 @@
+/**
+ * The answer to an HTTP request that was sent to a node's port by mistake, for example with curl or a browser.
+ *
+ * @module
+ */
+
+/** The first four bytes of each HTTP method. As the length of a frame, each of them far exceeds the limit. */
+const methods = new Set(["GET ", "HEAD", "POST", "PUT ", "DELE", "OPTI", "PATC"]);
+
+const hint = "This is the port on which a Balsa node speaks its own protocol, not HTTP: " +
+  "use the `balsa` command or a Clerk, or the node's `--http` port for monitoring.\n";
+
+/** Why such a connection is closed, for the log. */
+export const httpRefusal = "it sent an HTTP request, but this port does not serve HTTP";
+
+/** Returns the HTTP response if a connection's first bytes begin an HTTP request; otherwise null. */
+export function httpHintFor(first: Uint8Array): Uint8Array | null {
+  const method = String.fromCharCode(...first.subarray(0, 4));
+  if (!methods.has(method)) return null;
+  const head = "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\n" +
+    `Content-Length: ${hint.length}\r\nConnection: close\r\n\r\n`;
+  return new TextEncoder().encode(method === "HEAD" ? head : head + hint);
+}
