@@ -40,6 +40,12 @@ const maxBufferBytes = 64 * 1024;
 /** Delay before retrying a failed `accept`, for instance after running out of file descriptors. */
 const acceptRetryMs = 100;
 
+/**
+ * Maximum number of connections that Deno accepts in a row. It would otherwise accept a whole burst before it reads any
+ * hello or releases any closed socket.
+ */
+const acceptsPerTurn = 8;
+
 /** TCP sockets of this machine. */
 export class DenoNetwork implements Network {
   /** See {@link Network.listen}. */
@@ -109,7 +115,7 @@ class Acceptor {
       );
     }
     this.#openSockets++;
-    socket.onEnded = () => this.#openSockets--;
+    socket.onReleased = () => this.#openSockets--;
     this.#accept(socket);
   }
 
@@ -126,6 +132,7 @@ class DenoListener implements Listener {
   readonly address: string;
   readonly #listener: Deno.TcpListener;
   #isOpen = true;
+  #accepted = 0;
   #retryTimer: ReturnType<typeof setTimeout> | undefined;
 
   constructor(listener: Deno.TcpListener, acceptor: Acceptor) {
@@ -144,7 +151,8 @@ class DenoListener implements Listener {
   #acceptNext(acceptor: Acceptor): void {
     this.#listener.accept().then((connection) => {
       // Start accepting the next connection first, so that an error in the callback cannot stop the loop.
-      if (this.#isOpen) this.#acceptNext(acceptor);
+      if (this.#isOpen && ++this.#accepted % acceptsPerTurn !== 0) this.#acceptNext(acceptor);
+      else if (this.#isOpen) this.#retryTimer = setTimeout(() => this.#acceptNext(acceptor));
       acceptor.accept(new DenoSocket(connection));
     }, (error) => {
       acceptor.failed(error);
@@ -164,7 +172,7 @@ const lingerTimeoutMs = 1_000;
 abstract class RuntimeSocket implements Socket {
   abstract readonly remoteAddress: string;
   /** Called once, when the socket has released its descriptor. */
-  onEnded: (() => void) | null = null;
+  onReleased: (() => void) | null = null;
   /**
    * In the "ending" state, the socket writes its queued bytes, waits for the other side to close, and discards any
    * input.
@@ -183,7 +191,7 @@ abstract class RuntimeSocket implements Socket {
   protected abstract writeQueued(): void;
   /** Closes the sending direction. */
   protected abstract endWriting(): void;
-  /** Closes both directions. Called once. */
+  /** Closes both directions, and calls {@link onReleased} now or later. Called once. */
   protected abstract destroy(): void;
 
   get queuedBytes(): number {
@@ -234,7 +242,6 @@ abstract class RuntimeSocket implements Socket {
     clearTimeout(this.#endTimer);
     this.queue.clear();
     this.destroy();
-    this.onEnded?.();
   }
 
   /**
@@ -256,6 +263,8 @@ class DenoSocket extends RuntimeSocket {
   #resume: (() => void) | null = null;
   /** Whether the other side has closed the connection without an error. */
   #isFinished = false;
+  /** Deno keeps the descriptor until the connection is closed, and its pending read and write have ended. */
+  #descriptorUsers = 1;
 
   constructor(connection: Deno.TcpConn) {
     super();
@@ -285,6 +294,7 @@ class DenoSocket extends RuntimeSocket {
   async #read(handler: SocketHandler): Promise<void> {
     let buffer = new Uint8Array(minBufferBytes);
     let isHandling = false;
+    const isCounted = this.#useDescriptor();
     try {
       while (this.state !== "closed") {
         const count = await this.#connection.read(buffer);
@@ -302,10 +312,13 @@ class DenoSocket extends RuntimeSocket {
     } catch (error) {
       if (isHandling) throw error;
       this.end(describeSocketError(error));
+    } finally {
+      if (isCounted) this.#leaveDescriptor();
     }
   }
 
   protected async writeQueued(): Promise<void> {
+    const isCounted = this.#useDescriptor();
     try {
       for (let chunk = this.queue.next(); chunk !== null; chunk = this.queue.next()) {
         let written = await this.#connection.write(chunk);
@@ -313,6 +326,8 @@ class DenoSocket extends RuntimeSocket {
       }
     } catch (error) {
       return this.end(describeSocketError(error));
+    } finally {
+      if (isCounted) this.#leaveDescriptor();
     }
     this.written();
   }
@@ -329,6 +344,16 @@ class DenoSocket extends RuntimeSocket {
       // An error has already closed the connection.
     }
     queueMicrotask(() => this.#handler?.closed(this.closeReason, this.#isFinished));
+    this.#leaveDescriptor();
+  }
+
+  /** Returns false if the descriptor was already released. */
+  #useDescriptor(): boolean {
+    return this.#descriptorUsers > 0 && ++this.#descriptorUsers > 0;
+  }
+
+  #leaveDescriptor(): void {
+    if (--this.#descriptorUsers === 0) this.onReleased?.();
   }
 
   #wakeReader(): void {
@@ -452,6 +477,7 @@ class NodeSocket extends RuntimeSocket {
 
   protected destroy(): void {
     this.#socket.destroy();
+    this.onReleased?.();
   }
 }
 
