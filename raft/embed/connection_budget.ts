@@ -4,8 +4,8 @@
  *
  * @module
  */
-import type { Tell } from "../monitoring/events.ts";
 import { type WireLimits, wireLimits } from "../wire/limits.ts";
+import type { Monitor } from "./monitor.ts";
 import type { NodeOptions } from "./options.ts";
 import type { Platform } from "./platform.ts";
 
@@ -14,7 +14,7 @@ export interface ConnectionBudget {
   /** The limits of the port for peers and clients. */
   readonly limits: Pick<WireLimits, "maxConnections" | "reservedConnections" | "spareConnections">;
   /** Whether `limits.maxConnections` is lower than was asked for. */
-  readonly isLowered: boolean;
+  readonly isLimitLowered: boolean;
   /** Maximum number of connections to the monitoring port. */
   readonly httpConnections: number;
 }
@@ -47,17 +47,19 @@ export function budgetOf(free: number, wanted: number): ConnectionBudget {
   const spareConnections = Math.max(spareReserve.min, sockets - maxConnections);
   const reservedConnections = Math.min(wireLimits.reservedConnections, Math.floor(spareConnections / 4));
   const limits = { maxConnections, reservedConnections, spareConnections };
-  return { limits, isLowered: maxConnections < wanted, httpConnections };
+  return { limits, isLimitLowered: maxConnections < wanted, httpConnections };
 }
 
-/** Returns the budget of a node whose data directory is open, and reports it. */
-export function planConnections(options: NodeOptions, platform: Platform, tell: Tell | undefined): ConnectionBudget {
+/** Returns the budget of a node whose data directory is open. Reports it, and applies it to the monitoring port. */
+export function planConnections(options: NodeOptions, platform: Platform, monitor: Monitor): ConnectionBudget {
+  const { tell } = monitor;
   const { dataDir, tls, maxConnections: wanted = wireLimits.maxConnections } = options;
   if (platform.freeDescriptors === undefined) return budgetOf(Infinity, wanted);
   const free = platform.freeDescriptors(dataDir, wanted + fullReserve + (tls === undefined ? 0 : tlsReserve));
   const budget = budgetOf(free, wanted);
+  monitor.limitConnections(budget.httpConnections);
   const accepts = `accepts up to ${budget.limits.maxConnections} client connections`;
-  if (!budget.isLowered) tell?.("connectionLimit", accepts);
+  if (!budget.isLimitLowered) tell?.("connectionLimit", accepts);
   else {
     // The runtime has already opened a few dozen descriptors.
     const needed = wanted + fullReserve + 64;

@@ -155,8 +155,7 @@ async function openMonitored<Request>(
   const transport = peerTransport(members, { id, network, clock, random, limits, tell });
   const rpcServer = service === undefined ? null : serverOf(service, clock, tell);
   try {
-    const budget = planConnections(options, platform, tell);
-    monitor.limitConnections(budget.httpConnections);
+    const budget = planConnections(options, platform, monitor);
     const listener = await WireListener.listen(network, listen, {
       version,
       clusterName,
@@ -164,8 +163,7 @@ async function openMonitored<Request>(
       clock,
       tell,
       metrics,
-      limits: budget.limits,
-      isLimitLowered: budget.isLowered,
+      ...budget,
       origin: () => meta.meta.origin ?? undefined,
       ...connectionHandlers(members, transport, rpcServer),
     });

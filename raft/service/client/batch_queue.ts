@@ -52,3 +52,13 @@ export class BatchQueue {
     this.#writers.push(writer);
   }
 }
+
+/**
+ * Returns the batches of several lists. This is not a generator, because a generator would be too slow when a thousand
+ * clients each call it ten times a second.
+ */
+export function batchesIn(lists: readonly LinkedList<Batch>[]): Batch[] {
+  const batches: Batch[] = [];
+  for (const list of lists) for (let batch = list.oldest; batch !== null; batch = batch.next) batches.push(batch);
+  return batches;
+}

@@ -12,6 +12,7 @@ import { ShapeError } from "../../encoding/fields.ts";
 import type { Consistency } from "../../embed/replicated_state_machine.ts";
 import { CallError, type CallErrorReason } from "./call_error.ts";
 import type { ClusterScope } from "./cluster_scope.ts";
+import type { Refusals } from "./refusals.ts";
 
 /** One call, until its outcome is known. */
 export class Call {
@@ -40,10 +41,8 @@ export class Call {
   wasRejectedDiskFull = false;
   /** Which server last refused the call, and why; empty if no server has. */
   lastRefusal = "";
-  /** Maps each server that could not serve this long-poll query to the answer or error that the server returned. */
-  refusals: Map<string, unknown> | null = null;
-  /** How often this long-poll query has returned to a server that had already refused it. */
-  redirects = 0;
+  /** The servers that could not serve this long-poll query, if any. */
+  refusals: Refusals | null = null;
   #settle: ((outcome: unknown, isRepeated: boolean) => void) | null;
 
   /** `settle` is called once, with a result or an error. */

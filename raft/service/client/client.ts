@@ -27,7 +27,8 @@ import type { Shape } from "../../encoding/shape.ts";
 import { ShapeError } from "../../encoding/fields.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { expectAddresses } from "../../ports/network.ts";
-import { BatchQueue } from "./batch_queue.ts";
+import { BatchCodec, type BatchReply } from "./batch_codec.ts";
+import { batchesIn, BatchQueue } from "./batch_queue.ts";
 import { Batch, type BatchKind, Call } from "./calls.ts";
 import { CallError } from "./call_error.ts";
 import { ClientSession } from "./client_session.ts";
@@ -45,12 +46,12 @@ import {
 } from "./options.ts";
 import { ClusterScope, replacedMessage } from "./cluster_scope.ts";
 import { LeaderLink, type Link } from "./leader_link.ts";
+import { Refusals } from "./refusals.ts";
 import { KnownMembers } from "./server_choice.ts";
-import { executeRequest, openRequest, readRequest, waitRequest } from "../protocol.ts";
+import { openRequest } from "../protocol.ts";
 import type { Protocol } from "../served_machine.ts";
-import { itemReader, itemsReader, type Refusal, type Reply, type ReplyItem, replyReader } from "../replies.ts";
+import { type Refusal, type Reply, type ReplyItem, replyReader } from "../replies.ts";
 import { maxOutstanding } from "../session_table.ts";
-import type { BodyReader, BodyWriter } from "../../wire/rpc.ts";
 import type { RpcOutcome } from "../../wire/rpc_client.ts";
 
 /**
@@ -62,7 +63,7 @@ const overloadPauseMs = 50;
 /** Reads the reply to {@link openRequest}. */
 const readOpened = replyReader((reader) => reader.unsigned());
 
-/** Maps the options of a long-poll or spare client to what its parent knows about the cluster. */
+/** Maps the options of a part of a client to what that client knows about the cluster. */
 const sharedMembers = new WeakMap<ServiceClientOptions, KnownMembers>();
 
 /** Sends commands and queries to the current leader. */
@@ -71,9 +72,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   readonly #options: ClientSettings;
   readonly #protocol: Protocol<Command, Result, Query, Answer>;
   readonly #clock: Clock;
-  readonly #readResults: BodyReader<Reply<readonly ReplyItem<Result>[]>>;
-  readonly #readAnswers: BodyReader<Reply<readonly ReplyItem<Answer>[]>>;
-  readonly #readAnswer: BodyReader<Reply<readonly ReplyItem<Answer>[]>>;
+  readonly #codec: BatchCodec<Command, Result, Query, Answer>;
   readonly #members: KnownMembers;
   readonly #link: LeaderLink;
   readonly #scanner: TimeoutScanner;
@@ -110,9 +109,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     this.#options = settingsOf(options);
     this.#clock = this.#options.clock;
     this.#scanner = new TimeoutScanner(this.#clock, () => this.#scan());
-    this.#readResults = itemsReader(protocol.result);
-    this.#readAnswers = itemsReader(protocol.answer);
-    this.#readAnswer = itemReader(protocol.answer);
+    this.#codec = new BatchCodec(protocol, this.#options.sendsTokenCommands === true);
     this.#link = new LeaderLink(addresses, this.#options, {
       isWanted: () => this.#pendingCalls > 0,
       onOpen: (link) => this.#connected(link),
@@ -170,11 +167,9 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   wait(query: Query, options: ServiceWaitOptions): Promise<Answer> {
     // Long polls use separate connections, because a node stops reading from a connection that has too many open
     // requests or unread replies.
-    if (!this.#isClosed) this.#longPollClient ??= this.#sibling();
+    const client = this.#isClosed ? this : this.#longPollClient ??= this.#newPart({});
     const call = { ...options, timeoutMs: Infinity };
-    return (this.#longPollClient ?? this).#call("wait", this.#protocol.query, query, call, undefined, true) as Promise<
-      Answer
-    >;
+    return client.#call("wait", this.#protocol.query, query, call, undefined, true) as Promise<Answer>;
   }
 
   /**
@@ -186,14 +181,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   get spare(): ServiceClient<Command, Result, Query, Answer> {
     if (this.#isClosed) return this;
     const { connect, connectSpare = connect } = this.#options;
-    return this.#spare ??= this.#sibling({ connect: connectSpare, onWaiting: undefined });
-  }
-
-  /** Creates a client that shares this client's knowledge of the members. */
-  #sibling(changes: Partial<ServiceClientOptions> = {}): ServiceClient<Command, Result, Query, Answer> {
-    const options = { ...this.#options, ...changes };
-    sharedMembers.set(options, this.#members);
-    return new ServiceClient(this.#addresses, this.#protocol, options);
+    return this.#spare ??= this.#newPart({ connect: connectSpare, onWaiting: undefined });
   }
 
   /** Fails all pending calls and closes all connections. */
@@ -201,11 +189,15 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     this.#isClosed = true;
     this.#scanner.close();
     for (const call of this.#calls()) call.fail("closed", "the client was closed");
-    await Promise.all([
-      this.#link.close(),
-      this.#longPollClient?.[Symbol.asyncDispose](),
-      this.#spare?.[Symbol.asyncDispose](),
-    ]);
+    const parts = [this.#longPollClient, this.#spare];
+    await Promise.all([this.#link.close(), ...parts.map((part) => part?.[Symbol.asyncDispose]())]);
+  }
+
+  /** Creates a client with its own connection, which shares what this client knows about the cluster. */
+  #newPart(overrides: Partial<ClientSettings>): ServiceClient<Command, Result, Query, Answer> {
+    const settings = { ...this.#options, ...overrides };
+    sharedMembers.set(settings, this.#members);
+    return new ServiceClient(this.#addresses, this.#protocol, settings);
   }
 
   #call<Item, Out>(
@@ -343,34 +335,21 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     link.inFlight.add(batch);
     if (kind !== "wait") link.inFlightCalls += length;
     link.inFlightBytes += batch.writer.length;
-    if (kind === "commands") {
-      link.client.call(this.#commandsRequest(batch), (outcome: RpcOutcome<Reply<readonly ReplyItem<Result>[]>>) => {
-        this.#received(link, batch, outcome, (results) => this.#done(link, batch, results));
-      }, this.#readResults);
-    } else if (kind === "open") {
+    if (kind === "open") {
       link.client.call(openRequest, (outcome: RpcOutcome<Reply<number>>) => {
         this.#isOpening = false;
         this.#received(link, batch, outcome, (id) => this.#opened(link, id));
       }, readOpened);
     } else {
-      const isWait = kind === "wait";
-      const request = isWait ? waitRequest(batch.waitMs, batch.items()) : readRequest(kind, length, batch.items());
-      link.client.call(request, (outcome: RpcOutcome<Reply<readonly ReplyItem<Answer>[]>>) => {
-        this.#received(link, batch, outcome, (answers) => this.#done(link, batch, answers));
-      }, isWait ? this.#readAnswer : this.#readAnswers);
+      link.client.call(this.#codec.requestOf(batch, kind, this.#session), (outcome: RpcOutcome<BatchReply>) => {
+        this.#received(link, batch, outcome, (items) => this.#done(link, batch, items));
+      }, this.#codec.readerOf(batch));
     }
   }
 
   #opened({ client: { server } }: Link, id: number): void {
     // The reply may have come late, from the former cluster.
     if (server === undefined || this.#scope.admits(server)) this.#session = new ClientSession(id);
-  }
-
-  #commandsRequest(batch: Batch): BodyWriter {
-    const { calls: { length }, firstSerial, session } = batch;
-    const lowestSerial = Math.min(firstSerial, this.#session?.lowestSerial ?? firstSerial);
-    const sessionless = this.#options.sendsTokenCommands === true ? "tokens" : "plain";
-    return executeRequest(session === 0 ? sessionless : { session, firstSerial, lowestSerial }, length, batch.items());
   }
 
   #received<Done>(
@@ -456,19 +435,14 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
    */
   #tryOtherServers(link: Link, batch: Batch, refusal: unknown): void {
     const { server = link.address, servers = this.servers } = link.client.group ?? {};
-    let next: string | null = null;
     for (const call of batch.calls) {
-      const refusals = call.refusals ??= new Map();
-      const isNew = !refusals.has(server);
-      refusals.set(server, refusal);
-      const others = servers.filter((address) => !refusals.has(address));
-      if (others.length === 0) call.settle(refusal);
-      else if (isNew) this.#setRefusalDeadline(call, this.#clock.monotonicMs(), others.length);
-      call.redirects = isNew ? 0 : call.redirects + 1;
-      const reachable = others.filter((address) => !this.#members.unreachable.has(address));
-      next = reachable[call.redirects % reachable.length] ?? null;
+      const refusals = call.refusals ??= new Refusals();
+      const isFirst = refusals.add(server, refusal);
+      const { length } = refusals.remaining(servers);
+      if (length === 0) call.settle(refusal);
+      else if (isFirst) this.#setRefusalDeadline(call, this.#clock.monotonicMs(), length);
+      if (!call.isSettled) this.#link.leave(link, refusals.next(servers, this.#members.unreachable));
     }
-    if (!batch.isSettled) this.#link.leave(link, next);
     this.#retry(batch);
   }
 
@@ -573,23 +547,15 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       // A server that has not refused the query may be holding it.
       const { isInFlight, dueMs } = call.batch;
       if (isInFlight && this.#clock.monotonicMs() < dueMs) return this.#setRefusalDeadline(call, dueMs);
-      return call.settle([...call.refusals.values()].at(-1));
+      return call.settle(call.refusals.last);
     }
     const cause = this.#options.unavailableReason?.() || call.lastRefusal || this.#link.timeoutDetail;
     const within = `no answer within ${Math.round(call.timeoutMs)} ms`;
     call.fail("timeout", cause === "" ? within : `${within}; ${cause}`);
   }
 
-  /**
-   * Returns all batches. This is not a generator, because a generator would be too slow when a thousand clients each
-   * call this method ten times a second.
-   */
   #batches(): Batch[] {
-    const batches: Batch[] = [];
-    for (const list of [...this.#queue.lists, ...this.#link.links.map(({ inFlight }) => inFlight)]) {
-      for (let batch = list.oldest; batch !== null; batch = batch.next) batches.push(batch);
-    }
-    return batches;
+    return batchesIn([...this.#queue.lists, ...this.#link.links.map(({ inFlight }) => inFlight)]);
   }
 
   /** Returns all calls without an outcome. */

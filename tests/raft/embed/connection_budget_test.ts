@@ -5,12 +5,12 @@ import { budgetOf } from "../../../raft/embed/connection_budget.ts";
 Deno.test("connection budget: all sockets together leave descriptors for the disk, and members keep their slots", () => {
   for (const wanted of [1, 20, 4_096, 100_000]) {
     for (let free = 80; free < 2 ** 21; free = Math.ceil(1.1 * free)) {
-      const { limits, httpConnections, isLowered } = budgetOf(free, wanted);
+      const { limits, httpConnections, isLimitLowered } = budgetOf(free, wanted);
       const what = `${wanted} clients with ${free} descriptors`;
       assert(free - limits.maxConnections - limits.spareConnections - httpConnections >= 32, what);
       assert(limits.reservedConnections >= 8 && 4 * limits.reservedConnections <= limits.spareConnections, what);
-      assertEquals(isLowered, limits.maxConnections < wanted, what);
-      assert(!isLowered || free < wanted + 1_280, what);
+      assertEquals(isLimitLowered, limits.maxConnections < wanted, what);
+      assert(!isLimitLowered || free < wanted + 1_280, what);
     }
   }
 });

@@ -50,7 +50,7 @@ export const keyValueMutants: readonly Mutant[] = [
   {
     name: "place-of-a-call-given-away",
     origin: "protocol.ts: null is sent in place of an abandoned command",
-    file: client,
+    file: "raft/service/client/batch_codec.ts",
     find: "    const { calls: { length }, firstSerial, session } = batch;\n",
     replace: "    const { firstSerial, session } = batch;\n" +
       "    const { length } = batch.calls.filter(({ isAbandoned }) => !isAbandoned);\n",

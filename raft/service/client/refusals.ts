@@ -1,0 +1,35 @@
+/**
+ * The search for a server that can serve a long-poll query. A server may refuse such a query for a reason of its own,
+ * for example because it has restarted and lost its history.
+ *
+ * @module
+ */
+
+/** The servers that have refused one long-poll query. */
+export class Refusals {
+  /** The answer or error of the last refusal. */
+  last: unknown;
+  readonly #servers = new Set<string>();
+  /** How often the query has returned to a server that had already refused it. */
+  #repeats = 0;
+
+  /** Records a refusal. Returns whether it is the first one from that server. */
+  add(server: string, refusal: unknown): boolean {
+    const isFirst = !this.#servers.has(server);
+    this.#servers.add(server);
+    this.#repeats = isFirst ? 0 : this.#repeats + 1;
+    this.last = refusal;
+    return isFirst;
+  }
+
+  /** Returns the servers that have not refused the query. */
+  remaining(servers: readonly string[]): readonly string[] {
+    return servers.filter((server) => !this.#servers.has(server));
+  }
+
+  /** Returns the server to try next, or null if none is promising. Takes turns among those that do not answer. */
+  next(servers: readonly string[], unreachable: ReadonlySet<string>): string | null {
+    const candidates = this.remaining(servers).filter((server) => !unreachable.has(server));
+    return candidates[this.#repeats % candidates.length] ?? null;
+  }
+}
