@@ -24,8 +24,8 @@ export const keyOverheadBytes = 144;
 
 /**
  * The maximum quota of a store, in bytes. It is also the quota until a leader sets another value (see
- * `kv/server/quota.ts`). The quota covers the bytes of all keys and values, plus {@link keyOverheadBytes} per
- * key. Writes that would exceed the quota fail. Replicated.
+ * `kv/server/quota.ts`). Writes that would exceed the quota fail; `kv/state/memory.ts` defines what it
+ * counts. Replicated.
  */
 export const maxStoreBytes = 2 * 1024 * 1024 * 1024;
 

@@ -40,6 +40,7 @@
  * | renewLockWaiter | `[22, name, ticket]` | the lock's token if the waiter holds the lock, otherwise 0 |
  * | dequeueLock | `[23, name, ticket]`; also releases the lock if the waiter holds it | 0 |
  * | grantLock | `[24, name]`; only the leader may propose it | the lock's token, or 0 if there was no grant |
+ * | countMemory | `[25]`; only the leader may propose it | 0 |
  *
  * | comparison | bytes |
  * |---|---|

@@ -34,6 +34,8 @@ export type KvMachineOptions = StoreOptions & LockTableOptions & LeaseTableOptio
   readonly clock?: Clock;
   /** The number of bytes of keys and values that fit into the memory of this process. */
   readonly fitBytes?: number;
+  /** Makes {@link KvMachine.discard} do nothing, so that the state stays readable during a restore. */
+  readonly keepsStateInRestore?: boolean;
 };
 
 const thresholds = defineThresholds("kvScrub", {
@@ -66,13 +68,16 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
   onLeases: ((expiryMs: number) => void) | null = null;
   readonly #options: KvMachineOptions;
   readonly #state: State;
+  /** The statistics of the discarded state, until a restore replaces it. */
+  #discardedFigures: ReturnType<KvMachine["figures"]> | null = null;
+  #restoredBytes = 0;
 
   /** Creates an empty store. */
   constructor(options: KvMachineOptions = {}) {
     this.#options = options;
     this.history = new WatchHistory(options);
     this.#state = new State(this.history, options);
-    this.#state.store.changes = this.history;
+    this.#connectStore();
     const { clock = realClock } = options;
     this.waiting = new WaitingGrants(this.#state, clock, new WaitingWatches(this.history, clock));
   }
@@ -85,6 +90,11 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
   /** The current state, for local reads. */
   get state(): ReadableState {
     return this.#state;
+  }
+
+  /** The memory of the keys that the latest {@link restoring} has read so far. */
+  get restoredBytes(): number {
+    return this.#restoredBytes;
   }
 
   /** Executes an operation. */
@@ -112,9 +122,10 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
     this.history.restart(sequence);
   }
 
-  /** Invalidates watch positions that were issued by another cluster. */
+  /** Invalidates watch positions that were issued by another cluster. A new cluster's quota counts memory. */
   bootstrapped(sequence: number): void {
     this.history.foreignUpTo = sequence;
+    this.#state.store.countsMemory = true;
   }
 
   /** Answers a query from the current state. */
@@ -134,12 +145,13 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
   }
 
   /**
-   * Returns a digest of the highest version that any deleted key had. Returns 0 until monotonic key versions are
-   * enabled.
+   * Returns a digest of the highest version that any deleted key had, and of what the quota counts. Returns 0 until
+   * either is enabled.
    */
   newerDigest(): number {
-    const { keepsVersions, deletedVersion } = this.#state.store;
-    return keepsVersions ? mixWord(1, deletedVersion) : 0;
+    const { keepsVersions, deletedVersion, countsMemory } = this.#state.store;
+    const digest = keepsVersions ? mixWord(1, deletedVersion) : 0;
+    return countsMemory ? mixWord(digest, 2) : digest;
   }
 
   /**
@@ -155,6 +167,7 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
     /** Number of keys that were written through `Deno.openKv`. */
     readonly openKvKeys?: number;
   } {
+    if (this.#discardedFigures !== null) return this.#discardedFigures;
     const { store, table } = this.#state;
     const { fitBytes } = this.#options;
     return {
@@ -176,12 +189,13 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
     this.history.listener?.reportProgress();
     const { store, locks, leases, table, clusterTimeMs } = this.#state;
     const slices = snapshotSlices({
-      entries: store.view(),
+      entries: store.singlePass(),
       locks: locks.freeze(clusterTimeMs),
       leases: leases.freeze(),
       hash: store.hash(),
       quotaBytes: store.quotaBytes,
       deletedVersion: store.keepsVersions ? store.deletedVersion : null,
+      countsMemory: store.countsMemory,
       index: this.history.index,
       clusterTimeMs,
     });
@@ -195,10 +209,16 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
     if (query.kind !== "range") return null;
     const { store, leases, table } = this.#state;
     const [from, until] = boundsOf(query);
-    const entries = store.view();
-    const subset = { size: entries.count(from, until), range: () => entries.range(from, until) };
-    const slices = excerptSlices(subset, leases.freeze());
+    const slices = excerptSlices(store.singlePass(from, until), leases.freeze());
     return table.size === 0 || from !== "" || until !== undefined ? slices : concatenated(slices, tableSlices(table));
+  }
+
+  /** See {@link ServedMachine}. The statistics keep describing the last applied command. */
+  discard(): void {
+    if (this.#options.keepsStateInRestore) return;
+    this.#discardedFigures = this.figures();
+    Object.assign(this.#state, new State(this.history, this.#options), { clock: this.#state.clock });
+    this.#connectStore();
   }
 
   /** See {@link ServedMachine}. */
@@ -206,11 +226,15 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
     let tableReader: TableReader | null = null;
     const reader = new SnapshotReader(this.#options, (rest) => (tableReader ??= new TableReader()).push(rest));
     return {
-      push: (bytes) => reader.push(bytes),
+      push: (bytes) => {
+        reader.push(bytes);
+        this.#restoredBytes = reader.memoryBytes;
+      },
       end: (sequence = 0) => {
         const { index, ...restored } = reader.end();
         Object.assign(this.#state, restored, { table: tableReader?.end() ?? new ConnectTable() });
-        restored.store.changes = this.history;
+        this.#connectStore();
+        this.#discardedFigures = null;
         this.#state.noteApplied();
         // When a backup is restored, clients may have seen changes that the backup does not contain, so their watches
         // must not resume.
@@ -240,6 +264,13 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
       if (operations.push({ kind: "grantLock", name }) > maxGrantsAtOnce) break;
     }
     return operations;
+  }
+
+  /** Connects a new store to the history, and to the tables that share its quota. */
+  #connectStore(): void {
+    const { store, leases, table } = this.#state;
+    store.changes = this.history;
+    store.otherBytes = () => leases.memoryBytes + table.memoryBytes;
   }
 
   #notifyExpirer(): void {

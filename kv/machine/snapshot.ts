@@ -11,7 +11,7 @@
  * | locks, any number | `[4, [name, token, leaseMs, expiresAtMs, …], queue]`: names ascending over the whole snapshot; `queue` is optional |
  * | leases, any number | `[5, [lease, ttlMs, expiresAtMs, …]]`: ids ascending over the whole snapshot |
  * | attachments, any number | `[6, [key, lease, …]]`: the keys that are attached to leases, ascending over the whole snapshot |
- * | last, exactly one | `[3, keys, hash, locks, index, clusterTimeMs, leases, attachments, quota, deletedVersion]`: `keys`, `locks`, `leases` and `attachments` are counts |
+ * | last, exactly one | `[3, keys, hash, locks, index, clusterTimeMs, leases, attachments, quota, deletedVersion, countsMemory]`: `keys`, `locks`, `leases` and `attachments` are counts |
  *
  * If the table of `Deno.openKv` has keys, it follows these frames (see `kv/state/open_kv/table.ts`).
  *
@@ -21,9 +21,9 @@
  *
  * A string value is a CBOR text string, and a binary value is a byte string. `hash` is `Store.hash()`. `index` and
  * `clusterTimeMs` belong to the last command, and are 0 if no command was executed. `quota` is `Store.quotaBytes`.
- * `deletedVersion` is present only if monotonic key versions are enabled. If `deletedVersion` is absent and the quota
- * equals `maxStoreBytes`, `quota` is omitted too. Releases before cluster version 6 ignore `deletedVersion`, so they
- * can open new backups. Frames are about 64 KiB.
+ * `deletedVersion` is null until monotonic key versions are enabled, and `countsMemory` is `Store.countsMemory`. The last
+ * three fields are omitted from the end as long as they have their initial values. Older releases ignore the fields
+ * that they do not know, so they can open new backups. Frames are about 64 KiB.
  *
  * The reader accepts chunks of any size. It rejects anything that the writer would not have written, except that it
  * accepts frames of other sizes. The storage layer uses checksums to detect corrupt bytes. The hash detects a snapshot
@@ -39,11 +39,12 @@ import { Store, type StoreEntry, type StoreOptions } from "../state/store.ts";
 import type { SnapshotEntry } from "../operations/answers.ts";
 import { key as keyLimits, value as valueLimits } from "../operations/operation.ts";
 import type { Value } from "../values.ts";
-import type { OrderedMapView } from "../../raft/collections/ordered_map.ts";
+import type { SinglePass } from "../../raft/collections/ordered_map.ts";
 import type { CborValue } from "../../raft/encoding/cbor.ts";
 import { CborWriter } from "../../raft/encoding/cbor_writer.ts";
 import {
   arrayFrom,
+  booleanFrom,
   counterFrom,
   formatValue,
   integerFrom,
@@ -66,7 +67,7 @@ const ttlsFrame = 7;
 
 /** A point-in-time view of the state to write into a snapshot. */
 interface FrozenState {
-  readonly entries: OrderedMapView<StoreEntry>;
+  readonly entries: SinglePass<StoreEntry>;
   /** See `LockTable.freeze`. */
   readonly locks: Iterable<FrozenLock>;
   /** See `LeaseTable.freeze`. */
@@ -77,6 +78,8 @@ interface FrozenState {
   readonly quotaBytes: number;
   /** See `Store.deletedVersion`; null unless monotonic key versions are enabled. */
   readonly deletedVersion: number | null;
+  /** See `Store.countsMemory`. */
+  readonly countsMemory: boolean;
   /** Sequence number of the last command, or 0 if no command has been executed. */
   readonly index: number;
   /** Cluster time of the last command, or 0 if no command has been executed. */
@@ -102,7 +105,7 @@ export function* snapshotSlices(state: FrozenState): IterableIterator<Uint8Array
   yield* entrySlices(writer, state.entries);
   const locks = yield* lockSlices(frame, state.locks);
   yield* leaseSlices(frame, state.leases);
-  const { entries, hash, index, clusterTimeMs, leases, quotaBytes, deletedVersion } = state;
+  const { entries, hash, index, clusterTimeMs, leases, quotaBytes, deletedVersion, countsMemory } = state;
   const last = [
     lastFrame,
     entries.size,
@@ -113,19 +116,20 @@ export function* snapshotSlices(state: FrozenState): IterableIterator<Uint8Array
     leases.numbers.length / 3,
     leases.byKey.size,
   ];
-  if (deletedVersion !== null) yield frame([...last, quotaBytes, deletedVersion]);
+  if (countsMemory) yield frame([...last, quotaBytes, deletedVersion, true]);
+  else if (deletedVersion !== null) yield frame([...last, quotaBytes, deletedVersion]);
   else yield frame(quotaBytes === maxStoreBytes ? last : [...last, quotaBytes]);
   yield endFrame;
 }
-
-/** A subset of the entries of a store. */
-type EntrySubset = Pick<OrderedMapView<StoreEntry>, "size" | "range">;
 
 /**
  * Yields a partial snapshot for {@link entriesIn}. It consists of the header, the entry frames, and `[3, keys]` as the
  * last frame. If keys of an entry frame have leases, `[7, [key, ttlMs, …]]` precedes it; earlier releases skip that.
  */
-export function* excerptSlices(entries: EntrySubset, { numbers, byKey }: FrozenLeases): IterableIterator<Uint8Array> {
+export function* excerptSlices(
+  entries: SinglePass<StoreEntry>,
+  { numbers, byKey }: FrozenLeases,
+): IterableIterator<Uint8Array> {
   const writer = new CborWriter(2 * thresholds.frameBytes);
   yield frameOf(writer, () => writer.value([magic, formatVersion]));
   const ttlsMs = new Map<number | undefined, number | undefined>();
@@ -137,7 +141,7 @@ export function* excerptSlices(entries: EntrySubset, { numbers, byKey }: FrozenL
 
 function* entrySlices(
   writer: CborWriter,
-  entries: EntrySubset,
+  entries: SinglePass<StoreEntry>,
   ttlOf?: (key: string) => number | undefined,
 ): IterableIterator<Uint8Array> {
   let batch: (readonly [string, StoreEntry])[] = [];
@@ -152,7 +156,7 @@ function* entrySlices(
     batch = [];
     batchBytes = 0;
   };
-  for (const pair of entries.range()) {
+  for (const pair of entries) {
     const bytes = pair[0].length + pair[1].bytes + 10;
     // Start a new frame for a large value instead of adding it to a frame that already has many small values.
     if (batchBytes > 0 && batchBytes + bytes > thresholds.frameBytes) yield* flush();
@@ -310,6 +314,11 @@ export class SnapshotReader {
     this.#leases = new LeaseTable(options);
   }
 
+  /** The memory of the keys that were read so far. */
+  get memoryBytes(): number {
+    return this.#store.memoryBytes + this.#leases.memoryBytes;
+  }
+
   /** Reads the next bytes. */
   push(chunk: Uint8Array): void {
     try {
@@ -404,7 +413,18 @@ export class SnapshotReader {
   }
 
   #last(fields: readonly CborValue[]): void {
-    const [keys, hash, locks, index, clusterTimeMs, leases, attachments, quota, deletedVersion] = fields;
+    const [
+      keys,
+      hash,
+      locks,
+      index,
+      clusterTimeMs,
+      leases,
+      attachments,
+      quota,
+      deletedVersion = null,
+      countsMemory = false,
+    ] = fields;
     const found = [this.#store.size, this.#store.hash(), this.#lockCount, this.#leases.size, this.#leases.keyCount];
     const expected = [keys, hash, locks, leases, attachments];
     if (expected.some((count, at) => count !== found[at])) {
@@ -415,9 +435,10 @@ export class SnapshotReader {
       );
     }
     if (quota !== undefined) this.#store.quotaBytes = integerFrom(quota, 1, maxStoreBytes, "the quota");
-    if (deletedVersion !== undefined) {
+    if (deletedVersion !== null) {
       this.#store.keepVersions(counterFrom(deletedVersion, 0, "the highest deleted version"));
     }
+    this.#store.countsMemory = booleanFrom(countsMemory, "countsMemory");
     this.#index = counterFrom(index, this.#lastLease, "the index");
     this.#clusterTimeMs = counterFrom(clusterTimeMs, 0, "clusterTimeMs");
   }

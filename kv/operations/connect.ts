@@ -72,8 +72,8 @@ export const connectWrite: OperationDefinition<ConnectWrite> = {
     checks: io.list(it.checks, check, checks),
     mutations: io.list(it.mutations, mutation, mutations),
   }),
-  apply({ table }, it, context) {
-    const { status, version, problem } = table.write(it, context);
+  apply({ table, store }, it, context) {
+    const { status, version, problem } = table.write(it, context, (addedBytes) => store.fits(addedBytes));
     if (problem !== "") return { kind: "refused", message: problem };
     return status === writeStatuses.success ? version : { kind: "checkFailed" };
   },

@@ -180,7 +180,7 @@ export const putWithLease: OperationDefinition<PutWithLease> = {
   apply(state, it, { clusterTimeMs }) {
     const check = state.leases.checkAttach(it.lease, it.key, clusterTimeMs);
     if (check !== "ok") return { kind: "failed", reason: check };
-    return withLease(state, it.key, it.lease, state.store.put(it.key, it.value));
+    return withLease(state, it.key, it.lease, state.store.put(it.key, it.value, state.leases.bytesToAttach(it.key)));
   },
 };
 
@@ -206,9 +206,9 @@ export const rename: OperationDefinition<Rename> = {
     const entry = store.entry(it.key);
     if (entry === undefined) return { kind: "noKey" };
     if (it.to === it.key) return entry.version;
-    const outcome = store.put(it.to, entry.value);
-    if (typeof outcome !== "number") return outcome;
     const leaseId = leases.leaseOf(it.key);
+    const outcome = store.put(it.to, entry.value, leaseId === 0 ? 0 : leases.bytesToAttach(it.to));
+    if (typeof outcome !== "number") return outcome;
     store.delete(it.key);
     leases.attach(it.key, 0);
     leases.attach(it.to, leaseId);

@@ -12,7 +12,7 @@ import { append, deleteKey, deletePrefix, increment, put, putIfVersion, putWithL
 import { expireLeases, grantLease, keepLeaseAlive, revokeLease } from "./leases.ts";
 import { acquireLock, dequeueLock, enqueueLock, grantLock, releaseLock, renewLock, renewLockWaiter } from "./locks.ts";
 import { describe, type KvState, type OperationDefinition } from "./operation.ts";
-import { keepVersions, setQuota } from "./settings.ts";
+import { countMemory, keepVersions, setQuota } from "./settings.ts";
 import { transaction } from "./transaction.ts";
 import { type ItemOf, OneOf } from "../../raft/encoding/shape.ts";
 import type { CommandContext } from "../../raft/service/served_machine.ts";
@@ -42,6 +42,7 @@ const all = {
   connectWrite,
   setQuota,
   keepVersions,
+  countMemory,
 };
 
 /** An operation with its arguments. */

@@ -1,10 +1,11 @@
 /**
- * Operations that the leader uses to change the replicated settings of the store: the quota, and whether key versions
- * are monotonic.
+ * Operations that the leader uses to change the replicated settings of the store: the quota, what it counts, and
+ * whether key versions are monotonic.
  *
  * @module
  */
 import { keepVersionsSince, maxStoreBytes } from "../limits.ts";
+import { countMemorySince } from "../state/memory.ts";
 import type { OperationDefinition } from "./operation.ts";
 import { type IntegerLimits, maxCounter } from "../../raft/encoding/fields.ts";
 
@@ -29,6 +30,27 @@ export const setQuota: OperationDefinition<SetQuota> = {
   fields: (io, it) => ({ kind: "setQuota", bytes: io.integer(it.bytes, bytes) }),
   apply({ store }, it) {
     store.quotaBytes = it.bytes;
+    return 0;
+  },
+};
+
+/** From now on, the quota counts memory; see `kv/state/memory.ts`. Returns 0. */
+interface CountMemory {
+  readonly kind: "countMemory";
+}
+
+/** See {@link CountMemory}. */
+export const countMemory: OperationDefinition<CountMemory> = {
+  kind: "countMemory",
+  code: 25,
+  since: countMemorySince,
+  scope: "store",
+  maxResultBytes: 0,
+  leaderOnly: true,
+  verb: "make the quota count memory",
+  fields: () => ({ kind: "countMemory" }),
+  apply({ store }) {
+    store.countsMemory = true;
     return 0;
   },
 };

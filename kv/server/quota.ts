@@ -7,8 +7,10 @@
 import { getHeapStatistics } from "node:v8";
 import { maxStoreBytes } from "../limits.ts";
 import type { Operation } from "../operations/mod.ts";
+import { countMemorySince } from "../state/memory.ts";
 import type { Platform } from "../../raft/mod.ts";
 import type { Clock, Timer } from "../../raft/ports/clock.ts";
+import { processMemoryLimit } from "../../raft/ports/memory_limit.ts";
 
 type HeapLimit = Pick<Platform, "heapLimitBytes">;
 
@@ -27,14 +29,29 @@ const programBytes = 16 * mebibyte;
  */
 const keysShare = 0.6;
 
+/**
+ * Under heavy load, a node's resident memory stays below this reserve plus `residentFactor` times the quota. The factor
+ * covers the state, garbage that is not collected yet, and the log. `tests/bench/quota_memory.ts` measures both.
+ */
+const processReserveBytes = 384 * mebibyte;
+const residentFactor = 3;
+
 /** The delay before a leader retries a proposal that has not taken effect, in milliseconds. */
 const retryMs = 1_000;
 
-/** Returns the quota, in bytes, that fits into a process with this heap limit (`--max-old-space-size`). */
-export function quotaFor({ heapLimitBytes = getHeapStatistics().heap_size_limit }: HeapLimit = {}): number {
+/** Returns the quota, in bytes, that fits into this process. A platform with its own heap limit ignores the host. */
+export function quotaFor({ heapLimitBytes }: HeapLimit = {}): number {
+  if (heapLimitBytes !== undefined) return quotaWithin(heapLimitBytes, Infinity);
+  return quotaWithin(getHeapStatistics().heap_size_limit, processMemoryLimit());
+}
+
+/** Returns the quota that fits into a heap (`--max-old-space-size`) and into the resident memory of a process. */
+export function quotaWithin(heapLimitBytes: number, processLimitBytes: number): number {
   const oldGenerationBytes = Math.max(heapLimitBytes - youngGenerationBytes, heapLimitBytes / 3);
-  const fitting = Math.floor(keysShare * (oldGenerationBytes - programBytes));
-  return Math.min(maxStoreBytes, Math.max(mebibyte, fitting));
+  const inHeap = keysShare * (oldGenerationBytes - programBytes);
+  // A limit below the reserve is not enough for heavy load, but a small store under light load still works.
+  const inProcess = Math.max((processLimitBytes - processReserveBytes) / residentFactor, processLimitBytes / 32);
+  return Math.floor(Math.max(mebibyte, Math.min(maxStoreBytes, inHeap, inProcess)));
 }
 
 interface QuotaUpdaterOptions {
@@ -70,6 +87,49 @@ export class QuotaUpdater {
 
   /** Stops the task. */
   close(): void {
+    this.#timer?.cancel();
+  }
+}
+
+interface AccountingUpgraderOptions {
+  /** The replica. Its cluster time is 0 until it has applied an entry. */
+  readonly service: { readonly node: { readonly clusterVersion: number }; readonly clusterTimeMs: number };
+  /** See `Store.countsMemory`. */
+  readonly countsMemory: () => boolean;
+  readonly isLeader: () => boolean;
+  /** Proposes the command "countMemory". */
+  readonly propose: () => void;
+  readonly clock: Clock;
+}
+
+/**
+ * Makes the quota of an upgraded cluster count memory, once the `VersionUpgrader` has raised the cluster version. A new
+ * cluster needs no command for that: it switches when it applies its first entry.
+ */
+export class AccountingUpgrader {
+  readonly #options: AccountingUpgraderOptions;
+  #timer: Timer | null = null;
+  #isClosed = false;
+
+  /** Does nothing until {@link check} is called. */
+  constructor(options: AccountingUpgraderOptions) {
+    this.#options = options;
+  }
+
+  /** Proposes the switch as soon as the cluster supports it. Call it when this node may have become the leader. */
+  check(): void {
+    const { service, countsMemory, isLeader, propose, clock } = this.#options;
+    if (this.#timer !== null || this.#isClosed || !isLeader() || countsMemory()) return;
+    this.#timer = clock.after(retryMs, () => {
+      this.#timer = null;
+      this.check();
+    });
+    if (service.clusterTimeMs > 0 && service.node.clusterVersion >= countMemorySince) propose();
+  }
+
+  /** Stops the task. */
+  close(): void {
+    this.#isClosed = true;
     this.#timer?.cancel();
   }
 }

@@ -12,7 +12,7 @@ import { type Operation, rejectInternalOperation } from "../operations/mod.ts";
 import type { KvQuery } from "../operations/queries.ts";
 import type { Outcome, Store } from "../state/store.ts";
 import { LeaseExpirer, proposeAll } from "./leader_tasks.ts";
-import { quotaFor, QuotaUpdater } from "./quota.ts";
+import { AccountingUpgrader, quotaFor, QuotaUpdater } from "./quota.ts";
 import { type BackupSchedule, BackupScheduler, validateSchedule } from "./scheduled_backups.ts";
 import { VersionUpgrader } from "./version_upgrader.ts";
 
@@ -73,7 +73,12 @@ export async function startKvService(
   const { backups, upgradeAfterMs } = options;
   if (backups !== undefined) validateSchedule(backups);
   const fitBytes = quotaFor(options.platform);
-  const machine = new KvMachine({ clock: (options.platform ?? realPlatform).clock, fitBytes });
+  const machine = new KvMachine({
+    clock: (options.platform ?? realPlatform).clock,
+    fitBytes,
+    // A role reads the store at any time, and its state is small.
+    keepsStateInRestore: createRole !== undefined,
+  });
   let onLeader = (): void => {};
   let running: KvService | null = null;
   const role = createRole?.({ store: () => machine.state.store, service: () => running });
@@ -99,9 +104,17 @@ export async function startKvService(
   });
   const current = (): number => machine.state.store.quotaBytes;
   const quota = new QuotaUpdater({ isLeader, propose, clock, quotaBytes: fitBytes, current });
+  const accounting = new AccountingUpgrader({
+    isLeader,
+    clock,
+    service,
+    countsMemory: () => machine.state.store.countsMemory,
+    propose: () => propose({ kind: "countMemory" }, () => {}),
+  });
   onLeader = () => {
     versions.check();
     quota.check();
+    accounting.check();
   };
   onLeader();
   const expirer = new LeaseExpirer({
@@ -110,7 +123,7 @@ export async function startKvService(
     clock,
     propose: (nowMs, onSettled) => proposeAll(machine.expiryOperations(nowMs), propose, onSettled),
   });
-  const tasks: BackgroundTask[] = [versions, quota, expirer];
+  const tasks: BackgroundTask[] = [versions, quota, accounting, expirer];
   if (backups !== undefined) tasks.push(new BackupScheduler(backups, options, service));
   tasks.push(...role?.startTasks({ isLeader, propose, clock }) ?? []);
   return { service, tasks };

@@ -13,12 +13,14 @@
  * | versions | `[23, above]`; since cluster version 6 |
  * | close | `[24]`; since cluster version 6 |
  * | configure, scoped | `[25, configuration]`: new shards start at a time-based sequence number; since cluster version 7 |
+ * | countMemory | `[26]`; since cluster version 7 |
  *
  * An invalid command stops the node.
  *
  * @module
  */
 import { keepVersionsSince } from "../limits.ts";
+import { countMemorySince } from "../state/memory.ts";
 import type { Operation } from "../operations/mod.ts";
 import { kvProtocol } from "../protocol.ts";
 import {
@@ -114,6 +116,8 @@ export type GroupCommand =
   | { readonly kind: "open"; readonly term: number; readonly quotaBytes: number }
   /** From now on, all shards of the group keep key versions monotonic; see `Store.keepVersions`. */
   | { readonly kind: "versions"; readonly above: number }
+  /** From now on, the group's quota counts memory; see `kv/state/memory.ts`. */
+  | { readonly kind: "countMemory" }
   /**
    * The controller belongs to another store, or has a different configuration under the group's configuration number.
    * The group serves nothing until the next "open".
@@ -134,6 +138,7 @@ const openCode = 22;
 const versionsCode = 23;
 const closeCode = 24;
 const scopedConfigureCode = 25;
+const countMemoryCode = 26;
 
 /** The first bytes of `[16, shard, …]`. */
 const shardHead = [0x83, shardCode] as const;
@@ -220,6 +225,8 @@ function adminToCbor(command: Exclude<GroupCommand, ShardCommand>): CborValue {
       return [versionsCode, command.above];
     case "close":
       return [closeCode];
+    case "countMemory":
+      return [countMemoryCode];
   }
 }
 
@@ -255,6 +262,9 @@ function adminFromCbor(items: readonly CborValue[]): GroupCommand {
     case closeCode:
       arrayOf(items, 1, "close");
       return { kind: "close" };
+    case countMemoryCode:
+      arrayOf(items, 1, "countMemory");
+      return { kind: "countMemory" };
     default:
       throw new ShapeError(
         `group command ${formatValue(items[0])} is unknown; it may come from a later version of Balsa`,
@@ -290,6 +300,7 @@ export const groupCommandCodec: CommandCodec<GroupCommand> = {
   sinceOf(command) {
     if (command.kind === "shard") return shardProtocol.sinceOf(command.command);
     if (command.kind === "configure") return command.isScoped ? scopedShardsSince : 0;
+    if (command.kind === "countMemory") return countMemorySince;
     return command.kind === "versions" || command.kind === "close" ? keepVersionsSince : 0;
   },
 };

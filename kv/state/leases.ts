@@ -12,6 +12,7 @@
  * @module
  */
 import { maxDeletedKeys, maxLeases } from "../limits.ts";
+import { indexMemory } from "./memory.ts";
 import { OrderedMap, type OrderedMapView } from "../../raft/collections/ordered_map.ts";
 import { defineThresholds } from "../../raft/ports/thresholds.ts";
 
@@ -78,6 +79,7 @@ export class LeaseTable {
   readonly #byKey = new OrderedMap<number>();
   /** A lower bound on the earliest expiry, in cluster time. */
   #firstExpiryMs = Infinity;
+  #memoryBytes = 0;
 
   constructor(options: LeaseTableOptions = {}) {
     this.#maxLeases = options.maxLeases ?? maxLeases;
@@ -92,6 +94,16 @@ export class LeaseTable {
   /** Number of keys that are attached to a lease. */
   get keyCount(): number {
     return this.#byKey.size;
+  }
+
+  /** The memory of the attachments, which counts towards the store's quota. */
+  get memoryBytes(): number {
+    return this.#memoryBytes;
+  }
+
+  /** Returns by how much {@link memoryBytes} grows if the key is attached to a lease. */
+  bytesToAttach(key: string): number {
+    return this.leaseOf(key) === 0 ? indexMemory(key) : 0;
   }
 
   /** Returns the lease if it is alive at this cluster time. */
@@ -140,13 +152,16 @@ export class LeaseTable {
   attach(key: string, id: number): void {
     const before = this.leaseOf(key);
     if (before === id) return;
-    if (before !== 0) this.#leases.get(before)?.keys.delete(key);
-    const lease = this.#leases.get(id);
-    if (lease === undefined) this.#byKey.delete(key);
-    else {
-      lease.keys.add(key);
-      this.#byKey.set(key, id);
+    if (before !== 0) {
+      this.#leases.get(before)?.keys.delete(key);
+      // Also when the key moves to another lease, so that both indexes share one copy of the key.
+      this.#unlist(key);
     }
+    const lease = this.#leases.get(id);
+    if (lease === undefined) return;
+    lease.keys.add(key);
+    this.#byKey.set(key, id);
+    this.#memoryBytes += indexMemory(key);
   }
 
   /** Removes a lease and returns its keys in sorted order. Returns null if the lease is not alive. */
@@ -222,7 +237,12 @@ export class LeaseTable {
     this.#leases.delete(lease.id);
     // Sort the keys, because their insertion order may differ between replicas after a restore.
     const keys = [...lease.keys].sort((a, b) => a < b ? -1 : 1);
-    for (const key of keys) this.#byKey.delete(key);
+    for (const key of keys) this.#unlist(key);
     return keys;
+  }
+
+  #unlist(key: string): void {
+    this.#byKey.delete(key);
+    this.#memoryBytes -= indexMemory(key);
   }
 }

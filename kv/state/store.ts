@@ -10,8 +10,8 @@
  * versions start at 1 until something is deleted. Before cluster version 6, every new key starts at version 1.
  * {@link Store.keepVersions} switches to the new rule at the same log entry on all replicas.
  *
- * The cost of an append depends on the length of the suffix, not on the length of the value. For strings, this relies
- * on the JavaScript engine's rope representation. The UTF-8 length and the hash are updated incrementally. A byte value
+ * The amortized cost of an append depends on the length of the suffix, not on the length of the value. For strings, this
+ * relies on the JavaScript engine's rope representation. The UTF-8 length and the hash are updated incrementally. A byte value
  * grows in a buffer with spare capacity, and an entry holds a subarray from the start of that buffer. The next entry
  * can hold a longer subarray of the same buffer, because bytes never change once they are written.
  *
@@ -19,7 +19,8 @@
  */
 import { keyOverheadBytes, largestNumber, maxStoreBytes, maxTransactionOperations, maxValueBytes } from "../limits.ts";
 import { continueHash, emptyHash, endOfPrefix, measure, type Value } from "../values.ts";
-import { OrderedMap, type OrderedMapView } from "../../raft/collections/ordered_map.ts";
+import { keyMemory, valueMemory } from "./memory.ts";
+import { OrderedMap, type OrderedMapView, type SinglePass } from "../../raft/collections/ordered_map.ts";
 import { finishMix, mixWord } from "../../raft/encoding/checksums.ts";
 import { type Definition, OneOf, type Shape } from "../../raft/encoding/shape.ts";
 import { type IntegerLimits, maxCounter, utf8Bytes } from "../../raft/encoding/fields.ts";
@@ -140,9 +141,17 @@ function failure(reason: WriteFailure): NumericOutcome {
 const decimalInteger = /^-?\d{1,40}$/;
 
 const thresholds = defineThresholds("kvStore", {
-  /** Number of appends after which a string is flattened from a rope into contiguous memory. */
+  /** Maximum number of appends after which a string is flattened from a rope into contiguous memory. */
   ropeAppends: { normal: 1024, tiny: 1 },
 });
+
+/**
+ * Returns after how many appends a string of this length is flattened: a power of two, and at most one per 1,024
+ * characters. An append adds about 64 bytes to a rope, so the rope stays within a sixteenth of the string's size.
+ */
+function appendsPerFlattening(length: number): number {
+  return Math.min(thresholds.ropeAppends, 1 << (31 - Math.clz32((length >>> 10) | 1)));
+}
 
 /**
  * Stores the character that is read to flatten a rope. If the result were unused, the optimizer would remove the read.
@@ -158,7 +167,9 @@ export interface StoreOptions {
 /** The keys and their values. */
 export class Store {
   readonly #entries = new OrderedMap<StoreEntry>();
-  #bytes = 0;
+  #encodedBytes = 0;
+  /** The charges for all keys and values; see `memory.ts`. */
+  #memoryBytes = 0;
   /** The two halves of {@link hash}. Each is a sum over all entries, modulo 2^32. */
   #hashLow = 0;
   #hashHigh = 0;
@@ -172,6 +183,12 @@ export class Store {
 
   /** The quota in bytes. A write fails if it would raise {@link bytes} above the quota. */
   quotaBytes: number;
+
+  /** Whether the quota limits {@link memoryBytes} instead of {@link encodedBytes}. Replicated; see `memory.ts`. */
+  countsMemory = false;
+
+  /** Returns the charges for the other tables that share the quota. */
+  otherBytes: () => number = () => 0;
 
   /** Receives every change, except those made by {@link load}. */
   changes: StoreChanges | null = null;
@@ -194,12 +211,24 @@ export class Store {
     return this.#entries.size;
   }
 
-  /**
-   * The approximate memory usage: the bytes of all keys and values (UTF-8 for strings), plus `keyOverheadBytes` per
-   * key.
-   */
+  /** The size that the quota limits. */
   get bytes(): number {
-    return this.#bytes;
+    return this.countsMemory ? this.memoryBytes : this.#encodedBytes;
+  }
+
+  /** The bytes of all keys and values (UTF-8 for strings), plus `keyOverheadBytes` per key. */
+  get encodedBytes(): number {
+    return this.#encodedBytes;
+  }
+
+  /** The memory of all keys and values, and of the other tables that share the quota. */
+  get memoryBytes(): number {
+    return this.#memoryBytes + this.otherBytes();
+  }
+
+  /** Returns whether the quota allows this much more memory. Always true until the quota {@link countsMemory}. */
+  fits(addedBytes: number): boolean {
+    return addedBytes <= 0 || !this.countsMemory || this.memoryBytes + addedBytes <= this.quotaBytes;
   }
 
   /** Whether key versions are monotonic, that is, whether new keys start above {@link deletedVersion}. */
@@ -237,14 +266,17 @@ export class Store {
     return this.#entries.get(key) ?? missing;
   }
 
-  /** Replaces the value of a key. Returns the key's new version, as {@link putIfVersion} and {@link append} do. */
-  put(key: string, value: Value): NumericOutcome {
+  /**
+   * Replaces the value of a key. Returns the key's new version, as {@link putIfVersion} and {@link append} do.
+   * `otherBytes` is the memory that the caller will add to other tables if the write succeeds; it must fit, too.
+   */
+  put(key: string, value: Value, otherBytes = 0): NumericOutcome {
     const previous = this.#entries.get(key);
     const { bytes, hash } = measure(emptyHash, value);
     if (bytes > maxValueBytes) return valueTooLarge;
     // Copy a byte value, because a small subarray would keep a large network buffer in memory.
     const kept = typeof value === "string" ? value : value.slice();
-    return this.#replace(key, previous, kept, bytes, hash);
+    return this.#replace(key, previous, kept, bytes, hash, otherBytes);
   }
 
   /** Replaces the value of a key if the key's version is `version`. Version 0 means that the key must be missing. */
@@ -266,7 +298,7 @@ export class Store {
       if (previous.bytes + added > maxValueBytes) return valueTooLarge;
       grown = value + suffix;
       // Reading one character makes the engine flatten the rope.
-      if ((previous.version + 1) % thresholds.ropeAppends === 0) lastRead.codeUnit = grown.charCodeAt(0);
+      if ((previous.version + 1) % appendsPerFlattening(grown.length) === 0) lastRead.codeUnit = grown.charCodeAt(0);
     } else if (typeof value !== "string" && typeof suffix !== "string") {
       added = suffix.length;
       if (previous.bytes + added > maxValueBytes) return valueTooLarge;
@@ -274,7 +306,7 @@ export class Store {
     } else {
       return wrongType;
     }
-    return this.#replace(key, previous, grown, previous.bytes + added, continueHash(previous.hash, suffix));
+    return this.#replace(key, previous, grown, previous.bytes + added, continueHash(previous.hash, suffix), 0);
   }
 
   /**
@@ -296,8 +328,9 @@ export class Store {
     const entry = this.#entries.delete(key);
     if (entry === undefined) return 0;
     this.deletedVersion = Math.max(this.deletedVersion, entry.version);
-    this.#bytes -= utf8Bytes(key) + keyOverheadBytes;
-    this.#count(continueHash(emptyHash, key), entry, -1);
+    const { hash: keyHash, bytes: keyBytes } = measure(emptyHash, key);
+    this.#countKey(key, keyBytes, -1);
+    this.#count(keyHash, entry, -1);
     this.changes?.changed(key, undefined);
     return 1;
   }
@@ -350,6 +383,11 @@ export class Store {
     return this.#entries.snapshotView();
   }
 
+  /** Returns the current entries from `from` up to `until`, for one iteration; see `OrderedMap.singlePass`. */
+  singlePass(from?: string, until?: string): SinglePass<StoreEntry> {
+    return this.#entries.singlePass(from, until);
+  }
+
   /**
    * Returns a hash of all keys, values, types and versions, as 16 hexadecimal digits. Equal stores have equal hashes;
    * different stores collide with a probability of about 2^-32. Each write updates the hash, so this call is O(1). It
@@ -390,9 +428,21 @@ export class Store {
     return mixWord(this.#hashHigh, this.#hashLow);
   }
 
-  #replace(key: string, previous: StoreEntry | undefined, value: Value, bytes: number, hash: number): NumericOutcome {
-    const added = bytes - (previous === undefined ? -utf8Bytes(key) - keyOverheadBytes : previous.bytes);
-    if (added > 0 && this.#bytes + added > this.quotaBytes) return storeFull;
+  #replace(
+    key: string,
+    previous: StoreEntry | undefined,
+    value: Value,
+    bytes: number,
+    hash: number,
+    otherBytes: number,
+  ): NumericOutcome {
+    if (this.countsMemory) {
+      const before = previous === undefined ? -keyMemory(key) : valueMemory(previous.value, previous.bytes);
+      if (!this.fits(valueMemory(value, bytes) + otherBytes - before)) return storeFull;
+    } else {
+      const added = bytes - (previous === undefined ? -utf8Bytes(key) - keyOverheadBytes : previous.bytes);
+      if (added > 0 && this.#encodedBytes + added > this.quotaBytes) return storeFull;
+    }
     const version = 1 + (previous?.version ?? (this.#keepsVersions ? this.deletedVersion : 0));
     const entry = { value, version, bytes, hash };
     this.#set(key, previous, entry);
@@ -402,15 +452,22 @@ export class Store {
 
   #set(key: string, previous: StoreEntry | undefined, entry: StoreEntry): void {
     const { hash: keyHash, bytes: keyBytes } = measure(emptyHash, key);
-    if (previous === undefined) this.#bytes += keyBytes + keyOverheadBytes;
+    if (previous === undefined) this.#countKey(key, keyBytes, 1);
     else this.#count(keyHash, previous, -1);
     this.#count(keyHash, entry, 1);
     this.#entries.set(key, entry);
   }
 
-  /** Adds an entry to the byte count and the hash. If `sign` is -1, subtracts the entry instead. */
+  /** Adds a key to the sizes. If `sign` is -1, subtracts the key instead. */
+  #countKey(key: string, keyBytes: number, sign: 1 | -1): void {
+    this.#encodedBytes += sign * (keyBytes + keyOverheadBytes);
+    this.#memoryBytes += sign * keyMemory(key, keyBytes);
+  }
+
+  /** Adds an entry to the sizes and the hash. If `sign` is -1, subtracts the entry instead. */
   #count(keyHash: number, entry: StoreEntry, sign: 1 | -1): void {
-    this.#bytes += sign * entry.bytes;
+    this.#encodedBytes += sign * entry.bytes;
+    this.#memoryBytes += sign * valueMemory(entry.value, entry.bytes);
     const type = typeof entry.value === "string" ? 0 : 1;
     const versionLow = entry.version | 0;
     const versionHigh = Math.floor(entry.version / 2 ** 32) * 2 + type;
@@ -432,7 +489,8 @@ function extendBytes(value: Uint8Array, suffix: Uint8Array): Uint8Array {
     grown.set(suffix, value.length);
     return grown;
   }
-  const grown = new Uint8Array(Math.min(Math.max(2 * length, 64), maxValueBytes));
+  // The quota does not count the spare capacity, so keep it small.
+  const grown = new Uint8Array(Math.min(length + Math.max(length >>> 4, 16), maxValueBytes));
   grown.set(value);
   grown.set(suffix, value.length);
   return grown.subarray(0, length);

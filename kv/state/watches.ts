@@ -14,6 +14,7 @@
  * @module
  */
 import { maxAnswerChanges } from "../limits.ts";
+import { stringMemory } from "./memory.ts";
 import type { StoreChanges, StoreEntry } from "./store.ts";
 import { selects, WatchArchive, type WatchPosition, type WatchSelection } from "./watch_archive.ts";
 import type { Value } from "../values.ts";
@@ -37,7 +38,7 @@ const thresholds = defineThresholds("kvWatches", {
 });
 
 /** The shards of a group share this many times `historyBytes`. */
-const historiesPerGroup = 2;
+export const historiesPerGroup = 2;
 
 /** A history that shares memory gets at least this part of its normal size. */
 const minHistoryShare = 1 / 32;
@@ -311,5 +312,6 @@ export class WatchHistory implements StoreChanges {
  * scanned.
  */
 function changeBytes(key: string, entry: StoreEntry | undefined): number {
-  return key.length + (entry?.bytes ?? 0) + changeOverheadBytes;
+  const valueBytes = typeof entry?.value === "string" ? stringMemory(entry.value, entry.bytes) : entry?.bytes ?? 0;
+  return key.length + valueBytes + changeOverheadBytes;
 }

@@ -32,6 +32,12 @@ export interface OrderedMapView<Item> {
   count(from?: string, until?: string): number;
 }
 
+/** Entries of an {@link OrderedMap} at one point in time. They can be iterated only once. */
+export interface SinglePass<Item> extends Iterable<readonly [key: string, value: Item]> {
+  /** Number of entries. */
+  readonly size: number;
+}
+
 /** Maximum number of keys in a leaf and of children in a branch. */
 const maxWidth = 64;
 
@@ -128,6 +134,16 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
   /** Returns an immutable view of the current entries in O(1) time. Later writes copy the nodes that they change. */
   snapshotView(): OrderedMapView<Item> {
     return this.copy();
+  }
+
+  /**
+   * Returns the current entries with `from <= key < until`. Unlike a view, the result releases the entries that it has
+   * yielded, so it keeps fewer overwritten values in memory. Takes O(1) time for the whole map.
+   */
+  singlePass(from = "", until?: string): SinglePass<Item> {
+    const size = from === "" && until === undefined ? this.#size : this.count(from, until);
+    const entries = drain([this.copy().#root], from, until);
+    return { size, [Symbol.iterator]: () => entries };
   }
 
   /** Returns a copy of the map in O(1) time. Later writes to either map copy the nodes that they change. */
@@ -282,6 +298,28 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
     this.#splitKey = separators.pop() ?? "";
     return { isLeaf: false, owner: this.#owner, separators: rightSeparators, children: rightChildren };
   }
+}
+
+/** Yields the entries below the `pending` nodes, last node first. Holds no reference to the nodes that it has left. */
+function* drain<Item>(
+  pending: Node<Item>[],
+  from: string,
+  until: string | undefined,
+): IterableIterator<readonly [string, Item]> {
+  for (let leaf = nextLeaf(pending, from, until); leaf !== undefined; leaf = nextLeaf(pending, from, until)) {
+    yield* walk(leaf, from, until);
+  }
+}
+
+/** Removes the next leaf from `pending`. Replaces each branch on the way with its children that overlap the range. */
+function nextLeaf<Item>(pending: Node<Item>[], from: string, until: string | undefined): Leaf<Item> | undefined {
+  let node = pending.pop();
+  for (; node !== undefined && !node.isLeaf; node = pending.pop()) {
+    const { separators, children } = node;
+    const last = until === undefined ? separators.length : upperBound(separators, until);
+    pending.push(...children.slice(upperBound(separators, from), last + 1).reverse());
+  }
+  return node;
 }
 
 /** Skips branches with a single child at the top of the tree. */

@@ -125,7 +125,7 @@ export function warningsOf(sample: HealthSample): readonly (readonly [EventName,
       "memorySmall",
       `The store may grow to ${quota}, which fits in the leader's memory, but only ${fit} fit in this node's ` +
       "memory, so this node would run out of memory. " +
-      "Give all members the same heap limit with --v8-flags=--max-old-space-size=MEBIBYTES",
+      "Give all members the same container memory limit, and the same heap limit with --v8-flags=--max-old-space-size=MEBIBYTES",
     ]);
   }
   if (backup !== null && wallMs - backup.newestMs > 2 * backup.everyMs) {

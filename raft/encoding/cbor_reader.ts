@@ -290,8 +290,9 @@ export class CborReader {
   }
 
   #decodeText(start: number, end: number): string {
-    // For short ASCII, the common case, this loop is faster than calling the decoder.
-    if (end - start < 16) {
+    // For short ASCII, the common case, this loop is faster than calling the decoder. From 13 characters on, V8 would
+    // build a rope, which takes three times the memory.
+    if (end - start < 13) {
       let text = "";
       let at = start;
       for (; at < end; at++) {

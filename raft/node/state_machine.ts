@@ -144,6 +144,11 @@ export interface StateMachine<Command, Result, Query = never, Answer = never> {
   /** Takes a consistent view of the whole current state. */
   snapshot(): SnapshotSource;
   /**
+   * Releases the state, so that it is not in memory together with the state that replaces it. The node calls this just
+   * before {@link restore}. It does not query the machine until the restore has finished, and stops if the restore fails.
+   */
+  discard?(): void;
+  /**
    * Replaces the whole state with that of a snapshot. The bytes may be split into chunks differently than when they
    * were written.
    */

@@ -124,6 +124,7 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
           `its header says index ${index}, term ${term}`,
       );
     }
+    this.#options.machine.discard?.();
     await this.#options.machine.restore(machineChunks);
     this.#restoreDigest(header);
     this.#clusterTimeMs = header.clusterTimeMs;

@@ -196,6 +196,8 @@ export interface ServedMachine<Command, Result, Query, Answer> {
    * once.
    */
   snapshot(): Iterable<Uint8Array>;
+  /** Releases the state, because a snapshot is about to replace it; see `StateMachine.discard`. */
+  discard?(): void;
   /** Starts restoring a snapshot. */
   restoring(): Restoring;
 }

@@ -257,8 +257,8 @@ export function nodeCommandLine(settings: NodeSettings): string[] {
     netPermission(settings),
     `--allow-read=${[...directories, ...Object.values(settings.tls ?? {})].join(",")}`,
     `--allow-write=${directories.join(",")}`,
-    // The node warns before the disk is full.
-    "--allow-sys=statfs",
+    // The node warns before the disk is full, and keeps its quota within a container's memory limit.
+    "--allow-sys=statfs,systemMemoryInfo",
   ];
   return runScript("node_process", [...nodeFlags, ...permissions], toArguments(settings));
 }

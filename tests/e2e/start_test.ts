@@ -51,7 +51,7 @@ Deno.test("a node has permissions only for loopback and its data directory, as t
     "--allow-net=127.0.0.1,localhost,[::1]",
     `--allow-read=${directory}`,
     `--allow-write=${directory}`,
-    "--allow-sys=statfs",
+    "--allow-sys=statfs,systemMemoryInfo",
   ]);
   await using clerk = nodes.client();
   await clerk.put("color", "blue");

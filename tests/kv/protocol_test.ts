@@ -68,6 +68,7 @@ const operationTable: Table<Operation> = [
   ],
   [{ kind: "setQuota", bytes: 9 }, [19, 9]],
   [{ kind: "keepVersions", above: 0 }, [20, 0]],
+  [{ kind: "countMemory" }, [25]],
 ];
 
 const failureTable: Table<OperationFailure> = [

@@ -41,7 +41,8 @@ export function withNewestOperations(): Disposable {
 
 /** Whether only the newer release knows an operation. */
 export function isNewest(operation: Operation | null): boolean {
-  return operation?.kind === "keepVersions" || newest.some(({ kind }) => kind === operation?.kind);
+  return operation?.kind === "keepVersions" || operation?.kind === "countMemory" ||
+    newest.some(({ kind }) => kind === operation?.kind);
 }
 
 /** Pause between two calls, in milliseconds. */

@@ -158,6 +158,12 @@ const accepted: GroupResult = { kind: "accepted" };
 const thresholds = defineThresholds("shardGroup", { minDroppedBytes: { normal: 4096, tiny: 1 } });
 const minDroppedRatio = { afterLastCopy: 1 / 4, whileCopiesRemain: 1 };
 
+/**
+ * Arriving shards may fill a group to this multiple of its quota, so that full groups can still exchange shards. Beyond
+ * it, moves wait, because all servers of the group would run out of memory together.
+ */
+const moveAllowance = 1.25;
+
 /** The replicated state of a group. */
 export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult, GroupQuery, GroupAnswer> {
   /** See `shards/commands.ts`. */
@@ -171,7 +177,9 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   /** An empty shard, used only to compute digests of results. Those digests do not depend on a shard's state. */
   readonly #blank = new HostedShard({});
   #state: GroupState = emptyGroupState();
-  /** Bytes of all keys and values, including those of reassigned shards. */
+  /** The configuration of the state that {@link discard} has released. */
+  #discardedConfiguration: ShardConfiguration | null = null;
+  /** Bytes of all keys and values, including those of reassigned shards and, if memory counts, of arriving ones. */
   #storeBytes = 0;
   /** See `StateMachine.shrunkAt`. Not part of the replicated state. */
   shrunkAt = 0;
@@ -192,6 +200,17 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   /** The current state, for synchronous reads. */
   get state(): Readonly<GroupState> {
     return this.#state;
+  }
+
+  /** The last configuration applied. Unlike that of {@link state}, it stays during a restore, so its tokens still apply. */
+  get lastConfiguration(): ShardConfiguration | null {
+    return this.#state.configuration ?? this.#discardedConfiguration;
+  }
+
+  /** Whether the group is so far above its quota that it must not fetch more data. */
+  get isOverfull(): boolean {
+    const { countsMemory, quotaBytes } = this.#state;
+    return countsMemory && quotaBytes > 0 && this.#storeBytes > moveAllowance * quotaBytes;
   }
 
   /** The number of the group's configuration, or 0 if the group has not applied any yet. */
@@ -239,9 +258,10 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     if (command.kind === "shard") {
       const hosted = this.isOpenIn(context.term) ? this.#state.serving.get(command.shard) : undefined;
       if (hosted === undefined) return { kind: "elsewhere", number: this.number };
-      const bytesBefore = hosted.bytes;
-      const result = hosted.applyWithin(this.#state.quotaBytes - this.#storeBytes, command.command, context);
-      this.#storeBytes += hosted.bytes - bytesBefore;
+      const state = this.#state;
+      const bytesBefore = hosted.bytesIn(state);
+      const result = hosted.applyWithin(state, state.quotaBytes - this.#storeBytes, command.command, context);
+      this.#storeBytes += hosted.bytesIn(state) - bytesBefore;
       this.onLeases?.(hosted.store.nextExpiryMs(0));
       return result;
     }
@@ -255,6 +275,11 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     this.#changed();
     if (command.kind === "drop") this.#noteDropped(bytesBefore - this.#storeBytes, context.index);
     return result;
+  }
+
+  /** See `StateMachine.bootstrapped`. A new group's quota counts memory. */
+  bootstrapped(): void {
+    this.#state.countsMemory = true;
   }
 
   /** See `StateMachine.recovered`. Only served shards are affected, because copies of reassigned shards never change. */
@@ -301,13 +326,16 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   }
 
   /**
-   * Returns a digest of the version floors for new keys. Returns 0 until monotonic key versions are enabled in the
-   * group.
+   * Returns a digest of the version floors for new keys, and of what the quota counts. Returns 0 until monotonic key
+   * versions are enabled in the group.
    */
   newerDigest(): number {
     if (!this.#state.keepsVersions) return 0;
     const shards = [...this.#state.serving].sort(([left], [right]) => left - right);
-    return shards.reduce((digest, [, { store }]) => mixWord(digest, store.newerDigest()), 1);
+    return shards.reduce(
+      (digest, [, { store }]) => mixWord(digest, store.newerDigest()),
+      this.#state.countsMemory ? 2 : 1,
+    );
   }
 
   /**
@@ -337,6 +365,17 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     return sourceOf(groupSlices(this.group, this.#state));
   }
 
+  /**
+   * See `StateMachine.discard`. Until the restore ends, this replica answers like one that has applied nothing: it
+   * serves no shard, and is "behind" for every copy.
+   */
+  discard(): void {
+    for (const { store } of this.#state.serving.values()) store.waiting.close();
+    this.#discardedConfiguration = this.lastConfiguration;
+    this.#state = emptyGroupState();
+    this.#storeBytes = 0;
+  }
+
   /** Replaces the state with a snapshot. If the snapshot is invalid, throws and leaves the state unchanged. */
   async restore(chunks: AsyncIterable<Uint8Array>): Promise<void> {
     const reader = new GroupSnapshotReader(this.group, this.#options);
@@ -348,9 +387,10 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   }
 
   #changed(): void {
-    const { serving, lost } = this.#state;
+    const { serving, lost, gaining, countsMemory } = this.#state;
     const all = [...serving.values(), ...[...lost.values()].map(({ hosted }) => hosted)];
-    this.#storeBytes = all.reduce((sum, { bytes }) => sum + bytes, 0);
+    this.#storeBytes = all.reduce((sum, hosted) => sum + hosted.bytesIn(this.#state), 0);
+    for (const { memoryBytes } of countsMemory ? gaining.values() : []) this.#storeBytes += memoryBytes;
     this.#onChanged();
     this.onLeases?.(this.nextExpiryMs(0));
   }
@@ -379,6 +419,9 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
       case "close":
         this.#state.openTerm = 0;
         for (const { store } of this.#state.serving.values()) store.waiting.close();
+        return accepted;
+      case "countMemory":
+        this.#state.countsMemory = true;
         return accepted;
       case "versions":
         this.#state.keepsVersions = true;

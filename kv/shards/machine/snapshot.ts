@@ -6,6 +6,7 @@
  * | frame | item |
  * |---|---|
  * | first, exactly one | `["balsa-shards", version, group, configuration, openTerm, quotaBytes]`. The version is 4, and the configuration is null if the group has none yet. `true` is appended if the group uses monotonic key versions |
+ * | if the quota counts memory | `[7]`. It is not in the header, so that older clients can still merge backups |
  * | a served shard | `[1, shard]`; its content follows |
  * | a reassigned shard | `[2, shard, frozenAt, to]`; its content follows |
  * | a gained shard | `[3, shard, source, [change, …]]`; the chunks that have arrived follow |
@@ -42,6 +43,7 @@ const gainingFrame = 3;
 const contentFrame = 4;
 const obligationFrame = 5;
 const lastFrame = 6;
+const countsMemoryFrame = 7;
 
 /** A frame's item, and the content that follows it. */
 interface Part {
@@ -65,9 +67,10 @@ export function groupSlices(group: GroupId, state: Readonly<GroupState>): Iterab
   return { [Symbol.iterator]: () => slicesOf(header, parts) };
 }
 
-function partsOf({ serving, lost, gaining, obligations }: Readonly<GroupState>): Part[] {
+function partsOf({ serving, lost, gaining, obligations, countsMemory }: Readonly<GroupState>): Part[] {
   const byShard = ([left]: [number, unknown], [right]: [number, unknown]): number => left - right;
   return [
+    ...(countsMemory ? [{ item: [countsMemoryFrame], content: [] }] : []),
     ...[...serving].sort(byShard).map(([shard, hosted]): Part => ({
       item: [servingFrame, shard],
       content: contentOf(hosted),
@@ -228,6 +231,10 @@ export class GroupSnapshotReader {
         this.#state.obligations.set(copyKey(obligation), obligation);
         return;
       }
+      case countsMemoryFrame:
+        arrayOf(items, 1, "the quota's setting");
+        this.#state.countsMemory = true;
+        return;
       case lastFrame: {
         const [, frames] = arrayOf(items, 2, "the snapshot's last frame");
         if (frames !== this.#count) {

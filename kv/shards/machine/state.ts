@@ -27,6 +27,9 @@ import { Sessions } from "../../../raft/service/server/sessions.ts";
  */
 const numbersPerMs = 16;
 
+/** What a group's quota counts. */
+type Accounting = Pick<GroupState, "countsMemory">;
+
 /** A shard with its data. */
 export class HostedShard extends Sessions<Operation, Outcome, KvQuery, KvAnswer> {
   /** The shard's key/value store. */
@@ -39,23 +42,27 @@ export class HostedShard extends Sessions<Operation, Outcome, KvQuery, KvAnswer>
     this.store = store;
   }
 
-  /** Total size of the shard's keys and values, in bytes. */
-  get bytes(): number {
-    return this.store.state.store.bytes;
+  /** Returns the shard's size as the group's quota counts it, in bytes. */
+  bytesIn({ countsMemory }: Accounting): number {
+    const { store } = this.store.state;
+    return countsMemory ? store.memoryBytes : store.encodedBytes;
   }
 
   /** Executes a command that may add at most `freeBytes`. */
   applyWithin(
+    group: Accounting,
     freeBytes: number,
     command: SessionCommand<Operation>,
     context: ApplyContext,
   ): SessionResult<Outcome> {
     const { store } = this.store.state;
-    const { quotaBytes } = store;
+    const { quotaBytes, countsMemory } = store;
+    store.countsMemory = group.countsMemory;
     store.quotaBytes = Math.min(quotaBytes, store.bytes + freeBytes);
     const result = this.apply(command, context);
     // The quota belongs to the group, so it must not move with the shard.
     store.quotaBytes = quotaBytes;
+    store.countsMemory = countsMemory;
     return result;
   }
 
@@ -139,6 +146,11 @@ export class GainingShard {
     return this.#bytes;
   }
 
+  /** The memory of the keys that have arrived. */
+  get memoryBytes(): number {
+    return this.#hosted.store.restoredBytes;
+  }
+
   /** The chunks that have arrived, for a snapshot. */
   get chunks(): readonly Uint8Array[] {
     return [...this.#chunks];
@@ -192,6 +204,8 @@ export interface GroupState {
    * `openTerm`. A write fails if it would raise the total size of the group's shards above the quota.
    */
   quotaBytes: number;
+  /** Whether the quota counts memory; see `kv/state/memory.ts`. */
+  countsMemory: boolean;
   /**
    * Whether the served shards use monotonic key versions; see `Store.keepVersions`. The group's log decides this. The
    * setting in an arriving copy is ignored, because members running older releases would not see it.
@@ -210,7 +224,7 @@ export interface GroupState {
 /** Returns the state before the first configuration. */
 export function emptyGroupState(): GroupState {
   const maps = { serving: new Map(), gaining: new Map(), lost: new Map(), obligations: new Map() };
-  return { configuration: null, openTerm: 0, quotaBytes: 0, keepsVersions: false, ...maps };
+  return { configuration: null, openTerm: 0, quotaBytes: 0, countsMemory: false, keepsVersions: false, ...maps };
 }
 
 /** Returns the map key that identifies a copy. */

@@ -291,15 +291,15 @@ export function groupStatusOf(
   const { group, number, state } = machine;
   const shards: ShardStatus[] = [
     ...[...state.serving].map(([shard, hosted]): ShardStatus => {
-      const { keys, storeBytes } = hosted.store.figures();
-      return { shard, state: "serving", keys, bytes: storeBytes, peer: noGroup, frozenAt: 0 };
+      const { keys } = hosted.store.figures();
+      return { shard, state: "serving", keys, bytes: hosted.bytesIn(state), peer: noGroup, frozenAt: 0 };
     }),
     ...[...state.gaining].map(([shard, copy]): ShardStatus => (
       { shard, state: "gaining", keys: 0, bytes: copy.bytes, peer: copy.source.group, frozenAt: copy.source.frozenAt }
     )),
     ...[...state.lost.values()].map(({ shard, hosted, to, frozenAt }): ShardStatus => {
-      const { keys, storeBytes } = hosted.store.figures();
-      return { shard, state: "lost", keys, bytes: storeBytes, peer: to, frozenAt };
+      const { keys } = hosted.store.figures();
+      return { shard, state: "lost", keys, bytes: hosted.bytesIn(state), peer: to, frozenAt };
     }),
   ];
   return {
@@ -317,13 +317,14 @@ export function groupStatusOf(
 }
 
 /** Returns the summed statistics of all served shards. The hash combines the hashes of the shards. */
-export function sumOfStatistics({ serving, quotaBytes }: Readonly<GroupState>): ReturnType<KvMachine["figures"]> {
+export function sumOfStatistics(state: Readonly<GroupState>): ReturnType<KvMachine["figures"]> {
+  const { serving, quotaBytes } = state;
   const sum = { keys: 0, storeBytes: 0 };
   let [high, low] = [0, 0];
   for (const [shard, hosted] of serving) {
-    const { keys, storeBytes, hash } = hosted.store.figures();
+    const { keys, hash } = hosted.store.figures();
     sum.keys += keys;
-    sum.storeBytes += storeBytes;
+    sum.storeBytes += hosted.bytesIn(state);
     // A sum does not depend on the order of the shards; the factor makes it change if two shards swap their contents.
     high = (high + Math.imul(Number.parseInt(hash.slice(0, 8), 16) | 0, 2 * shard + 1)) | 0;
     low = (low + Math.imul(Number.parseInt(hash.slice(8), 16) | 0, 2 * shard + 1)) | 0;

@@ -79,6 +79,13 @@ export class Mover {
     this.#pause = new Pause(options.clock);
   }
 
+  /** Why shards cannot arrive, or an empty string if they can. */
+  get problem(): string {
+    const { machine } = this.#options;
+    if (!machine.isOverfull || machine.state.gaining.size === 0) return "";
+    return "the arriving shards do not fit in its memory: delete keys, add a group, or give its servers more memory";
+  }
+
   /** Call this when the group's state has changed. */
   wake(): void {
     this.#pause.wake();
@@ -134,6 +141,7 @@ export class Mover {
     const { source } = incoming;
     const isWanted = (): boolean => leader.leads && machine.state.gaining.get(shard) === incoming;
     while (isWanted()) {
+      if (machine.isOverfull) return "later";
       const wanted = { shard, source, offset: incoming.bytes, by: machine.group };
       const answer = await this.#askAll(source.group, (version) => fetchToCbor(wanted, version), (reply) => {
         const found = chunkFromReply(shard, reply);

@@ -6,8 +6,9 @@
  */
 import { type KvStatus, kvStatusOf } from "../../protocol.ts";
 import { LeaseExpirer, proposeAll } from "../../server/leader_tasks.ts";
-import { quotaFor } from "../../server/quota.ts";
+import { AccountingUpgrader, quotaFor } from "../../server/quota.ts";
 import { VersionUpgrader } from "../../server/version_upgrader.ts";
+import { historiesPerGroup } from "../../state/watches.ts";
 import { Connections } from "../connections.ts";
 import { ConfigurationWatch, ConfigurationWriter } from "./configuration_watch.ts";
 import { AddressWatch } from "./address_watch.ts";
@@ -92,6 +93,7 @@ export class ShardServer implements AsyncDisposable {
   readonly #mover: Mover;
   readonly #leaseExpirer: LeaseExpirer;
   readonly #versions: VersionUpgrader;
+  readonly #accounting: AccountingUpgrader;
   readonly #running: Promise<void>;
 
   private constructor(
@@ -141,10 +143,17 @@ export class ShardServer implements AsyncDisposable {
         replica.submitDecoded(command, machine.commandCodec.encode(command), onEnded);
       },
     });
+    this.#accounting = new AccountingUpgrader({
+      clock: opened.clock,
+      service: replica,
+      countsMemory: () => machine.state.countsMemory,
+      isLeader: () => leader.leads,
+      propose: () => void leader.submit({ kind: "countMemory" }).catch(onFailed),
+    });
     this.#service = new GroupService({
       machine,
       node: serving,
-      problem: () => this.#watch.problem,
+      problem: () => this.#watch.problem || this.#mover.problem,
       pieceBytes: options.pieceBytes ?? copyThresholds.pieceBytes,
     });
     this.#running = Promise.all([this.#watch.run(), this.#addresses.run(), this.#mover.run()]).then(() => {}, onFailed);
@@ -159,10 +168,12 @@ export class ShardServer implements AsyncDisposable {
     const { group } = options;
     let machine: ShardGroupMachine;
     let wake = (): void => {};
+    // This sizes the watch histories, so that all of them together take no more than that of an unsharded store.
+    const fitBytes = quotaFor(options.platform) / historiesPerGroup;
     const { server } = await ServingNode.start({ ...options, clusterName: clusterNameOf(group) }, {
       readRequest: readGroupRequest,
       isCommand: (request) => request.kind === "shard" && request.request.kind === "execute",
-      machine: (clock) => machine = new ShardGroupMachine(group, () => wake(), { clock }),
+      machine: (clock) => machine = new ShardGroupMachine(group, () => wake(), { clock, fitBytes }),
       createHandler: (node) => {
         const server = new ShardServer(options, machine, node);
         wake = () => server.wake();
@@ -196,6 +207,7 @@ export class ShardServer implements AsyncDisposable {
   /** Makes the group's leader check immediately for pending steps. */
   wake(): void {
     this.#versions.check();
+    this.#accounting.check();
     this.#watch.wake();
     this.#addresses.wake();
     this.#mover.wake();
@@ -206,6 +218,7 @@ export class ShardServer implements AsyncDisposable {
     this.#leader.stop();
     this.#leaseExpirer.close();
     this.#versions.close();
+    this.#accounting.close();
     this.#service.close();
     this.wake();
     await this.#controller[Symbol.asyncDispose]();

@@ -130,7 +130,7 @@ export class GroupService {
   }
 
   get #tokenTable(): TokenTable {
-    const { configuration } = this.#options.machine.state;
+    const configuration = this.#options.machine.lastConfiguration;
     if (configuration !== null && configuration.number !== this.#tokens.number) {
       this.#tokens = { number: configuration.number, table: new TokenTable(configuration.tokens) };
     }

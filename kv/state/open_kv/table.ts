@@ -29,8 +29,9 @@ import {
   writeStatuses,
 } from "./messages.ts";
 import { snapshotThresholds } from "../../limits.ts";
+import { binaryOverheadBytes, indexOverheadBytes, keyMemory } from "../memory.ts";
 import { Buffer } from "node:buffer";
-import { OrderedMap, type OrderedMapView } from "../../../raft/collections/ordered_map.ts";
+import { OrderedMap, type OrderedMapView, type SinglePass } from "../../../raft/collections/ordered_map.ts";
 import type { CborValue } from "../../../raft/encoding/cbor.ts";
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
 import { crc32, finishMix, mixWord } from "../../../raft/encoding/checksums.ts";
@@ -81,7 +82,7 @@ export const keySuffixBytes = 22;
  */
 const maxTableBytes = 2 * 1024 ** 3;
 
-/** Memory overhead per entry, in addition to its key and value. */
+/** What each entry counts towards `maxTableBytes`, in addition to its key and value. */
 const entryBytes = 300;
 
 /**
@@ -98,10 +99,16 @@ export class ConnectTable {
   #digest = 0;
   /** Total size of all entries in bytes, at most `maxTableBytes`. */
   #bytes = 0;
+  #memoryBytes = 0;
 
   /** Number of keys. */
   get size(): number {
     return this.#entries.size;
+  }
+
+  /** The memory of all entries, which counts towards the store's quota. */
+  get memoryBytes(): number {
+    return this.#memoryBytes;
   }
 
   /** A 32-bit digest of the contents. */
@@ -116,10 +123,11 @@ export class ConnectTable {
     return Number(timed.slice(0, timeDigits));
   }
 
-  /** Applies the mutations atomically. */
+  /** Applies the mutations atomically. `fits` returns whether {@link memoryBytes} may grow by that much. */
   write(
     { checks, mutations }: Pick<AtomicWrite, "checks" | "mutations">,
     { sequence, clusterTimeMs }: CommandContext,
+    fits: (addedBytes: number) => boolean = () => true,
   ): WriteResult {
     this.deleteExpired(clusterTimeMs);
     if (!checks.every((check) => this.#holds(check))) {
@@ -127,17 +135,19 @@ export class ConnectTable {
     }
     const changes = new Map<string, TableEntry | null>();
     let added = 0;
+    let addedMemory = 0;
     for (const mutation of mutations) {
       const key = keyOf(mutation, sequence);
       const changed = changes.get(key);
       const before = changed === undefined ? this.#entries.get(key) ?? null : changed;
       const value = mutate(mutation, before);
       if (typeof value === "string") return { status: 0, version: 0, problem: value };
-      const entry = value && { ...copyOf(value), version: sequence, expiresAtMs: expiryOf(mutation) };
+      const entry = value && entryOf(value, sequence, expiryOf(mutation));
       changes.set(key, entry);
       added += sizeOf(key, entry) - sizeOf(key, before);
+      addedMemory += memoryOf(key, entry) - memoryOf(key, before);
     }
-    if (added > 0 && this.#bytes + added > maxTableBytes) {
+    if ((added > 0 && this.#bytes + added > maxTableBytes) || !fits(addedMemory)) {
       return { status: 0, version: 0, problem: "The database is full: delete keys first." };
     }
     for (const [key, entry] of changes) this.set(key, entry);
@@ -161,10 +171,16 @@ export class ConnectTable {
     return this.#entries.snapshotView();
   }
 
+  /** Returns the current entries, for one iteration. */
+  singlePass(): SinglePass<TableEntry> {
+    return this.#entries.singlePass();
+  }
+
   /** Sets the entry of a key; null deletes it. */
   set(key: string, entry: TableEntry | null): void {
     const before = (entry === null ? this.#entries.delete(key) : this.#entries.set(key, entry)) ?? null;
     this.#bytes += sizeOf(key, entry) - sizeOf(key, before);
+    this.#memoryBytes += memoryOf(key, entry) - memoryOf(key, before);
     this.#digest = (this.#digest + digestOf(key, entry) - digestOf(key, before)) | 0;
     if (before !== null && before.expiresAtMs !== 0) this.#byExpiry.delete(timeText(before.expiresAtMs) + key);
     if (entry !== null && entry.expiresAtMs !== 0) this.#byExpiry.set(timeText(entry.expiresAtMs) + key, key);
@@ -204,9 +220,19 @@ function expiryOf({ type, expireAtMs }: Mutation): number {
   return isSet ? expireAtMs : 0;
 }
 
-/** Copies a value, because a small subarray would keep the whole log entry in memory. */
-function copyOf({ data, encoding }: KvValue): KvValue {
-  return { data: data.slice(), encoding };
+/** Copies the value, because a small subarray would keep the whole log entry in memory. */
+function entryOf({ data, encoding }: KvValue, version: number, expiresAtMs: number): TableEntry {
+  return { data: data.slice(), encoding, version, expiresAtMs };
+}
+
+/**
+ * Returns the charge for an entry; see `kv/state/memory.ts`. A key has one byte per character. The expiry index may
+ * hold two copies of the key: one behind the time, and one as the value.
+ */
+function memoryOf(key: string, entry: TableEntry | null): number {
+  if (entry === null) return 0;
+  const indexBytes = entry.expiresAtMs === 0 ? 0 : indexOverheadBytes + 2 * key.length;
+  return keyMemory(key, key.length) + entry.data.length + binaryOverheadBytes + indexBytes;
 }
 
 function sizeOf(key: string, entry: TableEntry | null): number {
@@ -419,13 +445,13 @@ export function encodeV8Number(value: number | bigint): Uint8Array {
  * snapshot.
  */
 export function tableSlices(table: ConnectTable): IterableIterator<Uint8Array> {
-  const view = table.view();
+  const entries = table.singlePass();
   const end = { keys: table.size, digest: table.digest };
   const writer = new CborWriter(2 * snapshotThresholds.frameBytes);
   return (function* () {
     let fields: CborValue[] = [];
     let bytes = 0;
-    for (const [key, { data, encoding, version, expiresAtMs }] of view.range()) {
+    for (const [key, { data, encoding, version, expiresAtMs }] of entries) {
       fields.push(Buffer.from(key, "latin1"), data, encoding, version, expiresAtMs);
       bytes += key.length + data.length + 20;
       if (bytes < snapshotThresholds.frameBytes) continue;

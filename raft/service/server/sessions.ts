@@ -204,6 +204,11 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
     return sourceOf(this.slices());
   }
 
+  /** See `StateMachine.discard`. The tokens stay, because requests are authorized during a restore, too. */
+  discard(): void {
+    this.inner.discard?.();
+  }
+
   /** Replaces the whole state. If the snapshot is invalid, throws and leaves the state unchanged. */
   async restore(chunks: AsyncIterable<Uint8Array>): Promise<void> {
     const restoring = this.restoring();

@@ -108,3 +108,16 @@ Deno.test("OrderedMap: set() works correctly right after a get() of the same key
   }
   assertEquals([...map.range()], [...model].sort(([a], [b]) => a < b ? -1 : 1));
 });
+
+Deno.test("OrderedMap: a single pass yields the range as it was when the pass was taken", () => {
+  const random = seededRandom(1);
+  const key = (): string => Math.floor(random() * 20_000).toString(36);
+  const map = new OrderedMap<number>();
+  for (let round = 0; round < 30; round++) {
+    const [from, until] = [round % 3 === 0 ? "" : key(), round % 2 === 0 ? undefined : key()];
+    const [pass, expected] = [map.singlePass(from, until), [...map.range(from, until)]];
+    for (let step = 0; step < 300; step++) map.set(key(), round);
+    for (let step = 0; step < 100; step++) map.delete(key());
+    assertEquals([pass.size, [...pass].join()], [expected.length, expected.join()]);
+  }
+});

@@ -75,9 +75,9 @@ export const nodeMutants: readonly Mutant[] = [
     origin: "etcd 17780: the saved state does not match the saved index",
     knownBug: 18,
     file: "kv/machine/machine.ts",
-    find: `      entries: store.view(),`,
+    find: `      entries: store.singlePass(),`,
     replace: `      get entries() {
-        return store.view();
+        return store.singlePass();
       },`,
     whyItMatters: "a snapshot holds the effects of entries that will be applied again after a restore",
   },

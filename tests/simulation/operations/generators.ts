@@ -69,6 +69,7 @@ export const operationGenerators: Readonly<Record<Operation["kind"], Generator>>
   connectWrite,
   setQuota: leadersOnly({ kind: "setQuota", bytes: 1 }),
   keepVersions: leadersOnly({ kind: "keepVersions", above: 0 }),
+  countMemory: leadersOnly({ kind: "countMemory" }),
 };
 
 /** The generators of queries, by kind. */

@@ -38,6 +38,8 @@ export interface ShardedWorldOptions {
   readonly site?: number;
   /** Returns the version that a group's servers support; called at each start. Defaults to the current version. */
   readonly versionOf?: (group: GroupId) => number;
+  /** Returns the heap limit of a group's servers, in bytes; called at each start. */
+  readonly heapLimitOf?: (group: GroupId) => number;
   /** See `ShardServerOptions.upgradeAfterMs`. */
   readonly upgradeAfterMs?: number;
   /** Called when a server stops without being asked to. */
@@ -135,7 +137,11 @@ export class ShardedWorld {
       controllers: this.controllers,
       askTimeoutMs: 500,
       ...(pieceBytes === undefined ? {} : { pieceBytes }),
-      ...versionOf && { platform: { ...platform, version: versionOf(group) } },
+      platform: {
+        ...platform,
+        ...versionOf && { version: versionOf(group) },
+        ...this.#options.heapLimitOf && { heapLimitBytes: this.#options.heapLimitOf(group) },
+      },
       upgradeAfterMs,
       onEvent: (event) => void (event.level === "error" && this.events.push(event)),
     }).then(

@@ -1,0 +1,130 @@
+/** What the quota charges, before and after it counts memory; see the invariants in `kv/state/memory.ts`. */
+import { assert, assertEquals, assertNotEquals } from "@std/assert";
+import { KvMachine } from "../../../kv/machine/machine.ts";
+import type { Operation } from "../../../kv/operations/mod.ts";
+import type { Outcome } from "../../../kv/state/store.ts";
+import { seededRandom } from "../../support/seeded_random.ts";
+import { dataKinds } from "../../support/data_kinds.ts";
+
+const storeFull = { kind: "failed", reason: "storeFull" } as const;
+
+/** A machine that has lease 1. */
+class Replica {
+  readonly machine = new KvMachine();
+  #sequence = 0;
+
+  constructor(...operations: Operation[]) {
+    this.run({ kind: "grantLease", ttlMs: 60_000 });
+    for (const operation of operations) assertEquals(typeof this.run(operation), "number");
+  }
+
+  get bytes(): number {
+    return this.machine.figures().storeBytes;
+  }
+
+  run(operation: Operation): Outcome {
+    return this.machine.apply(operation, { sequence: ++this.#sequence, clusterTimeMs: 1 });
+  }
+}
+
+function restoredFrom(machine: KvMachine, into = new KvMachine()): KvMachine {
+  const restoring = into.restoring();
+  for (const slice of machine.snapshot()) restoring.push(slice);
+  restoring.end();
+  return into;
+}
+
+const put = (key: string, value: string | Uint8Array): Operation => ({ kind: "put", key, value });
+const leasedPut = (key: string): Operation => ({ kind: "putWithLease", key, value: "", lease: 1 });
+const countMemory: Operation = { kind: "countMemory" };
+const tableWrite = dataKinds["Deno KV"];
+
+Deno.test("quota: the charges of both cluster versions never change, because they are replicated", () => {
+  const charges: readonly (readonly [Operation, before: number, after: number])[] = [
+    [put("k", "abcd"), 149, 149],
+    [put("k", "abcé"), 150, 153],
+    [put("k", "abc€"), 151, 153],
+    [put("k", "日本語"), 154, 154],
+    [put("abc€", ""), 150, 152],
+    [put("k", new Uint8Array(4)), 149, 469],
+    [leasedPut("k"), 145, 242],
+    [tableWrite(0, []), 0, 567],
+    [dataKinds["expiring Deno KV"](0, []), 0, 577],
+  ];
+  for (const [operation, before, after] of charges) {
+    assertEquals([new Replica(operation).bytes, new Replica(countMemory, operation).bytes], [before, after]);
+    assertEquals(new Replica(operation, countMemory).bytes, after);
+  }
+});
+
+Deno.test("quota: a full store refuses whatever adds memory, and changes nothing", () => {
+  const replica = new Replica(countMemory, put("text", "abcdef"), put("other", ""), leasedPut("leased"));
+  replica.run({ kind: "setQuota", bytes: replica.bytes + 3 });
+  const before = replica.machine.figures();
+  assertEquals(replica.run({ kind: "append", key: "text", value: "€" }), storeFull);
+  assertEquals(replica.run(put("text", "abcde€")), storeFull);
+  assertEquals(replica.run(put("text", new Uint8Array(1))), storeFull);
+  assertEquals(replica.run(leasedPut("other")), storeFull);
+  assertEquals(replica.run({ kind: "rename", key: "leased", to: "other" }), storeFull);
+  assertEquals(replica.run(tableWrite(0, [])), {
+    kind: "refused",
+    message: "The database is full: delete keys first.",
+  });
+  assertEquals(replica.machine.figures(), before);
+  assertEquals(replica.run(leasedPut("leased")), 2);
+  assertEquals(replica.run({ kind: "append", key: "text", value: "ghi" }), 2);
+});
+
+Deno.test("quota: a store that the switch puts above its quota restores, and accepts what frees memory", () => {
+  const value = `€${"x".repeat(997)}`;
+  const replica = new Replica({ kind: "setQuota", bytes: 4_000 }, put("a", value), put("b", value), put("c", value));
+  const digest = replica.machine.newerDigest();
+  replica.run(countMemory);
+  assertNotEquals(replica.machine.newerDigest(), digest);
+  assert(replica.bytes > 6_000);
+  assertEquals(restoredFrom(replica.machine).figures(), replica.machine.figures());
+  assertEquals(replica.run(put("d", "")), storeFull);
+  assertEquals([replica.run(put("a", value)), replica.run(put("a", "short"))], [2, 3]);
+  assertEquals(replica.run({ kind: "delete", key: "b" }), 1);
+  assertEquals(replica.run(put("d", "")), 1);
+});
+
+Deno.test("quota: after any writes, the size is within the quota, and equals that of a restored replica", () => {
+  const random = seededRandom(1);
+  const pick = <Item>(...items: Item[]): Item => items[Math.floor(random() * items.length)] as Item;
+  const key = (): string => pick("a", "b", "é", "key €", "😀".repeat(40));
+  const value = (): string | Uint8Array =>
+    pick<string | Uint8Array>("", "1", "é", "€", "x".repeat(90), new Uint8Array(30));
+  const write = () =>
+    pick<Extract<Operation, { kind: "transaction" }>["then"][number]>(
+      { kind: "put", key: key(), value: value() },
+      { kind: "append", key: key(), value: value() },
+      { kind: "putWithLease", key: key(), value: value(), lease: pick(1, 2) },
+      { kind: "delete", key: key() },
+    );
+  const replica = new Replica({ kind: "grantLease", ttlMs: 60_000 }, countMemory, { kind: "setQuota", bytes: 2_000 });
+  let refused = 0;
+  for (let step = 0; step < 400; step++) {
+    const outcome = replica.run(
+      step === 350 ? { kind: "revokeLease", lease: 1 } : pick<Operation>(
+        write(),
+        { kind: "transaction", comparisons: [], then: [write(), write(), write()], else: [] },
+        { kind: "rename", key: key(), to: key() },
+        dataKinds[pick("Deno KV", "expiring Deno KV")](0, []),
+      ),
+    );
+    if (typeof outcome !== "number" && "reason" in outcome && outcome.reason === "storeFull") refused++;
+    assert(replica.bytes <= 2_000);
+    assertEquals(restoredFrom(replica.machine).figures(), replica.machine.figures());
+  }
+  assert(refused > 10, `only ${refused} writes hit the quota`);
+});
+
+Deno.test("quota: a machine that has discarded its state reports its last statistics until the restore ends", () => {
+  const { machine } = new Replica(countMemory, put("old", "€"));
+  const newer = new Replica(countMemory, put("a", ""), leasedPut("b")).machine;
+  const before = machine.figures();
+  machine.discard();
+  assertEquals([machine.state.store.size, machine.figures()], [0, before]);
+  assertEquals(restoredFrom(newer, machine).figures(), newer.figures());
+});

@@ -1,0 +1,64 @@
+/** The quota of a shard group. The groups of `some_groups.ts` have a quota of 10,000 bytes. */
+import { assertEquals } from "@std/assert";
+import { firstConfiguration } from "../../../../kv/shards/config.ts";
+import { sumOfStatistics } from "../../../../kv/shards/machine/status.ts";
+import { configuration, configureAll, Group, transfer } from "../some_groups.ts";
+
+const wide = `€${"x".repeat(3_999)}`;
+
+function put(group: Group, shard: number, key: string, value: string): unknown {
+  const result = group.run({
+    kind: "shard",
+    shard,
+    command: { kind: "plain", commands: [{ kind: "put", key, value }] },
+  });
+  const [outcome] = result.kind === "results" ? result.results : [];
+  return typeof outcome === "object" && outcome !== null && "reason" in outcome ? outcome.reason : outcome;
+}
+
+function twoGroups(): readonly [Group, Group] {
+  const groups = [new Group(1), new Group(2)] as const;
+  configureAll(groups, firstConfiguration(2), configuration(1, 1, 2));
+  return groups;
+}
+
+Deno.test("group quota: counts memory from its own command on, also after a restore", async () => {
+  const [one] = twoGroups();
+  assertEquals([put(one, 0, "a", wide), put(one, 0, "b", wide)], [1, 1]);
+  one.run({ kind: "countMemory" });
+  const restored = new Group(1);
+  await restored.machine.restore(ReadableStream.from(one.bytes()));
+  for (const group of [one, restored]) {
+    assertEquals(sumOfStatistics(group.machine.state).storeBytes, 16_290);
+    assertEquals([put(group, 0, "c", ""), put(group, 0, "a", ""), put(group, 0, "c", "")], ["storeFull", 2, 1]);
+  }
+});
+
+Deno.test("group quota: what a group counts does not move with a shard", () => {
+  const [one, two] = twoGroups();
+  one.run({ kind: "countMemory" });
+  assertEquals([put(one, 0, "a", wide), put(one, 0, "b", wide)], [1, "storeFull"]);
+  configureAll([one, two], configuration(2, 2, 2));
+  transfer(one, two, 0, 2);
+  assertEquals(put(two, 0, "b", wide), 1);
+});
+
+Deno.test("group quota: a shard counts while it arrives", () => {
+  const [one, two] = twoGroups();
+  for (const group of [one, two]) group.run({ kind: "countMemory" });
+  assertEquals([put(one, 0, "a", wide), put(two, 1, "a", wide)], [1, 1]);
+  configureAll([one, two], configuration(2, 2, 2));
+  assertEquals(two.machine.isOverfull, false);
+  for (const chunk of one.chunks(2, 0, 2, 8).slice(0, -1)) two.run({ kind: "install", chunk });
+  assertEquals([two.machine.isOverfull, put(two, 1, "b", "")], [true, "storeFull"]);
+  put(two, 1, "a", "");
+  assertEquals(two.machine.isOverfull, false);
+});
+
+Deno.test("group: after discarding its state, a replica keeps its tokens, and does not report a copy as gone", () => {
+  const [one, two] = twoGroups();
+  configureAll([one, two], configuration(2, 2, 2));
+  one.machine.discard();
+  assertEquals(one.machine.copyFor({ shard: 0, frozenAt: 2 }, 2, 2), "behind");
+  assertEquals([one.machine.state.lost.size, one.machine.lastConfiguration?.number], [0, 2]);
+});

@@ -1,0 +1,24 @@
+/** Compares the quota's charges with the memory that V8 really uses; see the invariants in `kv/state/memory.ts`. */
+import { assert, assertEquals } from "@std/assert";
+import { dataKinds } from "../../support/data_kinds.ts";
+import { configFlags } from "../../support/deno_config.ts";
+import type { Probe } from "./memory_probe.ts";
+
+Deno.test("memory: a full store of any kind takes about its quota, also during and after a restore", async () => {
+  const program = new URL("memory_probe.ts", import.meta.url).href;
+  const args = ["run", ...await configFlags(), "--no-check", "--v8-flags=--expose-gc", program];
+  const { success, stdout } = await new Deno.Command(Deno.execPath(), { args, stderr: "inherit" }).output();
+  assert(success);
+  const probes: Probe[] = JSON.parse(new TextDecoder().decode(stdout));
+  assertEquals(probes.map(({ name }) => name), Object.keys(dataKinds));
+  for (const probe of probes) {
+    const { name, written, restored, restoring, pinned } = probe;
+    const found = JSON.stringify(probe);
+    // An eighth is allowed; the rest is for compiled code and buffers, which matter in a store this small.
+    assert(Math.max(written, restored) < 1.25, `takes more than its quota: ${found}`);
+    assert(Math.max(written, restored) > 0.4, `is charged far more than it takes: ${found}`);
+    assert(restoring < 0.85 * restored, `keeps the old state during a restore: ${found}`);
+    // A snapshot releases whole leaves of the tree, so this needs many keys.
+    if (name === "tiny keys") assert(pinned < 0.6 * restored, `a snapshot keeps what it has written: ${found}`);
+  }
+});

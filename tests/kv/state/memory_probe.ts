@@ -1,0 +1,91 @@
+/**
+ * Fills a store with each kind of data until it is full, and prints a list of {@link Probe} as JSON. Requires
+ * `--v8-flags=--expose-gc`.
+ *
+ * @module
+ */
+import { KvMachine } from "../../../kv/machine/machine.ts";
+import type { Operation } from "../../../kv/operations/mod.ts";
+import type { KvAnswer } from "../../../kv/operations/answers.ts";
+import type { KvQuery } from "../../../kv/operations/queries.ts";
+import type { Outcome } from "../../../kv/state/store.ts";
+import { Sessions } from "../../../raft/service/server/sessions.ts";
+import { reachableBytes } from "../../lab/memory/reachable_bytes.ts";
+import { type DataKind, dataKinds, leaseCount } from "../../support/data_kinds.ts";
+
+/** The reachable memory of a full store, as fractions of its quota. */
+export interface Probe {
+  readonly name: string;
+  /** After the writes. */
+  readonly written: number;
+  /** After restoring its own snapshot. */
+  readonly restored: number;
+  /** Halfway through restoring its own snapshot. */
+  readonly restoring: number;
+  /** After it has written three quarters of a snapshot, and has discarded the state. */
+  readonly pinned: number;
+}
+
+type KvSessions = Sessions<Operation, Outcome, KvQuery, KvAnswer>;
+
+const quotaBytes = 8 * 2 ** 20;
+
+function fill(sessions: KvSessions, kind: DataKind): void {
+  const codec = sessions.commandCodec;
+  const run = (commands: Operation[]): readonly unknown[] => {
+    // Decode the commands as a replica does, so that no two values share memory.
+    const result = sessions.apply(codec.decode(codec.encode({ kind: "plain", commands })), { clusterTimeMs: 1 });
+    return result.kind === "results" ? result.results : [];
+  };
+  const leases = run(Array(leaseCount).fill({ kind: "grantLease", ttlMs: 60_000 })).map(Number);
+  for (let serial = 0; serial < quotaBytes; serial += 8) {
+    const results = run(Array.from({ length: 8 }, (_, at) => kind(serial + at, leases)));
+    if (results.some((result) => typeof result !== "number")) return;
+  }
+  throw new Error("the store never became full");
+}
+
+function probe(name: string, kind: DataKind): Probe {
+  const sessions = new Sessions(new KvMachine({ maxBytes: quotaBytes, maxHistoryBytes: 1 }));
+  sessions.bootstrapped(1);
+  let emptyBytes = reachableBytes();
+  const share = (): number => (reachableBytes() - emptyBytes) / quotaBytes;
+  fill(sessions, kind);
+  const written = share();
+
+  const slices = [...sessions.slices()];
+  emptyBytes += slices.reduce((sum, { buffer }) => sum + buffer.byteLength, 0);
+  const restoring = restore(sessions, slices, share);
+  const restored = share();
+
+  const pass = sessions.slices()[Symbol.iterator]();
+  for (let count = 0; count < 0.75 * slices.length; count++) pass.next();
+  sessions.discard();
+  const pinned = share();
+  // Use these after the last measurement, so that they cannot have been garbage collected.
+  if (pass.next().done && slices.length === 0) throw new Error("the snapshot is empty");
+  return { name, written, restored, restoring, pinned };
+}
+
+/** Restores the slices as a node does. Returns the result of `measure` halfway through. */
+function restore(
+  sessions: KvSessions,
+  slices: readonly Uint8Array[],
+  measure: () => number,
+): number {
+  sessions.discard();
+  const restoring = sessions.restoring();
+  let halfway = 0;
+  for (const [at, slice] of slices.entries()) {
+    if (at === slices.length >>> 1) halfway = measure();
+    restoring.push(slice);
+  }
+  restoring.end();
+  return halfway;
+}
+
+if (import.meta.main) {
+  // The first use of the code allocates buffers that it keeps.
+  probe("", dataKinds["wide text"]);
+  console.log(JSON.stringify(Object.entries(dataKinds).map(([name, kind]) => probe(name, kind))));
+}

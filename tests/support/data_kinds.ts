@@ -1,0 +1,73 @@
+/**
+ * Kinds of keys and values that differ in how much memory they take, for tests and benchmarks of the quota.
+ *
+ * @module
+ */
+import type { Operation } from "../../kv/operations/mod.ts";
+import { setMutationOf } from "../../kv/state/open_kv/table.ts";
+
+/** A write that fills a store. */
+export type FillingWrite = Extract<Operation, { readonly kind: "put" | "append" | "putWithLease" | "connectWrite" }>;
+
+/** Returns write number `serial`. `leases` has {@link leaseCount} ids. */
+export type DataKind = (serial: number, leases: readonly number[]) => FillingWrite;
+
+/** Enough leases for the leased keys that fit into a quota of 150 MiB. */
+export const leaseCount = 100;
+
+/** Returns a short key. Consecutive keys are far apart, as with random ids. */
+function keyOf(serial: number): string {
+  return (Math.imul(serial, 0x9e3779b1) >>> 0).toString(36);
+}
+
+function put(value: string | Uint8Array, prefix = ""): DataKind {
+  return (serial) => ({ kind: "put", key: prefix + keyOf(serial), value });
+}
+
+function append(value: string | Uint8Array, appendsPerKey: number): DataKind {
+  return (serial) => ({ kind: "append", key: keyOf(Math.floor(serial / appendsPerKey)), value });
+}
+
+function leased(prefix: string): DataKind {
+  return (serial, leases) => ({
+    kind: "putWithLease",
+    key: prefix + keyOf(serial),
+    value: "up",
+    lease: leases[serial % leaseCount] ?? 0,
+  });
+}
+
+function openKv(bytes: number, expiresAtMs: number, prefix = ""): DataKind {
+  const entry = { data: new Uint8Array(bytes), encoding: "bytes", expiresAtMs } as const;
+  return (serial) => ({
+    kind: "connectWrite",
+    checks: [],
+    mutations: [setMutationOf({ ...entry, key: `\x02${prefix}${keyOf(serial)}\0` })],
+  });
+}
+
+const text = "lorem ipsum ".repeat(1_700);
+const farFutureMs = 2 ** 44;
+
+/** The kinds, by name. */
+export const dataKinds = {
+  "ASCII": put(text),
+  "Latin-1": put(`é${text}`),
+  "wide text": put(`€${text}`),
+  "wide keys": put("", `€${text.slice(0, 2_000)}`),
+  "bytes": put(new Uint8Array(20_000).fill(7)),
+  "small bytes": put(new Uint8Array(65)),
+  "tiny keys": put("1"),
+  "keys of 15 characters": put("fifteen letters", "session/"),
+  "appended lines": append(`€${text.slice(0, 400)}`, 300),
+  "appended characters": append("ab", 1_000),
+  "appended bytes": append(new Uint8Array(1_000), 33),
+  "leased keys": leased(""),
+  "long leased keys": leased(text.slice(0, 2_000)),
+  "Deno KV": openKv(100, 0),
+  "expiring Deno KV": openKv(8, farFutureMs),
+  "long expiring Deno KV keys": openKv(8, farFutureMs, text.slice(0, 1_000)),
+} as const satisfies Record<string, DataKind>;
+
+/** The name of a kind. */
+export type DataKindName = keyof typeof dataKinds;
