@@ -8,6 +8,7 @@ import type { Operation } from "../../../kv/operations/mod.ts";
 import type { Outcome } from "../../../kv/state/store.ts";
 import type { CommandContext } from "../../../raft/service/served_machine.ts";
 import type { Counters } from "../counters.ts";
+import type { Operated } from "../monitor.ts";
 import { Violation } from "../violation.ts";
 
 /** Follows one lock on all replicas until it is disposed of. */
@@ -20,6 +21,8 @@ export class GrantChecker implements Disposable {
   /** The holder's token after each command, or 0, by sequence number. */
   readonly #tokenAfter = new Map<number, number>();
   #latestToken = 0;
+  /** Cluster time of the last command. */
+  #lastMs = 0;
 
   constructor(name: string, counters: Counters, onViolation: (violation: Violation) => void) {
     this.#name = name;
@@ -27,8 +30,9 @@ export class GrantChecker implements Disposable {
     const apply = this.#apply;
     const check = this.#check.bind(this);
     KvMachine.prototype.apply = function (operation: Operation, context: CommandContext): Outcome {
+      const previousMs = this.state.clusterTimeMs;
       const outcome = apply.call(this, operation, context);
-      const violation = check(this, operation, context, outcome);
+      const violation = check({ store: this, operation, context, outcome, previousMs });
       if (violation !== null) onViolation(violation);
       return outcome;
     };
@@ -38,15 +42,18 @@ export class GrantChecker implements Disposable {
     KvMachine.prototype.apply = this.#apply;
   }
 
-  #check(machine: KvMachine, operation: Operation, context: CommandContext, outcome: Outcome): Violation | null {
+  #check({ store, operation, context, outcome, previousMs }: Operated): Violation | null {
     const { sequence, clusterTimeMs } = context;
-    const { token = 0, ticket = 0 } = machine.state.locks.held(this.#name, clusterTimeMs) ?? {};
+    const { token = 0, ticket = 0 } = store.state.locks.held(this.#name, clusterTimeMs) ?? {};
     const known = this.#tokenAfter.get(sequence);
     if (known !== undefined) {
       const text = `after command ${sequence}, the lock has token ${known} on one replica and ${token} on another`;
       return known === token ? null : new Violation("mutual-exclusion", text);
     }
     this.#tokenAfter.set(sequence, token);
+    // Steps of cluster time do not count.
+    for (const waiter of this.#waiters.values()) waiter.aliveUntilMs += previousMs - this.#lastMs;
+    this.#lastMs = clusterTimeMs;
     this.#track(operation, outcome, clusterTimeMs);
     if (token === 0 || token === this.#latestToken) return null;
     if (token !== sequence) {

@@ -1,6 +1,8 @@
 /**
- * Programs contend for one lock, while nodes and programs are killed, paused and cut off. Some programs give up waiting,
- * and one polls as earlier releases do. No two programs may hold the lock at once, and no live waiter may be overtaken.
+ * Programs contend for one lock, while nodes and programs are killed, paused and cut off, and wall clocks step. Some
+ * programs give up waiting, and one polls as earlier releases do. No two programs may hold the lock at once, and no
+ * live waiter may be overtaken.
+ *
  * After the faults, the scenario checks that the lock passes on promptly, and expires on a quiet cluster.
  *
  * @module
@@ -79,6 +81,8 @@ class Locks implements Scenario, Contest {
       if (this.#isUpgraded && count < names.length) await this.#restart(names[count] ?? "");
       await simulation.sleep(this.#random.between(0, 1_000));
       const end = this.#random.pick(this.#faults)();
+      // Clocks step during the fault, for example while a node is down. Earlier releases do not tolerate steps.
+      if (!this.#isUpgraded) this.#stepClocks();
       await simulation.sleep(this.#random.pick([100, 800, 2_500]));
       end();
     }
@@ -108,12 +112,25 @@ class Locks implements Scenario, Contest {
     };
     return [
       () => kill(node(), (name) => this.#machines.start(name)),
+      () => {
+        const restarts = this.names.map((name) => kill(name, (name) => this.#machines.start(name)));
+        return () => restarts.forEach((restart) => restart());
+      },
       () => cutOff(node()),
       () => pause(node()),
       () => kill(program(), (name) => this.#startProgram(name)),
       () => cutOff(program()),
       () => pause(program()),
     ];
+  }
+
+  /** Sometimes steps the wall clock of one node or of all nodes: by less than the tolerated offset, or by much more. */
+  #stepClocks(): void {
+    if (this.#random.chance(0.5)) return;
+    const byMs = this.#random.pick([900, 900, 5_000, 7_200_000]) * (this.#random.chance(0.75) ? 1 : -1);
+    const names = this.#random.chance(0.5) ? this.names : [this.#random.pick(this.names)];
+    for (const name of names) this.simulation.process(name).time.jumpWall(byMs);
+    this.counters.add("wall clock jump");
   }
 
   #startProgram(name: string): void {

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { clockStepMutants } from "./clock_steps.ts";
 import { electionMutants } from "./core_elections.ts";
 import { logMutants } from "./core_log.ts";
 import { membershipMutants } from "./core_membership.ts";
@@ -46,6 +47,7 @@ export const catalogue: readonly Mutant[] = [
   ...featureMutants,
   ...watchMutants,
   ...leaseMutants,
+  ...clockStepMutants,
   ...lockQueueMutants,
   ...upgradeMutants,
   ...replicateMutants,

@@ -8,8 +8,7 @@ import type { Mutant } from "./mutant.ts";
 const leases = "kv/state/leases.ts";
 const machine = "kv/machine/machine.ts";
 
-/** Runs with the focus "features" expose all of these mutants. */ const timestamps = "raft/node/timestamps.ts";
-
+/** Runs with the focus "features" expose all of these mutants. */
 export const leaseMutants: readonly Mutant[] = [
   {
     name: "lease-ends-without-its-keys",
@@ -52,39 +51,5 @@ export const leaseMutants: readonly Mutant[] = [
     find: "apply: (state, it) => withLease(state, it.key, 0, state.store.put(it.key, it.value)),",
     replace: "apply: ({ store }, it) => store.put(it.key, it.value),",
     whyItMatters: "a key that was made permanent is deleted with its former lease",
-  },
-  {
-    name: "clock-step-unmarked",
-    origin: "etcd 6700: leases must run on the monotonic clock",
-    file: timestamps,
-    find: "return term === this.#term && this.#wallMs - this.#monotonicMs < this.#offsetMs + roundingMs;",
-    replace: "return term === this.#term;",
-    whyItMatters: "a forward step of the leader's clock ends leases early",
-    provokes: ["lease"],
-  },
-  {
-    name: "new-leader-trusts-its-clock",
-    origin: "leaders have different clocks, and a clock may be set while its node is down",
-    file: timestamps,
-    find: "if (clusterVersion < timeStepsVersion || this.#isContinuous(term))",
-    replace: "if (clusterVersion < timeStepsVersion || term !== this.#term || this.#isContinuous(term))",
-    whyItMatters: "a leader whose clock is ahead of its predecessor's ends leases early",
-  },
-  {
-    name: "elapsed-since-own-entry",
-    origin: "elapsed time counts from the last timestamp in the log, whoever created it",
-    file: timestamps,
-    find: "if (hasTimestamps) this.#previousMs = this.#clock.monotonicMs();",
-    replace: "if (hasTimestamps && this.#term < 0) this.#previousMs = this.#clock.monotonicMs();",
-    whyItMatters: "a new leader takes a step for time that has passed",
-  },
-  {
-    name: "locks-not-postponed",
-    origin: "etcd 7565: a step of the clock must not free a lock",
-    file: machine,
-    find: "    state.locks.postpone(byMs);\n",
-    replace: "",
-    whyItMatters: "two clients hold a lock after a step of the clock",
-    provokes: ["mutual-exclusion"],
   },
 ].map((mutant) => ({ ...mutant, focus: "features" }));
