@@ -24,6 +24,9 @@ import { DiskFullError } from "../storage/storage.ts";
 /** How many election timeouts a write may take before the leader tries to transfer leadership. */
 const maxWriteTimeouts = 2;
 
+/** When a write in flight is first reported as stalled, and how often after that, in milliseconds. */
+const [stalledMs, stalledRepeatMs] = [5_000, 60_000];
+
 /** Writes batches, and retries a batch that failed because the disk is full. */
 export class LogWriter {
   readonly #node: NodeContext;
@@ -32,6 +35,9 @@ export class LogWriter {
   #writing: Promise<void> | null = null;
   /** Election timeouts since #batch was submitted. */
   #timeouts = 0;
+  /** When the latest write started, in monotonic milliseconds, and after how long it is next reported as stalled. */
+  #startedMs = 0;
+  #reportAfterMs = stalledMs;
   #isFull = false;
   #isStopped = false;
 
@@ -58,14 +64,15 @@ export class LogWriter {
   }
 
   /**
-   * Called once per election timeout. Retries a write that failed because the disk is full. Returns the voter to
-   * transfer leadership to, or null.
+   * Called once per election timeout. Retries a write that failed because the disk is full, and reports a write that
+   * hangs. Returns the voter to transfer leadership to, or null.
    */
   tick({ configuration, progress }: Pick<RaftStatus, "configuration" | "progress">): NodeId | null {
     const batch = this.#batch;
     if (batch === null) return null;
     this.#timeouts++;
     if (this.#writing === null) this.#try(batch);
+    else this.#reportStall();
     if (!this.#isFull && this.#timeouts < maxWriteTimeouts) return null;
     const hasBatch = (voter: NodeId): boolean =>
       progress.some(({ id, matchIndex }) => id === voter && matchIndex >= batch.last.index);
@@ -77,8 +84,23 @@ export class LogWriter {
     this.#isStopped = true;
   }
 
+  #reportStall(): void {
+    const { clock, tell } = this.#node;
+    const tookMs = clock.monotonicMs() - this.#startedMs;
+    // The first tick may follow a pause of the whole process, which is not the disk's fault.
+    if (this.#timeouts < maxWriteTimeouts || tookMs < this.#reportAfterMs) return;
+    this.#reportAfterMs = tookMs + stalledRepeatMs;
+    tell?.(
+      "diskSlow",
+      `A write to the log has not finished after ${Math.round(tookMs / 1000)} s: the write or its fsync hangs, and ` +
+        "this node acknowledges nothing until it finishes. Check the disk of the data directory",
+    );
+  }
+
   #try(batch: PersistBatch): void {
-    const { storage, fail } = this.#node;
+    const { storage, fail, clock } = this.#node;
+    this.#startedMs = clock.monotonicMs();
+    this.#reportAfterMs = stalledMs;
     // Start the write one microtask later. Sockets also write in a microtask, and a blocking disk must not delay the
     // messages that were just sent.
     this.#writing = Promise.resolve().then(() => storage.write(batch)).then(
@@ -95,7 +117,10 @@ export class LogWriter {
   }
 
   #written({ messagesAfterPersist, last }: PersistBatch): void {
-    const { send, enqueue, tell } = this.#node;
+    const { send, enqueue, tell, clock } = this.#node;
+    // An fsync on a fast disk blocks the event loop, so if it hangs, this is the first chance to report it.
+    const tookMs = clock.monotonicMs() - this.#startedMs;
+    if (tookMs >= stalledMs) tell?.("diskSlow", `A write to the log has finished after ${Math.round(tookMs / 1000)} s`);
     if (this.#isFull) tell?.("roomAgain", "The disk has free space again");
     this.#batch = null;
     this.#isFull = false;

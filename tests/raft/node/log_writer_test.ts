@@ -11,7 +11,7 @@ import type { PersistBatch } from "../../../raft/core/ready.ts";
 import type { LogIndex, NodeId } from "../../../raft/core/types.ts";
 import { LogWriter } from "../../../raft/node/log_writer.ts";
 import { DiskFullError } from "../../../raft/storage/storage.ts";
-import { settle } from "../../support/manual_clock.ts";
+import { ManualClock, settle } from "../../support/manual_clock.ts";
 import { contextWith } from "./support/context.ts";
 
 const configuration = simpleConfiguration(["n1", "n2", "n3"]);
@@ -40,7 +40,7 @@ function statusWith(
 }
 
 /** Returns a writer whose writes the test completes manually. */
-function writer(): {
+function writer(clock = new ManualClock()): {
   readonly writer: LogWriter;
   readonly trace: string[];
   readonly answer: (outcome: "written" | Error) => Promise<void>;
@@ -48,6 +48,7 @@ function writer(): {
   const trace: string[] = [];
   const writes: PromiseWithResolvers<void>[] = [];
   const made = new LogWriter(contextWith({
+    clock,
     storage: {
       write() {
         trace.push("write");
@@ -162,4 +163,21 @@ Deno.test("a leader whose disk hangs transfers leadership to a voter after the s
   assertEquals(log.tick(replicated), null);
   log.write(batchUpTo(5));
   assertEquals(log.tick(replicated), null);
+});
+
+Deno.test("a write that hangs is reported after 5 s, then once a minute, and when it finishes", async () => {
+  const clock = new ManualClock();
+  const { writer: log, trace, answer } = writer(clock);
+  log.write(batchUpTo(4));
+  await settle();
+  for (let second = 0; second < 70; second++) {
+    clock.stall(1_000);
+    log.tick(statusWith());
+  }
+  await answer("written");
+  assertEquals(trace.filter((line) => line.startsWith("diskSlow")).map((line) => line.split(": ")[1]), [
+    "A write to the log has not finished after 5 s",
+    "A write to the log has not finished after 65 s",
+    "A write to the log has finished after 70 s",
+  ]);
 });
