@@ -7,12 +7,16 @@
  * the file name. The scheduler never saves one cluster's state under the name of another cluster, and never deletes
  * another cluster's files.
  *
+ * The directory is often a network mount, which can hang. A hung call occupies a thread of the pool that the log needs
+ * for fsync. So a process makes only one call at a time in each directory, and waits for that call instead of retrying.
+ *
  * @module
  */
-import { mkdir, readdir, rename, rm, stat } from "node:fs/promises";
+import { readdir, rename, rm, stat } from "node:fs/promises";
 import { BackupError, clusterIdOfBackup, openBackup, saveBackup } from "../../raft/admin/backup.ts";
 import { NodeOptionsError, realPlatform } from "../../raft/embed/open.ts";
 import type { Clock, Random, Timer } from "../../raft/ports/clock.ts";
+import { createDirectory } from "../../raft/ports/nonblocking_files.ts";
 import type { Service, ServiceOptions } from "../../raft/service/server/server.ts";
 
 /** When and where a server saves backups. */
@@ -41,6 +45,24 @@ const maxJitterMs = 600_000;
  */
 const maxCheckIntervalMs = 3_600_000;
 
+/** After this many milliseconds without progress, a backup is reported as stalled. */
+const stalledMs = 60_000;
+/** How long `close` waits for a backup in progress to abort, in milliseconds. */
+const closeTimeoutMs = 5_000;
+
+/** The last task that was queued for each directory in this process. It never rejects. */
+const directoryQueues = new Map<string, Promise<unknown>>();
+
+/** Runs `task` after all earlier tasks for the same directory have ended. */
+async function inTurn<Result>(directory: string, task: () => Promise<Result>): Promise<Result> {
+  const result = (directoryQueues.get(directory) ?? Promise.resolve()).then(task);
+  const ended = result.catch(() => {});
+  directoryQueues.set(directory, ended);
+  await ended;
+  if (directoryQueues.get(directory) === ended) directoryQueues.delete(directory);
+  return await result;
+}
+
 /** Saves backups while a server runs. Reports a failed backup as an event, and retries it. */
 export class BackupScheduler {
   readonly #schedule: BackupSchedule;
@@ -50,6 +72,7 @@ export class BackupScheduler {
   readonly #random: Random;
   readonly #everyMs: number;
   readonly #closing = new AbortController();
+  /** Starts the next check or, during a check, reports that it has stalled. */
   #timer: Timer | null = null;
   #checking: Promise<void>;
   /** The newest intact backup. */
@@ -69,27 +92,46 @@ export class BackupScheduler {
     this.#checking = this.#check();
   }
 
-  /** Stops the scheduler and aborts a backup in progress. Resolves when all writes have finished. */
+  /**
+   * Stops the scheduler and aborts a backup in progress. Resolves when all writes have finished, or after a timeout if
+   * the directory hangs.
+   */
   async close(): Promise<void> {
     this.#closing.abort();
     this.#timer?.cancel();
-    await this.#checking;
+    const { promise: timedOut, resolve } = Promise.withResolvers<void>();
+    const timer = this.#clock.after(closeTimeoutMs, resolve);
+    await Promise.race([this.#checking, timedOut]);
+    timer.cancel();
+  }
+
+  /** Restarts the timer that reports a stalled check. */
+  #noteProgress(): void {
+    this.#timer?.cancel();
+    if (this.#closing.signal.aborted) return;
+    this.#timer = this.#clock.after(stalledMs, () => {
+      const problem = `The backup in ${this.#schedule.directory} has made no progress for ${stalledMs / 1000} s`;
+      this.#service.tell?.("backupFailed", `${problem}; check the directory's disk or mount. The node keeps serving`);
+    });
   }
 
   async #check(): Promise<void> {
     let pauseMs = Math.min(maxRetryMs, this.#everyMs / 4);
     try {
-      pauseMs = await this.#saveIfDue();
+      pauseMs = await inTurn(this.#schedule.directory, () => this.#saveIfDue());
     } catch (error) {
       if (this.#closing.signal.aborted) return;
       const reason = error instanceof Error ? error.message : String(error);
       this.#service.tell?.("backupFailed", `${reason}. The next attempt is in ${Math.ceil(pauseMs / 1000)} s`);
     }
+    this.#timer?.cancel();
     if (!this.#closing.signal.aborted) this.#timer = this.#clock.after(pauseMs, () => this.#checking = this.#check());
   }
 
   /** Saves a backup if one is due. Returns the time until the next check, in milliseconds. */
   async #saveIfDue(): Promise<number> {
+    this.#closing.signal.throwIfAborted();
+    this.#noteProgress();
     const { directory } = this.#schedule;
     const cluster = this.#service.status().clusterId;
     if (cluster === "") return joinPollMs;
@@ -101,7 +143,7 @@ export class BackupScheduler {
     const next = backupName(cluster, dueMs + this.#everyMs);
     const rank = (name: string): string => name > next ? "" : name;
     const newestFirst = (a: string, b: string): number => rank(a) < rank(b) ? 1 : rank(a) > rank(b) ? -1 : 0;
-    await mkdir(directory, { recursive: true, mode: 0o700 });
+    await createDirectory(directory);
     const node = encodeURIComponent(this.#options.id);
     const partial = `${directory}/saving-${cluster}-${node}`;
     // Earlier releases did not include the cluster id in the name of a partial backup.
@@ -125,7 +167,7 @@ export class BackupScheduler {
   async #save(path: string, cluster: string): Promise<void> {
     const { id, peers, clusterName = "balsa", tls, token } = this.#options;
     const { signal } = this.#closing;
-    const settings = { clusterName, tls, token, signal };
+    const settings = { clusterName, tls, token, signal, onProgress: () => this.#noteProgress() };
     const own = peers?.[id] ?? "";
     const addresses = /:0*$/.test(own) || own === "" ? this.#service.ownAddresses : [own];
     const saveFrom = async (addresses: readonly string[]): Promise<void> => {

@@ -26,7 +26,7 @@
  * @module
  */
 import { createHash } from "node:crypto";
-import { type FileHandle, open as openFile, rename, rm, stat } from "node:fs/promises";
+import { open as openFile, rename, rm, stat } from "node:fs/promises";
 import { simpleConfiguration } from "../core/configuration.ts";
 import { type EntryId, nameOf } from "../core/types.ts";
 import { currentVersion } from "../core/version.ts";
@@ -41,6 +41,7 @@ import { realPlatform } from "../embed/open.ts";
 import { validateNodeOptions } from "../embed/options.ts";
 import type { Platform } from "../embed/platform.ts";
 import { messageOf, StorageError } from "../ports/file_system.ts";
+import { createFile, type OutputFile } from "../ports/nonblocking_files.ts";
 import { folderOf, NoDirectorySyncError } from "../ports/real_file_system.ts";
 import { networkWith } from "../ports/tls_network.ts";
 import type { ServiceClientOptions } from "../service/client/options.ts";
@@ -128,9 +129,9 @@ export async function saveState(
   if (found !== null && !found.isFile()) throw fail("it is not a file; give the name of a new or existing file");
   const temporary = `${path}.tmp`;
   for (let attempt = 1;; attempt++) {
-    let file: FileHandle | null = null;
+    let file: OutputFile | null = null;
     try {
-      file = await openFile(temporary, "w", 0o600);
+      file = await createFile(temporary);
       const { clusterName, clusterId, chunks } = await open();
       await write(file, [magic, formatVersion, clusterName, clusterId], chunks, options.onProgress);
       await file.sync();
@@ -151,7 +152,7 @@ export async function saveState(
 }
 
 async function write(
-  file: FileHandle,
+  file: OutputFile,
   head: readonly CborValue[],
   chunks: AsyncIterable<Uint8Array>,
   onProgress: (bytes: number) => void = () => {},
@@ -159,7 +160,7 @@ async function write(
   const hash = createHash("sha256");
   let written = 0;
   const append = async (bytes: Uint8Array): Promise<void> => {
-    for (let at = 0; at < bytes.length;) at += (await file.write(bytes, at)).bytesWritten;
+    for (let at = 0; at < bytes.length;) at += await file.write(bytes.subarray(at));
     written += bytes.length;
   };
   const writer = new CborWriter();

@@ -1,0 +1,37 @@
+/**
+ * File operations for a directory that may hang, such as a network mount with backups. They wait in the thread pool.
+ *
+ * Their counterparts in Deno 2.9's `node:fs/promises` look asynchronous, but `write` and a recursive `mkdir` make system
+ * calls on the main thread, so a hung mount would freeze the whole node.
+ *
+ * @module
+ */
+import { mkdir, open } from "node:fs/promises";
+
+/** A file that is written from start to end. */
+export interface OutputFile {
+  /** Appends some of the bytes, and returns how many. */
+  write(bytes: Uint8Array): Promise<number>;
+  /** Makes the content durable. */
+  sync(): Promise<void>;
+  /** Closes the file. */
+  close(): void | Promise<void>;
+}
+
+/** Creates a file with mode 0600, or truncates an existing one. */
+export async function createFile(path: string): Promise<OutputFile> {
+  if (typeof Deno !== "undefined") {
+    return await Deno.open(path, { write: true, create: true, truncate: true, mode: 0o600 });
+  }
+  const file = await open(path, "w", 0o600);
+  return {
+    write: async (bytes) => (await file.write(bytes)).bytesWritten,
+    sync: () => file.sync(),
+    close: () => file.close(),
+  };
+}
+
+/** Creates a directory and its missing ancestors with mode 0700, unless it exists. */
+export async function createDirectory(path: string): Promise<void> {
+  await (typeof Deno === "undefined" ? mkdir : Deno.mkdir)(path, { recursive: true, mode: 0o700 });
+}
