@@ -34,4 +34,5 @@ export {
   tokenProblem,
 } from "./mod.ts";
 export { decodeText, eachLine, TextError } from "./encoding/text.ts";
+export { slowLookupMs } from "./ports/resolver.ts";
 export { truncate } from "./encoding/truncate.ts";

@@ -200,7 +200,16 @@ export { type DamagedPlace, StorageError, type StorageErrorCode } from "./ports/
 export type { WalLimits } from "./storage/wal.ts";
 export type { Transport } from "./wire/transport.ts";
 export { SharedPort, type SharedPortOptions } from "./wire/shared_port.ts";
-export type { Listener, ListenLimits, Network, Refuse, Socket, SocketHandler } from "./ports/network.ts";
+export type {
+  Listener,
+  ListenLimits,
+  Network,
+  NetworkConnectOptions,
+  Refuse,
+  Resolution,
+  Socket,
+  SocketHandler,
+} from "./ports/network.ts";
 export type { CborValue } from "./encoding/cbor.ts";
 export type { CborReader } from "./encoding/cbor_reader.ts";
 export type { CborWriter } from "./encoding/cbor_writer.ts";

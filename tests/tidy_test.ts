@@ -109,6 +109,7 @@ const mayImport: ImportRules = {
     "raft/collections/",
     "raft/encoding/",
     "raft/ports/",
+    "raft/wire/dial.ts",
     "raft/wire/rpc.ts",
     "raft/wire/rpc_client.ts",
     "raft/wire/rpc_server.ts",

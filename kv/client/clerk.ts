@@ -38,6 +38,7 @@ import { openSnapshot } from "../../raft/node/state_machine.ts";
 import { realPlatform } from "../../raft/embed/open.ts";
 import { type Clock, type Random, realClock, realRandom } from "../../raft/ports/clock.ts";
 import type { Network } from "../../raft/ports/network.ts";
+import { slowLookupMs } from "../../raft/ports/resolver.ts";
 import { networkWith } from "../../raft/ports/tls_network.ts";
 import { ServiceClient } from "../../raft/service/client/client.ts";
 import { ClusterScope } from "../../raft/service/client/cluster_scope.ts";
@@ -376,7 +377,9 @@ export class Clerk extends StoreCalls implements AsyncDisposable {
       throw new ClerkError("invalid", `Cannot get the status: the address is ${given}; give a HOST:PORT`);
     }
     const { timeoutMs = Math.min(this.#timeoutMs, this.#attemptTimeoutMs), signal } = options;
-    const ask = { network: this.#network, clock: this.clock, clusterName: this.#clusterName, timeoutMs };
+    const lookupTimeoutMs = options.timeoutMs === undefined ? Math.min(this.#timeoutMs, slowLookupMs) : undefined;
+    const timing = { timeoutMs, lookupTimeoutMs };
+    const ask = { network: this.#network, clock: this.clock, clusterName: this.#clusterName, ...timing };
     try {
       return kvStatusOf(await askStatus(address, { ...ask, signal: anyOf(this.#closing.signal, signal) }));
     } catch (error) {

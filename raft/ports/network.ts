@@ -86,7 +86,28 @@ export interface Network {
    */
   listen(address: string, accept: (socket: Socket) => void, refuse?: Refuse, limits?: ListenLimits): Promise<Listener>;
   /** Connects to `HOST:PORT`. Rejects if that fails (see {@link ConnectionRefusedError}) or if `signal` is aborted. */
-  connect(address: string, options?: { readonly signal?: AbortSignal }): Promise<Socket>;
+  connect(address: string, options?: NetworkConnectOptions): Promise<Socket>;
+  /**
+   * Returns the IP addresses of the host in `HOST:PORT`, so that the caller can try each of them until one answers.
+   * Rejects if the name cannot be resolved or if `signal` is aborted. Absent in networks without DNS.
+   */
+  resolve?(address: string, options?: Pick<NetworkConnectOptions, "signal">): Promise<Resolution>;
+}
+
+/** Options of {@link Network.connect}. */
+export interface NetworkConnectOptions {
+  /** Aborts the attempt. It has no effect on an established connection. */
+  readonly signal?: AbortSignal;
+  /** The IP address to connect to, from {@link Network.resolve}. By default, any address of the host. */
+  readonly ip?: string;
+}
+
+/** The result of {@link Network.resolve}. */
+export interface Resolution {
+  /** The IP addresses, in order of preference. Empty if the host can only be reached by name. */
+  readonly ips: readonly string[];
+  /** Why DNS may be the cause if connecting fails, as a sentence fragment. Empty if DNS has just answered. */
+  readonly problem: string;
 }
 
 /** Where to listen or to connect. Written as `HOST:PORT`, with an IPv6 host in brackets. */
@@ -138,6 +159,11 @@ export function isUnspecified(hostname: string): boolean {
   return hostname === "0.0.0.0" || /^0*:[0:]+$/.test(hostname);
 }
 
+/** Whether `hostname` is an IP address, which needs no DNS lookup. */
+export function isIpAddress(hostname: string): boolean {
+  return hostname.includes(":") || /^\d{1,3}(\.\d{1,3}){3}$/.test(hostname);
+}
+
 /** Whether only processes of the same machine can reach this host. */
 export function isLoopback(hostname: string): boolean {
   return hostname === "localhost" || hostname === "::1" || /^(::ffff:)?127(\.\d{1,3}){3}$/i.test(hostname);
@@ -158,8 +184,6 @@ export function connectError(address: string, error: unknown): Error {
 export function describeSocketError(error: unknown): string {
   if (codeOf(error) === "ECONNREFUSED") return "connection refused: nothing listens there";
   if (codeOf(error) === "ECONNRESET") return "connection reset by the other side";
-  // Node throws an AggregateError with an empty message if a name resolves to several addresses and all of them fail.
-  if (error instanceof AggregateError) return [...new Set(error.errors.map(describeSocketError))].join("; ");
   return (error instanceof Error ? error.message || String(codeOf(error) ?? error.name) : "") || String(error);
 }
 

@@ -10,22 +10,27 @@
  *
  * @module
  */
+import { lookup } from "node:dns/promises";
 import { connect, createServer, type Socket as TcpSocket } from "node:net";
 import { isOutOfDescriptors } from "./descriptors.ts";
+import { realClock } from "./clock.ts";
+import { HostConnector } from "./host_connector.ts";
 import {
-  connectError,
   describeListenError,
   describeSocketError,
   formatAddress,
   type Listener,
   type ListenLimits,
   type Network,
+  type NetworkConnectOptions,
   parseAddress,
   type Refuse,
+  type Resolution,
   type Socket,
   type SocketHandler,
   WriteQueue,
 } from "./network.ts";
+import { Resolver } from "./resolver.ts";
 
 /** Whether the runtime is a Deno release older than `version`. */
 export function isDenoBefore(version: string): boolean {
@@ -45,6 +50,29 @@ const acceptRetryMs = 100;
  * hello or releases any closed socket.
  */
 const acceptsPerTurn = 8;
+
+/**
+ * The one resolver of this process. Lookups may take only a part of the runtime's thread pool, which has 32 threads in
+ * Deno (four per core on Windows), 4 in Node, and as few as 2 in Bun.
+ */
+const resolver = new Resolver({
+  lookup: async (hostname) => (await lookup(hostname, { all: true })).map(({ address }) => address),
+  clock: realClock,
+  maxLookups: "Bun" in globalThis ? 1 : typeof Deno === "undefined" || Deno.build.os === "windows" ? 2 : 8,
+});
+
+/** Whether this process may reach `HOST` or `HOST:PORT`. Querying keeps Deno from prompting at the terminal. */
+function isPermitted(host: string): boolean {
+  try {
+    return typeof Deno === "undefined" || Deno.permissions.querySync({ name: "net", host }).state === "granted";
+  } catch {
+    // The host is malformed. Connecting reports that.
+    return false;
+  }
+}
+
+const denoConnector = new HostConnector({ resolver, clock: realClock, open: openDenoSocket, isPermitted });
+const nodeConnector = new HostConnector({ resolver, clock: realClock, open: openNodeSocket, isPermitted });
 
 /** TCP sockets of this machine. */
 export class DenoNetwork implements Network {
@@ -70,27 +98,29 @@ export class DenoNetwork implements Network {
   }
 
   /** See {@link Network.connect}. */
-  async connect(address: string, options: { readonly signal?: AbortSignal } = {}): Promise<Socket> {
-    const { hostname, port } = parseAddress(address);
-    const { signal } = options;
-    signal?.throwIfAborted();
-    // Aborting the signal of Deno.connect would also close the established connection; the caller's signal must abort
-    // only the attempt.
-    const attempt = new AbortController();
-    const onAbort = (): void => attempt.abort(signal?.reason);
-    signal?.addEventListener("abort", onAbort, { once: true });
-    try {
-      const connection = await Deno.connect({ hostname, port, signal: attempt.signal });
-      if (!signal?.aborted) return new DenoSocket(connection);
-      connection.close();
-    } catch (error) {
-      if (!signal?.aborted) {
-        throw connectError(address, error);
-      }
-    } finally {
-      signal?.removeEventListener("abort", onAbort);
-    }
-    throw signal?.reason;
+  connect(address: string, options?: NetworkConnectOptions): Promise<Socket> {
+    return denoConnector.connect(address, options);
+  }
+
+  /** See {@link Network.resolve}. */
+  resolve(address: string, options?: NetworkConnectOptions): Promise<Resolution> {
+    return denoConnector.resolve(address, options);
+  }
+}
+
+async function openDenoSocket(hostname: string, port: number, signal?: AbortSignal): Promise<Socket> {
+  // Aborting the signal of Deno.connect would also close the established connection; the caller's signal must abort
+  // only the attempt.
+  const attempt = new AbortController();
+  const onAbort = (): void => attempt.abort(signal?.reason);
+  signal?.addEventListener("abort", onAbort, { once: true });
+  try {
+    const connection = await Deno.connect({ hostname, port, signal: attempt.signal });
+    if (!signal?.aborted) return new DenoSocket(connection);
+    connection.close();
+    throw signal.reason;
+  } finally {
+    signal?.removeEventListener("abort", onAbort);
   }
 }
 
@@ -364,12 +394,6 @@ class DenoSocket extends RuntimeSocket {
 }
 
 /**
- * Connect timeout for each IP address of a host name, after which the next address is tried. Node's default of 250 ms
- * is too short for distant nodes.
- */
-const addressTimeoutMs = 2_500;
-
-/**
  * TCP sockets based on `node:net`, for Node and Bun. Deno uses {@link DenoNetwork} instead, which needs a third less
  * CPU time for a small message.
  */
@@ -405,30 +429,35 @@ export class NodeNetwork implements Network {
   }
 
   /** See {@link Network.connect}. */
-  async connect(address: string, options: { readonly signal?: AbortSignal } = {}): Promise<Socket> {
-    const { hostname, port } = parseAddress(address);
-    const { signal } = options;
-    signal?.throwIfAborted();
-    return await new Promise((resolve, reject) => {
-      const options = { allowHalfOpen: true, noDelay: true, autoSelectFamilyAttemptTimeout: addressTimeoutMs };
-      const socket = connect({ host: hostname, port, ...options });
-      const onAbort = (): void => {
-        socket.destroy();
-        reject(signal?.reason);
-      };
-      signal?.addEventListener("abort", onAbort, { once: true });
-      const onError = (error: Error): void => {
-        signal?.removeEventListener("abort", onAbort);
-        reject(connectError(address, error));
-      };
-      socket.once("error", onError);
-      socket.once("connect", () => {
-        signal?.removeEventListener("abort", onAbort);
-        socket.removeListener("error", onError);
-        resolve(new NodeSocket(socket));
-      });
-    });
+  connect(address: string, options?: NetworkConnectOptions): Promise<Socket> {
+    return nodeConnector.connect(address, options);
   }
+
+  /** See {@link Network.resolve}. */
+  resolve(address: string, options?: NetworkConnectOptions): Promise<Resolution> {
+    return nodeConnector.resolve(address, options);
+  }
+}
+
+function openNodeSocket(host: string, port: number, signal?: AbortSignal): Promise<Socket> {
+  return new Promise((resolve, reject) => {
+    const socket = connect({ host, port, allowHalfOpen: true, noDelay: true });
+    const onAbort = (): void => {
+      socket.destroy();
+      reject(signal?.reason);
+    };
+    signal?.addEventListener("abort", onAbort, { once: true });
+    const onError = (error: Error): void => {
+      signal?.removeEventListener("abort", onAbort);
+      reject(error);
+    };
+    socket.once("error", onError);
+    socket.once("connect", () => {
+      signal?.removeEventListener("abort", onAbort);
+      socket.removeListener("error", onError);
+      resolve(new NodeSocket(socket));
+    });
+  });
 }
 
 class NodeSocket extends RuntimeSocket {

@@ -17,8 +17,10 @@ import {
   type Listener,
   type ListenLimits,
   type Network,
+  type NetworkConnectOptions,
   parseAddress,
   type Refuse,
+  type Resolution,
   type Socket,
   type SocketHandler,
 } from "./network.ts";
@@ -77,8 +79,13 @@ export class TlsNetwork implements Network {
     };
   }
 
-  /** See {@link Network.connect}. */
-  async connect(address: string, options: { readonly signal?: AbortSignal } = {}): Promise<Socket> {
+  /** See {@link Network.resolve}. */
+  async resolve(address: string, options?: Pick<NetworkConnectOptions, "signal">): Promise<Resolution> {
+    return await this.#network.resolve?.(address, options) ?? { ips: [], problem: "" };
+  }
+
+  /** See {@link Network.connect}. The certificate must name the host in `address`, whichever IP address is used. */
+  async connect(address: string, options: NetworkConnectOptions = {}): Promise<Socket> {
     const { hostname: host } = parseAddress(address);
     const { signal } = options;
     const { secureContext, authorities } = this.#files.contents;
@@ -96,6 +103,7 @@ export class TlsNetwork implements Network {
     const onAbort = (): void => reject(signal?.reason);
     signal?.addEventListener("abort", onAbort, { once: true });
     try {
+      if (signal?.aborted) onAbort();
       await promise;
       const peer = verifyPeer(tls, authorities);
       const problem = typeof peer === "string" ? peer : problemOfHost(peer, host);

@@ -194,6 +194,8 @@ interface AskStatusOptions {
   readonly clusterName: string;
   /** Timeout in milliseconds. It applies separately to connecting and to waiting for the answer. */
   readonly timeoutMs: number;
+  /** A separate timeout for the DNS lookup, in milliseconds. By default, the lookup counts as connecting. */
+  readonly lookupTimeoutMs?: number | undefined;
   /** Aborts the request. */
   readonly signal: AbortSignal;
   /**

@@ -20,6 +20,7 @@ import { excerptsSince, viewRequest } from "./protocol.ts";
 import { doneToCbor, type Refusal, type Reply, replyReader } from "./replies.ts";
 import { askStatus, type ServiceStatus } from "./status.ts";
 import type { BodyReader, BodyWriter } from "../wire/rpc.ts";
+import { slowLookupMs } from "../ports/resolver.ts";
 import { RpcClient, type RpcOutcome } from "../wire/rpc_client.ts";
 
 const thresholds = defineThresholds("views", {
@@ -206,8 +207,8 @@ interface FetchedView {
   readonly chunks: AsyncIterable<Uint8Array>;
 }
 
-/** How long to wait for a node's status, in milliseconds. */
-const statusTimeoutMs = 2_000;
+/** How long to wait for a node's status, and for its name to resolve, in milliseconds. */
+const statusTiming = { timeoutMs: 2_000, lookupTimeoutMs: slowLookupMs };
 
 /**
  * Asks a node for a view of the state. The view is a point-in-time copy that includes everything acknowledged before the
@@ -250,7 +251,7 @@ async function findRunningNodes(
   const found = new Map<string, ServiceStatus>();
   const probe = async (address: string): Promise<void> => {
     const { clusterName = "", signal = new AbortController().signal } = options;
-    const status = await askStatus(address, { ...options, clusterName, signal, timeoutMs: statusTimeoutMs })
+    const status = await askStatus(address, { ...options, clusterName, signal, ...statusTiming })
       .catch((error) => void failures.push(`${address}: ${messageOf(error)}`));
     options.signal?.throwIfAborted();
     if (status?.state === "running") found.set(address, status);
@@ -300,7 +301,7 @@ function connect(
   address: string,
   { network, clock, clusterName = "", token, signal }: FetchOptions,
 ): Promise<RpcClient> {
-  return RpcClient.connect(network, address, { clock, clusterName, token, timeoutMs: statusTimeoutMs, signal });
+  return RpcClient.connect(network, address, { clock, clusterName, token, ...statusTiming, signal });
 }
 
 async function ask(

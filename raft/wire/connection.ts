@@ -2,8 +2,7 @@
  * A connection that carries frames. It splits the stream into frames, enforces the timeouts, and sends and expects
  * pings. The {@link ConnectionHandler} interprets the frames.
  *
- * {@link dial} is the connecting side of the handshake: it connects, sends a hello and checks the reply. The accepting
- * side is in `listener.ts`.
+ * The connecting side of the handshake is in `dial.ts`, and the accepting side is in `listener.ts`.
  *
  * Time is counted in ticks of one coarse timer shared by all connections, instead of by reading the clock for every
  * chunk. Counting ticks is cheaper. It also means that a process that was suspended for a minute does not conclude that
@@ -11,12 +10,10 @@
  *
  * @module
  */
-import { firstVersion } from "../core/version.ts";
 import { CborError } from "../encoding/cbor.ts";
 import { type Clock, SharedTimer, type Timer } from "../ports/clock.ts";
-import { ConnectionRefusedError, isLoopback, type Network, parseAddress, type Socket } from "../ports/network.ts";
+import type { Socket } from "../ports/network.ts";
 import { describeFrameProblem, FrameAssembler, frameHeaderBytes, isPing, pingFrame } from "./frame.ts";
-import { decodeHelloReply, encodeHello, type Hello, type HelloReply } from "./hello.ts";
 import type { WireLimits } from "./limits.ts";
 
 /** The owner of a {@link Connection}. */
@@ -231,32 +228,6 @@ export class Connection {
   }
 }
 
-/** Options of {@link dial}. */
-interface DialOptions {
-  /** The hello to send. */
-  readonly hello: Hello;
-  /** The clock for timeouts. */
-  readonly clock: Clock;
-  /** Limits of the connection. */
-  readonly limits: WireLimits;
-  /** Total timeout for connecting and the handshake, in milliseconds. */
-  readonly timeoutMs: number;
-  /** Cancels the dial. */
-  readonly signal?: AbortSignal | undefined;
-}
-
-/** The result of {@link dial}. */
-export type DialOutcome =
-  /** The handshake is complete. The caller must call {@link Connection.open} in the same event loop turn. */
-  | { readonly kind: "connected"; readonly connection: Connection; readonly reply: HelloReply }
-  /**
-   * The node did not answer. `isPortClosed` is set if the machine refused the connection because nothing listens on the
-   * port.
-   */
-  | { readonly kind: "unreachable"; readonly reason: string; readonly isPortClosed: boolean }
-  /** The node refused the connection, or is not the intended node. `reply` is set if its reply could be decoded. */
-  | { readonly kind: "refused"; readonly reason: string; readonly reply?: HelloReply };
-
 /** Returns the limits and timeouts for the dialling side. That side never closes an idle connection. */
 export function diallerTerms(role: "peer" | "client", limits: WireLimits): ConnectionTerms {
   return role === "peer"
@@ -274,92 +245,4 @@ export function diallerTerms(role: "peer" | "client", limits: WireLimits): Conne
       frameTimeoutMs: limits.frameTimeoutMs,
       minBytesPerMs: limits.minBytesPerMs,
     };
-}
-
-/**
- * Connects to `address` and performs the handshake. Rejects only if `signal` is aborted, and then with the signal's
- * reason.
- */
-export async function dial(network: Network, address: string, options: DialOptions): Promise<DialOutcome> {
-  const { clock, timeoutMs, signal } = options;
-  signal?.throwIfAborted();
-  const attempt = new AbortController();
-  const timer = clock.after(timeoutMs, () => attempt.abort(new Error(`no answer within ${timeoutMs} ms`)));
-  const onAbort = (): void => attempt.abort(signal?.reason);
-  signal?.addEventListener("abort", onAbort, { once: true });
-  try {
-    const socket = await network.connect(address, { signal: attempt.signal });
-    if (
-      options.hello.token !== undefined && socket.isOnlyClient === undefined &&
-      !isLoopback(parseAddress(address).hostname)
-    ) {
-      socket.start({ data() {}, closed() {} });
-      socket.close("a token must not be sent without TLS");
-      return {
-        kind: "refused",
-        reason: `Cannot send a token to ${address} without TLS: it could be read in transit`,
-      };
-    }
-    return await handshake(socket, address, options, attempt.signal);
-  } catch (error) {
-    signal?.throwIfAborted();
-    const reason = error instanceof Error ? error.message : String(error);
-    return { kind: "unreachable", reason, isPortClosed: error instanceof ConnectionRefusedError };
-  } finally {
-    timer.cancel();
-    signal?.removeEventListener("abort", onAbort);
-  }
-}
-
-function handshake(socket: Socket, address: string, options: DialOptions, signal: AbortSignal): Promise<DialOutcome> {
-  const { hello, clock, limits } = options;
-  return new Promise((resolve) => {
-    const connection = new Connection(socket, clock, limits, {
-      frame(item) {
-        const outcome = checkHelloReply(item, address, hello, connection);
-        if (outcome.kind !== "connected") connection.close(outcome.reason);
-        end(outcome);
-      },
-      closed: (reason) => end({ kind: "unreachable", reason: `${address}: ${reason}`, isPortClosed: false }),
-    });
-    const onAbort = (): void => connection.close(String(signal.reason?.message ?? signal.reason));
-    const end = (outcome: DialOutcome): void => {
-      signal.removeEventListener("abort", onAbort);
-      resolve(outcome);
-    };
-    signal.addEventListener("abort", onAbort, { once: true });
-    if (signal.aborted) onAbort();
-    connection.send(encodeHello(hello));
-  });
-}
-
-function checkHelloReply(item: Uint8Array, address: string, hello: Hello, connection: Connection): DialOutcome {
-  const answer = decodeHelloReply(item);
-  switch (answer.kind) {
-    case "foreign":
-      return { kind: "refused", reason: `${address} does not speak the Balsa protocol` };
-    case "version":
-      return {
-        kind: "refused",
-        reason:
-          `${address} speaks version ${answer.version} of Balsa's protocol, but this side requires ${firstVersion} or later; ` +
-          "use the same Balsa release as that node",
-      };
-    case "malformed":
-      return { kind: "refused", reason: `${address} answered with a malformed hello: ${answer.problem}` };
-    case "ok":
-      break;
-  }
-  const reply = answer.hello;
-  if (reply.errorCode !== "") return { kind: "refused", reason: `${address} refused: ${reply.message}`, reply };
-  if (hello.clusterName !== "" && reply.clusterName !== hello.clusterName) {
-    return {
-      kind: "refused",
-      reason: `${address} belongs to cluster "${reply.clusterName}", not "${hello.clusterName}"`,
-    };
-  }
-  if (hello.targetNodeId !== "" && reply.nodeId !== hello.targetNodeId) {
-    return { kind: "refused", reason: `${address} is node ${reply.nodeId}, not ${hello.targetNodeId}`, reply };
-  }
-  return { kind: "connected", connection, reply };
 }

@@ -85,7 +85,7 @@ export interface WireLimits {
    * dialling drops the oldest messages.
    */
   readonly maxQueuedPeerBytes: number;
-  /** Timeout for dialling a peer. */
+  /** Timeout for dialling a peer. It grows while dials time out. */
   readonly peerConnectTimeoutMs: number;
   /**
    * Backoff after the first failed dial. The backoff doubles with each further failure. Half of each backoff is random

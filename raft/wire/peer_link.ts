@@ -1,6 +1,6 @@
 /**
  * The outgoing link to one peer. It dials when there is a message to send, queues messages while dialling, and backs
- * off after each failure. It drops messages that it cannot deliver, which is safe because Raft tolerates message loss.
+ * off after each failure. Its dial timeout grows while dials time out. It drops messages that it cannot deliver, which is safe because Raft tolerates message loss.
  *
  * ```text
  * idle --send--> dialling --handshake done--> open
@@ -20,7 +20,8 @@ import { partsVersion } from "../core/version.ts";
 import type { Tell } from "../monitoring/events.ts";
 import { Backoff, type Clock, type Random, type Timer } from "../ports/clock.ts";
 import type { Network } from "../ports/network.ts";
-import { type Connection, dial, diallerTerms } from "./connection.ts";
+import { type Connection, diallerTerms } from "./connection.ts";
+import { dial, GrowingTimeout } from "./dial.ts";
 import { frameHeaderBytes, numberOfPing } from "./frame.ts";
 import type { Hello, HelloReply } from "./hello.ts";
 import type { WireLimits } from "./limits.ts";
@@ -92,10 +93,13 @@ const staleDialMs = 200;
 const immediateRedials = 4;
 
 /**
- * Maximum gap, in milliseconds, between two failures of the same outage. A dial and its backoff take at most 3 s, so a
- * longer gap means that the link was idle.
+ * Maximum gap, in milliseconds, between a failure and the next dial of the same outage. The backoff takes at most 1 s,
+ * so a longer gap means that the link was idle.
  */
 const idleMs = 5_000;
+
+/** The longest dial timeout, as a multiple of {@link WireLimits.peerConnectTimeoutMs}. */
+const maxTimeoutFactor = 8;
 
 /** Sends messages to one peer. */
 export class PeerLink {
@@ -116,17 +120,17 @@ export class PeerLink {
   readonly #problems = new Map<string, string>();
   /** Index of the current or most recently dialled address. */
   #addressIndex = 0;
-  /**
-   * Whether the next dial gets twice the timeout. The flag is toggled after each unanswered dial, because a lost packet
-   * calls for a quick retry, while a peer on another continent needs more time.
-   */
-  #usesLongTimeout = false;
+  /** The dial timeout. */
+  readonly #timeout: GrowingTimeout;
+  /** The number of dials that have timed out since the peer was last reached. */
+  #timeouts = 0;
 
   /** Creates a link that dials on the first {@link send}. */
   constructor(options: PeerLinkOptions) {
     const { limits, random } = options;
     this.#options = options;
     this.#backoff = new Backoff(limits.minReconnectMs, limits.maxReconnectMs, random);
+    this.#timeout = new GrowingTimeout(limits.peerConnectTimeoutMs, maxTimeoutFactor * limits.peerConnectTimeoutMs);
   }
 
   /** Whether the peer is connected, so that messages need not wait for a dial. */
@@ -236,10 +240,11 @@ export class PeerLink {
     const queue: Uint8Array[] = [];
     const attempt = new AbortController();
     const { peerId, hello, network, clock, limits, onRefused } = this.#options;
-    this.#state = { kind: "dialling", attempt, sinceMs: clock.monotonicMs(), queue, queuedBytes: 0 };
+    const sinceMs = clock.monotonicMs();
+    this.#state = { kind: "dialling", attempt, sinceMs, queue, queuedBytes: 0 };
     for (const frame of waiting) this.#enqueue(queue, frame);
-    const timeoutMs = (this.#usesLongTimeout ? 2 : 1) * limits.peerConnectTimeoutMs;
-    dial(network, this.address, { hello: hello(peerId), clock, limits, timeoutMs, signal: attempt.signal }).then(
+    const timing = { ...this.#timeout.timing, firstIp: Math.floor(this.#timeouts / this.#options.addresses.length) };
+    dial(network, this.address, { hello: hello(peerId), clock, limits, ...timing, signal: attempt.signal }).then(
       (outcome) => {
         if (attempt.signal.aborted) {
           if (outcome.kind === "connected") outcome.connection.close("another attempt was started");
@@ -248,7 +253,7 @@ export class PeerLink {
         } else {
           if (outcome.kind === "refused" && outcome.reply !== undefined) onRefused?.(outcome.reply);
           const isPortClosed = outcome.kind === "unreachable" && outcome.isPortClosed;
-          if (outcome.kind === "unreachable" && !isPortClosed) this.#usesLongTimeout = !this.#usesLongTimeout;
+          if (this.#timeout.isUsedUp(clock.monotonicMs() - sinceMs)) this.#noteTimeout();
           if (!isPortClosed && this.#immediateRedials-- > 0) return this.#dial(queue);
           this.#fail(outcome.reason, isPortClosed ? this.address : null);
           this.#addressIndex++;
@@ -260,12 +265,20 @@ export class PeerLink {
     );
   }
 
+  /** Grows the timeout once all addresses have timed out, so that a dead address does not delay trying the next. */
+  #noteTimeout(): void {
+    if (++this.#timeouts % this.#options.addresses.length === 0) this.#timeout.grow();
+  }
+
   #open(connection: Connection, version: number, attempt: AbortController): void {
     const { limits, peerId, clock } = this.#options;
     const state = this.#state;
     if (state.kind !== "dialling" || state.attempt !== attempt) return connection.close("another attempt was started");
     const write = (frame: Uint8Array): void => connection.send(frame);
     this.#problems.clear();
+    this.#timeouts = 0;
+    // A distant peer will need the longer timeout again.
+    if (clock.monotonicMs() - state.sinceMs < limits.peerConnectTimeoutMs) this.#timeout.reset();
     this.#failing = null;
     this.#staleness.reset();
     connection.open(diallerTerms("peer", limits), {
@@ -302,7 +315,8 @@ export class PeerLink {
     const { clock } = this.#options;
     const nowMs = clock.monotonicMs();
     // After a long gap, this failure starts a new outage. The link does not dial while it has nothing to send.
-    const isNew = this.#failing === null || nowMs - this.#failing.lastMs > idleMs;
+    const startedMs = this.#state.kind === "dialling" ? this.#state.sinceMs : nowMs;
+    const isNew = this.#failing === null || startedMs - this.#failing.lastMs > idleMs;
     this.#failing = { sinceMs: isNew ? nowMs : this.#failing?.sinceMs ?? nowMs, lastMs: nowMs };
     const timer = clock.after(this.#backoff.next(), () => {
       this.#state = { kind: "idle" };

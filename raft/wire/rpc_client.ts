@@ -7,7 +7,8 @@ import { NumberedSlots } from "../collections/numbered_slots.ts";
 import { CborError, type CborValue } from "../encoding/cbor.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Network } from "../ports/network.ts";
-import { type Connection, dial, diallerTerms } from "./connection.ts";
+import { type Connection, diallerTerms } from "./connection.ts";
+import { dial, type DialTiming } from "./dial.ts";
 import { frameHeaderBytes } from "./frame.ts";
 import { anonymousHello, type HelloReply } from "./hello.ts";
 import { type WireLimits, wireLimits } from "./limits.ts";
@@ -23,7 +24,7 @@ export type RpcOutcome<Body = CborValue> =
   | { readonly kind: "notSent"; readonly reason: string };
 
 /** How to connect to a server. */
-interface RpcClientOptions {
+interface RpcClientOptions extends DialTiming {
   /** The clock for timeouts and pings. */
   readonly clock: Clock;
   /** The name of the intended cluster. By default, any cluster is accepted. */
@@ -32,8 +33,6 @@ interface RpcClientOptions {
   readonly token?: string | undefined;
   /** The caller's member id, if the caller is a node. The default is "". */
   readonly nodeId?: string | undefined;
-  /** Timeout for connecting and the handshake together, in milliseconds. */
-  readonly timeoutMs: number;
   /** Cancels connecting. */
   readonly signal?: AbortSignal | undefined;
   /** Limits that differ from {@link wireLimits}. */
@@ -97,11 +96,10 @@ export class RpcClient {
 
   /** Connects. Rejects with {@link RpcConnectError}, or with the signal's reason if the signal aborts. */
   static async connect(network: Network, address: string, options: RpcClientOptions): Promise<RpcClient> {
-    const { clock, clusterName = "", token, nodeId = "", timeoutMs, signal, onClosed } = options;
+    const { clusterName = "", token, nodeId = "", onClosed } = options;
     const limits = { ...wireLimits, ...options.limits };
     const hello = { ...anonymousHello, clusterName, token, nodeId };
-    const dialOptions = { hello, clock, limits, timeoutMs, signal };
-    const outcome = await dial(network, address, dialOptions);
+    const outcome = await dial(network, address, { ...options, hello, limits });
     if (outcome.kind !== "connected") throw new RpcConnectError(outcome.kind, outcome.reason);
     return new RpcClient(outcome.connection, outcome.reply, limits, onClosed);
   }

@@ -83,6 +83,7 @@ export class SharedPort {
     const { network } = this.#options;
     return {
       connect: (address, options) => network.connect(address, options),
+      ...network.resolve && { resolve: network.resolve.bind(network) },
       listen: (address, accept) => {
         if (address !== this.address) {
           const reason = `the shared port is ${this.address}`;

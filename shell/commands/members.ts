@@ -88,8 +88,11 @@ const noticeMs = 1_000;
  * member is down or a server is unhealthy.
  */
 async function printStatus(context: ShellContext, flags: Flags): Promise<void> {
-  const limit = AbortSignal.timeout(context.timeoutMs ?? 2000);
-  const reports = await context.askServers(AbortSignal.any([context.signal, limit]));
+  const { signal, timeoutMs } = context;
+  const reports =
+    await (timeoutMs === null
+      ? context.askServers(signal, 2000)
+      : context.askServers(AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)])));
   context.signal.throwIfAborted();
   if (flags.isSet("json")) context.output.result(JSON.stringify(reports));
   else context.output.result(renderStatus(reports, palette(context.output.colors), columnsFor(context, flags)));

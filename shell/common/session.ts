@@ -16,7 +16,7 @@ import {
   type Value,
 } from "../../mod.ts";
 import { type ClientWaiting, ShardTokens } from "../../kv/internal.ts";
-import type { MembersClientOptions } from "../../raft/internal.ts";
+import { type MembersClientOptions, slowLookupMs } from "../../raft/internal.ts";
 import type { Command, Flags } from "./command.ts";
 import { CommandFailed, exitFailed, exitUnknown } from "./failure.ts";
 import type { Output } from "./output.ts";
@@ -63,8 +63,11 @@ export interface ShellContext {
   readonly members: (options: MemberCallOptions) => MemberCalls;
   /** Creates an access token client for one call. */
   readonly tokens: () => TokenCalls;
-  /** Requests the status of every server, and reports servers that cannot be reached as down. */
-  readonly askServers: (signal: AbortSignal) => Promise<readonly ServerReport[]>;
+  /**
+   * Requests the status of every server, and reports servers that cannot be reached as down. `timeoutMs` starts when a
+   * server's name has been resolved.
+   */
+  readonly askServers: (signal: AbortSignal, timeoutMs?: number) => Promise<readonly ServerReport[]>;
   /** Receives results and messages. */
   readonly output: Output;
   /** Shows what a call in flight is waiting for. */
@@ -134,7 +137,8 @@ export async function withShell<T>(target: ClusterTarget, body: (context: ShellC
       target.isSharded === true
         ? new ShardTokens(target.servers, { tls, token })
         : new TokensClient(target.servers, { ...realPlatform, tls, token, clusterName }),
-    askServers: (signal) => Promise.all(target.servers.map((address) => askServer(clerk, address, signal))),
+    askServers: (signal, timeoutMs) =>
+      Promise.all(target.servers.map((address) => askServer(clerk, address, signal, timeoutMs))),
     output: target.output,
     waiting: new WaitingNotice(target.output),
     timeoutMs: target.timeoutMs,
@@ -157,11 +161,21 @@ async function explainWaiting(context: ShellContext, state: ClientWaiting): Prom
   if (context.callsInFlight > 0) context.waiting.show(describeWaiting(state, reports), state.sinceMs);
 }
 
-async function askServer(clerk: Clerk | ShardClerk, address: string, signal: AbortSignal): Promise<ServerReport> {
+async function askServer(
+  clerk: Clerk | ShardClerk,
+  address: string,
+  cancel: AbortSignal,
+  timeoutMs?: number,
+): Promise<ServerReport> {
+  let signal = AbortSignal.any([cancel, AbortSignal.timeout(slowLookupMs)]);
+  let silence = "no answer from DNS";
   try {
+    await realPlatform.network.resolve?.(address, { signal });
+    signal = timeoutMs === undefined ? cancel : AbortSignal.any([cancel, AbortSignal.timeout(timeoutMs)]);
+    silence = "no answer";
     return { kind: "up", address, ...await clerk.status(address, { signal }) };
   } catch (error) {
-    return { kind: "down", address, reason: signal.aborted ? "no answer" : reasonOf(error, address) };
+    return { kind: "down", address, reason: signal.aborted ? silence : reasonOf(error, address) };
   }
 }
 

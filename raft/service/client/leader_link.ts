@@ -34,6 +34,7 @@ import { findRival } from "./cluster_survey.ts";
 import { statusRequest } from "../protocol.ts";
 import { AdaptiveTimeout, type KnownMembers, ServerList } from "./server_choice.ts";
 import { askStatus, readStatus } from "../status.ts";
+import { GrowingTimeout } from "../../wire/dial.ts";
 import { RpcClient } from "../../wire/rpc_client.ts";
 
 /** The minimum and maximum backoff after a round, in milliseconds. */
@@ -54,6 +55,9 @@ const refreshMs = 5_000;
  * waiting for the reply, and is long enough for an election to finish.
  */
 const askTimeoutMs = 600;
+
+/** The longest dial timeout, as a multiple of `attemptTimeoutMs`. */
+const maxDialTimeoutFactor = 4;
 
 /** A connection and its unanswered requests. */
 export interface Link {
@@ -101,6 +105,11 @@ export class LeaderLink {
   #asking: Promise<void> | null = null;
   /** How long the client waits for a silent server. */
   readonly #timeout: AdaptiveTimeout;
+  /** The dial timeout, and the number of dials that have timed out since a server last answered. */
+  readonly #dialTimeout: GrowingTimeout;
+  #dialTimeouts = 0;
+  /** How often each address was dialled since the last progress. One name may stand for several servers. */
+  readonly #dials = new Map<string, number>();
   #pause: Timer | null = null;
   readonly #pauses: Backoff;
   /** The leader hint: the server to try next, if any. */
@@ -126,6 +135,7 @@ export class LeaderLink {
     this.#owner = owner;
     this.#waitReason = { reason: "connecting", server: addresses[0] ?? "", detail: "" };
     this.#timeout = new AdaptiveTimeout(attemptTimeoutMs);
+    this.#dialTimeout = new GrowingTimeout(attemptTimeoutMs, maxDialTimeoutFactor * attemptTimeoutMs);
     this.#pauses = new Backoff(minPauseMs, maxPauseMs, random);
     // Clients should not all start with the same server.
     this.#servers = new ServerList(addresses, Math.floor(random.next() * addresses.length), owner.members);
@@ -180,6 +190,7 @@ export class LeaderLink {
     if (link !== this.#current) return;
     this.#timeout.answered(tookMs, nowMs);
     this.#tries = 0;
+    if (this.#dials.size > 0) this.#dials.clear();
     this.#lastingReason = null;
     this.#pauses.reset();
     this.#servers.found();
@@ -310,14 +321,17 @@ export class LeaderLink {
   }
 
   async #dial(address: string, isHint: boolean): Promise<void> {
-    const { clock, clusterName, token, connect, attemptTimeoutMs } = this.#settings;
+    const { clock, clusterName, token, connect } = this.#settings;
     // The reason for the last failure is more informative than "connecting".
     if (this.#tries === 0) this.setWaitReason("connecting", address, "");
     let link: Link | null = null;
     const startedMs = clock.monotonicMs();
+    const firstIp = this.#dials.get(address) ?? 0;
+    this.#dials.set(address, firstIp + 1);
+    const timing = { ...this.#dialTimeout.timing, firstIp };
     try {
       const connectOptions: Parameters<Connect>[1] = {
-        timeoutMs: attemptTimeoutMs,
+        ...timing,
         signal: this.#closing.signal,
         onClosed: (reason) => {
           if (link !== null) this.#onClosed(link, reason);
@@ -326,6 +340,8 @@ export class LeaderLink {
       const client = connect === undefined
         ? await RpcClient.connect(this.#network, address, { clock, clusterName, token, ...connectOptions })
         : await connect(address, connectOptions);
+      this.#dialTimeouts = 0;
+      if (clock.monotonicMs() - startedMs < this.#settings.attemptTimeoutMs) this.#dialTimeout.reset();
       if (client.server?.clusterId === "") return this.#dialled(await this.#askWhyWaiting(address, client));
       const others = this.#servers.unverified(address, client.server?.addresses ?? []);
       if (others.length > 0 && connect === undefined) await this.#verify(address, client, others);
@@ -344,6 +360,7 @@ export class LeaderLink {
       };
     } catch (error) {
       this.#servers.failed(address, clock.monotonicMs() - startedMs);
+      if (this.#dialTimeout.isUsedUp(clock.monotonicMs() - startedMs)) this.#noteDialTimeout();
       this.setWaitReason("unreachable", address, messageOf(error));
       if (isHint) {
         const detail = `the leader is at ${address}, which this client cannot reach: ${this.#waitReason.detail}`;
@@ -351,6 +368,13 @@ export class LeaderLink {
       }
     }
     this.#dialled(link);
+  }
+
+  /** Grows the timeout only after a whole round of timeouts, so that a dead host does not delay trying the others. */
+  #noteDialTimeout(): void {
+    if (++this.#dialTimeouts < this.#servers.roundSize) return;
+    this.#dialTimeouts = 0;
+    this.#dialTimeout.grow();
   }
 
   #dialled(link: Link | null): void {

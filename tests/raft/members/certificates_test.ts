@@ -3,7 +3,7 @@ import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/
 import { Clerk, KvServer, MembersClient, MemoryPlatform, type NodeEvent, replicate } from "../../../mod.ts";
 import { NodeClient } from "../../../raft/members/protocol.ts";
 import { TlsNetwork } from "../../../raft/ports/tls_network.ts";
-import { dial } from "../../../raft/wire/connection.ts";
+import { dial } from "../../../raft/wire/dial.ts";
 import { anonymousHello, type Hello } from "../../../raft/wire/hello.ts";
 import { wireLimits } from "../../../raft/wire/limits.ts";
 import { TestCertificates } from "../../support/certificates.ts";

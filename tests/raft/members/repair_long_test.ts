@@ -5,7 +5,7 @@
  * @module
  */
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
-import { dial } from "../../../raft/wire/connection.ts";
+import { dial } from "../../../raft/wire/dial.ts";
 import { anonymousHello } from "../../../raft/wire/hello.ts";
 import { wireLimits } from "../../../raft/wire/limits.ts";
 import { entryPlaces, withDamagedEntries } from "./entry_damage.ts";

@@ -471,3 +471,23 @@ Deno.test("peer link: can be stopped in any state, and never dials afterwards", 
     assertEquals(clock.pendingTimers, 0);
   }
 });
+
+Deno.test("peer link: the dial timeout doubles up to eight times its size, so a slow peer is reached", async () => {
+  const fixture = new Fixture({ peerConnectTimeoutMs: 1_000 });
+  const { clock, link, network } = fixture;
+  for (const timeoutMs of [1_000, 2_000, 4_000, 8_000, 8_000]) {
+    fixture.send(1);
+    await clock.advance(timeoutMs + 1_000);
+  }
+  const timeouts = [1000, 2000, 4000, 8000];
+  assertEquals(fixture.problems, timeouts.map((ms) => `Cannot send to peer n2: no answer within ${ms} ms`));
+  assertEquals(link.failingForMs, 26_000);
+  const first = network.dials.length;
+  fixture.send(2);
+  await clock.advance(5_000);
+  const socket = network.dials[first]?.succeed();
+  await microtasks();
+  socket?.receive(encodeHelloReply(welcome));
+  await microtasks();
+  assert(link.isConnected);
+});

@@ -1,0 +1,151 @@
+/**
+ * Resolves host names for all connections of a process.
+ *
+ * A DNS lookup cannot be cancelled, and occupies a thread of the pool that also runs fsync. If every dial started its
+ * own lookup, a silent name server would fill that pool and stall the log. So the resolver runs one lookup at a time for
+ * each name, and only a few in total. It keeps the last good answer, even if that arrives after the dial has timed out,
+ * and uses it whenever a new lookup is slow or fails.
+ *
+ * There is no time to live. The operating system does not report one, so each dial asks again.
+ *
+ * @module
+ */
+import type { Clock } from "./clock.ts";
+import { describeSocketError, type Resolution } from "./network.ts";
+
+/** A timeout in milliseconds for callers that do not retry. It lets a lookup pass two dead name servers, at 5 s each. */
+export const slowLookupMs = 12_000;
+
+/** How long a dial waits for a lookup before it uses the last good answer, in milliseconds from the lookup's start. */
+const graceMs = 200;
+
+/** A queued lookup is dropped if no dial has wanted it for this long, in milliseconds. It would delay the exit. */
+const abandonedMs = 10_000;
+
+/** Maximum number of remembered names. Beyond it, the least recently used name is forgotten. */
+const maxNames = 4_096;
+
+/** Options of a {@link Resolver}. */
+interface ResolverOptions {
+  /** Asks the operating system for the IP addresses of a name, in order of preference. */
+  readonly lookup: (hostname: string) => Promise<readonly string[]>;
+  /** The clock for timeouts. */
+  readonly clock: Clock;
+  /** Maximum number of lookups in flight. */
+  readonly maxLookups: number;
+}
+
+/** What is known about one name. */
+interface Name {
+  /** The last good answer; empty if there was none. */
+  ips: readonly string[];
+  /** When the pending lookup was requested, in monotonic milliseconds; null if there is none. */
+  pendingSinceMs: number | null;
+  /** When a dial last stopped waiting, in monotonic milliseconds. */
+  wantedMs: number;
+  /** Called when the pending lookup ends, with the reason for its failure or with "". */
+  readonly waiters: Set<(problem: string) => void>;
+}
+
+/** Shares, limits and caches DNS lookups. */
+export class Resolver {
+  readonly #options: ResolverOptions;
+  /** Least recently used first. */
+  readonly #names = new Map<string, Name>();
+  /** Tasks that wait for a thread. Urgent tasks block a dial; the others only refresh an answer. */
+  readonly #urgent: (() => Promise<void>)[] = [];
+  readonly #refreshes: (() => Promise<void>)[] = [];
+  #running = 0;
+
+  constructor(options: ResolverOptions) {
+    this.#options = options;
+  }
+
+  /** Returns the IP addresses of a name. Rejects if the lookup fails and never succeeded, or if `signal` is aborted. */
+  resolve(hostname: string, signal?: AbortSignal): Promise<Resolution> {
+    const { clock } = this.#options;
+    return new Promise((resolve, reject) => {
+      signal?.throwIfAborted();
+      const name = this.#use(hostname);
+      const stopWaiting = (): void => {
+        timer?.cancel();
+        name.waiters.delete(finish);
+        name.wantedMs = clock.monotonicMs();
+        signal?.removeEventListener("abort", onAbort);
+      };
+      const onAbort = (): void => {
+        stopWaiting();
+        reject(signal?.reason);
+      };
+      const finish = (problem: string): void => {
+        stopWaiting();
+        if (name.ips.length > 0) resolve({ ips: name.ips, problem });
+        else reject(new Error(problem));
+      };
+      const waitedMs = name.pendingSinceMs === null ? 0 : clock.monotonicMs() - name.pendingSinceMs;
+      const timer = name.ips.length === 0
+        ? null
+        : clock.after(graceMs - waitedMs, () => finish(`the DNS lookup of ${hostname} has not answered yet`));
+      name.waiters.add(finish);
+      signal?.addEventListener("abort", onAbort, { once: true });
+      if (name.pendingSinceMs !== null) return;
+      name.pendingSinceMs = clock.monotonicMs();
+      (name.ips.length === 0 ? this.#urgent : this.#refreshes).push(() => this.#lookUp(hostname, name));
+      this.#startNext();
+    });
+  }
+
+  /** Runs a task that makes a lookup of its own, within the limit on lookups in flight. The task must not reject. */
+  schedule(task: () => Promise<void>): void {
+    this.#urgent.push(task);
+    this.#startNext();
+  }
+
+  #use(hostname: string): Name {
+    const name = this.#names.get(hostname) ?? { ips: [], pendingSinceMs: null, wantedMs: 0, waiters: new Set() };
+    this.#names.delete(hostname);
+    this.#names.set(hostname, name);
+    const [oldest = ""] = this.#names.keys();
+    if (this.#names.size > maxNames) this.#names.delete(oldest);
+    return name;
+  }
+
+  #startNext(): void {
+    if (this.#running >= this.#options.maxLookups) return;
+    const task = this.#urgent.shift() ?? this.#refreshes.shift();
+    if (task === undefined) return;
+    this.#running++;
+    void task().finally(() => {
+      this.#running--;
+      this.#startNext();
+    });
+  }
+
+  async #lookUp(hostname: string, name: Name): Promise<void> {
+    const { lookup, clock } = this.#options;
+    let problem = "";
+    try {
+      if (name.waiters.size === 0 && clock.monotonicMs() - name.wantedMs > abandonedMs) return;
+      const ips = [...new Set(await lookup(hostname))];
+      if (ips.length === 0) throw new Error("the name has no address");
+      name.ips = ips;
+    } catch (error) {
+      // "No such name" does not erase the last good answer, because some resolvers report an outage that way.
+      problem = describeLookupError(hostname, error);
+    } finally {
+      name.pendingSinceMs = null;
+    }
+    for (const finish of [...name.waiters]) finish(problem);
+  }
+}
+
+/** Returns why a lookup failed, as a sentence fragment. */
+export function describeLookupError(hostname: string, error: unknown): string {
+  const code = error instanceof Error && "code" in error ? String(error.code) : "";
+  const reason = /NOTFOUND|NODATA|NONAME/.test(code)
+    ? "no such name; check its spelling and its DNS record"
+    : /AGAIN|TIMEOUT|SERVFAIL|REFUSED/.test(code)
+    ? "the name server does not answer or has failed"
+    : describeSocketError(error);
+  return `the DNS lookup of ${hostname} failed: ${reason}`;
+}

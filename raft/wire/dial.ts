@@ -1,0 +1,264 @@
+/**
+ * The connecting side of the handshake: resolves the host, connects, sends a hello and checks the reply.
+ *
+ * A name may have several IP addresses, and the kernel accepts connections even for a frozen process. So an address has
+ * answered only when its hello reply has arrived. Until then, further addresses are tried in parallel.
+ *
+ * @module
+ */
+import { firstVersion } from "../core/version.ts";
+import type { Clock } from "../ports/clock.ts";
+import { messageOf } from "../ports/file_system.ts";
+import { ConnectionRefusedError, isLoopback, type Network, parseAddress, type Socket } from "../ports/network.ts";
+import { addressStaggerMs, discardSocket, race, socketOrError } from "../ports/race.ts";
+import { Connection } from "./connection.ts";
+import { decodeHelloReply, encodeHello, type Hello, type HelloReply } from "./hello.ts";
+import type { WireLimits } from "./limits.ts";
+
+/** The timing of a dial, in milliseconds. */
+export interface DialTiming {
+  /** Total timeout for the DNS lookup, connecting and the handshake. */
+  readonly timeoutMs: number;
+  /**
+   * If set, the DNS lookup has this timeout, and `timeoutMs` starts after the lookup. It is for callers that do not
+   * retry, and so would never use a late answer.
+   */
+  readonly lookupTimeoutMs?: number | undefined;
+  /**
+   * Interval at which another connection is requested while none is established. Without it, a long timeout would delay
+   * the recovery from a partition, because the operating system resends lost packets less and less often.
+   */
+  readonly reconnectMs?: number | undefined;
+  /** Which IP address of the name to try first, modulo their number. The default is 0, the preferred address. */
+  readonly firstIp?: number | undefined;
+}
+
+/** Options of {@link dial}. */
+interface DialOptions extends DialTiming {
+  /** The hello to send. */
+  readonly hello: Hello;
+  /** The clock for timeouts. */
+  readonly clock: Clock;
+  /** Limits of the connection. */
+  readonly limits: WireLimits;
+  /** Cancels the dial. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** The result of {@link dial}. */
+export type DialOutcome =
+  /** The handshake is complete. The caller must call {@link Connection.open} in the same event loop turn. */
+  | { readonly kind: "connected"; readonly connection: Connection; readonly reply: HelloReply }
+  /**
+   * The node did not answer. `isPortClosed` is set if the machine refused the connection because nothing listens on the
+   * port.
+   */
+  | { readonly kind: "unreachable"; readonly reason: string; readonly isPortClosed: boolean }
+  /** The node refused the connection, or is not the intended node. `reply` is set if its reply could be decoded. */
+  | { readonly kind: "refused"; readonly reason: string; readonly reply?: HelloReply };
+
+/**
+ * Connects to `address` and performs the handshake. Rejects only if `signal` is aborted, and then with the signal's
+ * reason.
+ */
+export async function dial(network: Network, address: string, options: DialOptions): Promise<DialOutcome> {
+  const { clock, timeoutMs, lookupTimeoutMs, signal } = options;
+  signal?.throwIfAborted();
+  const attempt = new AbortController();
+  let isResolving = network.resolve !== undefined;
+  const abortAfter = (limitMs: number) =>
+    clock.after(limitMs, () => {
+      const problem = `no answer within ${limitMs} ms`;
+      attempt.abort(new Error(isResolving ? `Cannot connect to ${address}: the DNS lookup got ${problem}` : problem));
+    });
+  let timer = abortAfter(isResolving ? lookupTimeoutMs ?? timeoutMs : timeoutMs);
+  const onAbort = (): void => attempt.abort(signal?.reason);
+  signal?.addEventListener("abort", onAbort, { once: true });
+  try {
+    let [ips, problem]: [readonly string[], string] = [[], ""];
+    if (network.resolve !== undefined) {
+      ({ ips, problem } = await network.resolve(address, { signal: attempt.signal }));
+      isResolving = false;
+      if (lookupTimeoutMs !== undefined) {
+        timer.cancel();
+        // Without IP addresses, connecting repeats the lookup.
+        timer = abortAfter(timeoutMs + (ips.length === 0 && problem !== "" ? lookupTimeoutMs : 0));
+      }
+    }
+    const dialler = new Dialler(network, address, options);
+    const outcome = await (ips.length > 1 ? dialler.tryAll(ips, attempt.signal) : dialler.try(ips[0], attempt.signal));
+    if (outcome.kind !== "unreachable") return outcome;
+    signal?.throwIfAborted();
+    return problem === "" ? outcome : { ...outcome, reason: `${outcome.reason} (${problem})` };
+  } catch (error) {
+    signal?.throwIfAborted();
+    return unreachable(error);
+  } finally {
+    timer.cancel();
+    signal?.removeEventListener("abort", onAbort);
+  }
+}
+
+/** The attempts of one dial. */
+class Dialler {
+  readonly #network: Network;
+  readonly #address: string;
+  readonly #options: DialOptions;
+  /** The connection on which the latest hello was sent. */
+  #greeted: Connection | null = null;
+
+  constructor(network: Network, address: string, options: DialOptions) {
+    this.#network = network;
+    this.#address = address;
+    this.#options = options;
+  }
+
+  /** Tries all addresses until one completes the handshake. A refusal counts only if none does. */
+  async tryAll(preferred: readonly string[], signal: AbortSignal): Promise<DialOutcome> {
+    const { clock, timeoutMs, firstIp = 0 } = this.#options;
+    const first = firstIp % preferred.length;
+    const ips = [...preferred.slice(first), ...preferred.slice(0, first)];
+    const outcomes = await race<DialOutcome>(ips.map((ip) => (signal) => this.try(ip, signal)), {
+      clock,
+      staggerMs: Math.min(addressStaggerMs, timeoutMs / (ips.length + 1)),
+      signal,
+      wins: ({ kind }) => kind === "connected",
+      discard: (late) => late.kind === "connected" && late.connection.close("another address was faster"),
+    });
+    const answer = outcomes.find(({ kind }) => kind !== "unreachable");
+    if (answer !== undefined) return answer;
+    const failures = outcomes.filter((outcome) => outcome.kind === "unreachable");
+    const reasons = failures.map(({ reason }) => reason);
+    return {
+      kind: "unreachable",
+      reason: new Set(reasons).size === 1
+        ? reasons[0] ?? ""
+        : reasons.map((reason, index) => `${reason} (at ${ips[index]})`).sort().join("; "),
+      // The other addresses may be of an IP version that this machine cannot use.
+      isPortClosed: !signal.aborted && failures.some(({ isPortClosed }) => isPortClosed),
+    };
+  }
+
+  /** Tries one IP address, or leaves the choice to the network if `ip` is undefined. Never rejects. */
+  async try(ip: string | undefined, signal: AbortSignal): Promise<DialOutcome> {
+    const address = this.#address;
+    try {
+      const socket = await this.#connect(ip, signal);
+      const isExposed = this.#options.hello.token !== undefined && socket.isOnlyClient === undefined;
+      if (!isExposed || isLoopback(parseAddress(address).hostname)) return await this.#handshake(socket, signal);
+      discardSocket(socket, "a token must not be sent without TLS");
+      return { kind: "refused", reason: `Cannot send a token to ${address} without TLS: it could be read in transit` };
+    } catch (error) {
+      return unreachable(error);
+    }
+  }
+
+  #connect(ip: string | undefined, signal: AbortSignal): Promise<Socket> {
+    const { clock, timeoutMs, reconnectMs = timeoutMs } = this.#options;
+    const connect = (signal: AbortSignal): Promise<Socket> =>
+      this.#network.connect(this.#address, ip === undefined ? { signal } : { signal, ip });
+    if (reconnectMs >= timeoutMs) return connect(signal);
+    const attempt = (signal: AbortSignal): Promise<Socket | Error> => socketOrError(connect(signal));
+    const attempts = Array.from({ length: Math.ceil(timeoutMs / reconnectMs) }, () => attempt);
+    return race(attempts, { clock, staggerMs: reconnectMs, signal, wins: () => true, discard: discardSocket })
+      .then(([first]) => first === undefined || first instanceof Error ? Promise.reject(first) : first);
+  }
+
+  #handshake(socket: Socket, signal: AbortSignal): Promise<DialOutcome> {
+    const { hello, clock, limits } = this.#options;
+    const address = this.#address;
+    return new Promise((resolve) => {
+      const connection = new Connection(socket, clock, limits, {
+        frame(item) {
+          const outcome = checkHelloReply(item, address, hello, connection);
+          if (outcome.kind !== "connected") connection.close(outcome.reason);
+          end(outcome);
+        },
+        closed: (reason) => end(unreachable(`${address}: ${reason}`)),
+      });
+      const onAbort = (): void => connection.close(messageOf(signal.reason));
+      const end = (outcome: DialOutcome): void => {
+        signal.removeEventListener("abort", onAbort);
+        if (this.#greeted === connection) this.#greeted = null;
+        resolve(outcome);
+      };
+      signal.addEventListener("abort", onAbort, { once: true });
+      if (signal.aborted) return onAbort();
+      // A node keeps only the newest connection from each peer. If both addresses are its own, the older connection
+      // would win the race, and then be closed.
+      if (hello.role === "peer") this.#greeted?.close("no answer to the hello");
+      this.#greeted = connection;
+      connection.send(encodeHello(hello));
+    });
+  }
+}
+
+function unreachable(error: unknown): DialOutcome {
+  return { kind: "unreachable", reason: messageOf(error), isPortClosed: error instanceof ConnectionRefusedError };
+}
+
+function checkHelloReply(item: Uint8Array, address: string, hello: Hello, connection: Connection): DialOutcome {
+  const answer = decodeHelloReply(item);
+  switch (answer.kind) {
+    case "foreign":
+      return { kind: "refused", reason: `${address} does not speak the Balsa protocol` };
+    case "version":
+      return {
+        kind: "refused",
+        reason:
+          `${address} speaks version ${answer.version} of Balsa's protocol, but this side requires ${firstVersion} or later; ` +
+          "use the same Balsa release as that node",
+      };
+    case "malformed":
+      return { kind: "refused", reason: `${address} answered with a malformed hello: ${answer.problem}` };
+    case "ok":
+      break;
+  }
+  const reply = answer.hello;
+  if (reply.errorCode !== "") return { kind: "refused", reason: `${address} refused: ${reply.message}`, reply };
+  if (hello.clusterName !== "" && reply.clusterName !== hello.clusterName) {
+    return {
+      kind: "refused",
+      reason: `${address} belongs to cluster "${reply.clusterName}", not "${hello.clusterName}"`,
+    };
+  }
+  if (hello.targetNodeId !== "" && reply.nodeId !== hello.targetNodeId) {
+    return { kind: "refused", reason: `${address} is node ${reply.nodeId}, not ${hello.targetNodeId}`, reply };
+  }
+  return { kind: "connected", connection, reply };
+}
+
+/**
+ * A dial timeout that doubles after each dial that used it up, so that a slow link or a slow name server delays a
+ * connection but does not prevent it.
+ */
+export class GrowingTimeout {
+  readonly #minMs: number;
+  readonly #maxMs: number;
+  #timeoutMs: number;
+
+  constructor(minMs: number, maxMs: number) {
+    this.#timeoutMs = this.#minMs = minMs;
+    this.#maxMs = maxMs;
+  }
+
+  /** The timing of the next dial. */
+  get timing(): DialTiming {
+    return { timeoutMs: this.#timeoutMs, reconnectMs: this.#minMs };
+  }
+
+  /** Whether a dial that failed after `tookMs` has timed out. Timers may fire slightly early. */
+  isUsedUp(tookMs: number): boolean {
+    return tookMs >= 0.9 * this.#timeoutMs;
+  }
+
+  /** Doubles the timeout, up to the maximum. */
+  grow(): void {
+    this.#timeoutMs = Math.min(2 * this.#timeoutMs, this.#maxMs);
+  }
+
+  /** Returns to the minimum timeout. */
+  reset(): void {
+    this.#timeoutMs = this.#minMs;
+  }
+}

@@ -1,0 +1,63 @@
+/** A client whose servers share one name, or are slow to connect to. */
+import { assertEquals, assertLess } from "@std/assert";
+import type { Network } from "../../../../raft/ports/network.ts";
+import { Simulation } from "../../../../raft/testing/simulation.ts";
+import { ScriptedSocket } from "../../wire/scripted_network.ts";
+import { LineCluster, protocol } from "../line_cluster.ts";
+import { ServiceClient } from "../../../../raft/service/client/client.ts";
+
+/**
+ * Returns a network on which only `all:1` can be reached. The name has an IP address for each of `servers`. A null
+ * server accepts connections but never answers.
+ */
+function behindOneName(network: Network, servers: readonly (string | null)[]): Network {
+  return {
+    listen: (address, accept) => network.listen(address, accept),
+    resolve: (address) =>
+      address === "all:1"
+        ? Promise.resolve({ ips: servers.map((_, index) => `10.0.0.${index}`), problem: "" })
+        : Promise.reject(new Error("no such name")),
+    connect(_address, options) {
+      const server = servers[Number(options?.ip?.split(".")[3])];
+      return typeof server === "string" ? network.connect(server, options) : Promise.resolve(new ScriptedSocket());
+    },
+  };
+}
+
+Deno.test("service client: finds the leader behind one name, at any position, even if the first address hangs", async () => {
+  using simulation = new Simulation({ seed: 1 });
+  await simulation.run(async () => {
+    const cluster = new LineCluster(simulation);
+    await cluster.startAll();
+    const { addresses } = cluster;
+    for (const first of addresses.keys()) {
+      const platform = cluster.platform();
+      const network = behindOneName(platform.network, [null, ...addresses.slice(first), ...addresses.slice(0, first)]);
+      await using client = new ServiceClient(["all:1"], protocol, { ...platform, network });
+      assertEquals(await client.execute("word", { timeoutMs: 10_000 }), String(first + 1));
+    }
+  });
+});
+
+Deno.test("service client: the dial timeout grows if every server takes 5 s to connect to", async () => {
+  using simulation = new Simulation({ seed: 1 });
+  await simulation.run(async () => {
+    const cluster = new LineCluster(simulation);
+    await cluster.startAll();
+    const { network } = cluster.platform();
+    const slow: Network = {
+      listen: (address, accept) => network.listen(address, accept),
+      connect: (address, options) =>
+        new Promise((resolve, reject) => {
+          const timer = simulation.clock.after(5_000, () => resolve(network.connect(address, options)));
+          options?.signal?.addEventListener("abort", () => {
+            timer.cancel();
+            reject(options.signal?.reason);
+          });
+        }),
+    };
+    const startedMs = simulation.clock.monotonicMs();
+    assertEquals(await cluster.client("client", { network: slow }).execute("word", { timeoutMs: 60_000 }), "1");
+    assertLess(simulation.clock.monotonicMs() - startedMs, 35_000);
+  });
+});
