@@ -16,9 +16,10 @@ jobs:
   ok:
     runs-on: ubuntu-24.04
     # Debian, because Ubuntu has Chromium only as a snap. `--init` reaps the processes that tests kill.
+    # The test on separate hosts creates namespaces and mounts.
     container:
       image: node:22-bookworm
-      options: --init --shm-size=1g
+      options: --init --shm-size=1g --cap-add=SYS_ADMIN --cap-add=NET_ADMIN --security-opt=apparmor=unconfined
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4

@@ -1,0 +1,181 @@
+/**
+ * The life of a cluster on separate hosts. `separate_hosts_long_test.ts` runs this program in a sandbox. Its arguments
+ * are a directory with certificates, followed by Deno's arguments for running `balsa`.
+ *
+ * @module
+ */
+import { assert, assertEquals, assertLessOrEqual, assertStringIncludes } from "@std/assert";
+import { Clerk, type KvStatus } from "../../../mod.ts";
+import { until } from "../../support/until.ts";
+import { NameServer } from "./name_server.ts";
+import { bridgeIp, dropPackets, type Host, hostIps, lookupTimeoutSeconds, onHost, run } from "./sandbox.ts";
+
+assertEquals(Deno.pid, 1, "this program changes the network, so it runs only in a sandbox");
+const [directory = "", ...balsaArguments] = Deno.args;
+const hosts = Object.keys(hostIps) as Host[];
+const addressOf = (host: string): string => `${host}.balsa.test:7001`;
+const tlsOf = (name: string) => ({
+  cert: `${directory}/${name}.crt`,
+  key: `${directory}/${name}.key`,
+  ca: `${directory}/ca.crt`,
+});
+const tlsFlags = (name: string): string[] =>
+  Object.entries(tlsOf(name)).flatMap(([flag, path]) => [`--tls-${flag}`, path]);
+
+const dns = await NameServer.start(bridgeIp);
+for (const host of hosts) dns.records.set(`${host}.balsa.test`, [hostIps[host]]);
+const clerk = new Clerk(hosts.map(addressOf), { tls: tlsOf("client"), timeoutMs: 60_000 });
+const nodes = new Map<Host, Deno.ChildProcess>();
+/** The log of each host's latest node. */
+const logs = { n1: "", n2: "", n3: "" };
+/** The expected value of the key "journal". */
+let journal = "";
+
+/** Starts the node of a host. `permissions` replaces Deno's `-A`. */
+function start(host: Host, flags: readonly string[], permissions = ["-A"]): void {
+  const deno = [Deno.execPath(), ...balsaArguments.flatMap((word) => word === "-A" ? permissions : word)];
+  const settings = ["--id", host, "--listen", "0.0.0.0:7001", "--data", `${directory}/${host}`, ...tlsFlags(host)];
+  const [program = "", ...args] = onHost(host, ...deno, "node", ...settings, ...flags);
+  const node = new Deno.Command(program, { args, stdin: "null", stdout: "piped", stderr: "piped" }).spawn();
+  nodes.set(host, node);
+  logs[host] = "";
+  for (const output of [node.stdout, node.stderr]) {
+    void output.pipeThrough(new TextDecoderStream()).pipeTo(
+      new WritableStream({ write: (text) => void (logs[host] += text) }),
+    );
+  }
+}
+
+function joining(...others: Host[]): string[] {
+  return ["--join", others.map(addressOf).join()];
+}
+
+async function stop(host: Host, signal: Deno.Signal = "SIGKILL"): Promise<number | undefined> {
+  nodes.get(host)?.kill(signal);
+  return (await nodes.get(host)?.status)?.code;
+}
+
+/** Runs a `balsa` command. It is a new process, so it remembers no DNS answers. */
+function balsa(servers: readonly Host[], ...words: string[]): Promise<string> {
+  const target = ["--servers", servers.map(addressOf).join(), ...tlsFlags("client")];
+  return run([Deno.execPath(), ...balsaArguments, ...words, ...target]);
+}
+
+async function append(word: string): Promise<void> {
+  await clerk.append("journal", `${word};`);
+  journal += `${word};`;
+}
+
+function statusOf(host: Host): Promise<KvStatus | null> {
+  return clerk.status(addressOf(host)).catch(() => null);
+}
+
+/** Returns the status of the newest leader, once it has the highest commit index. */
+async function findLeader(): Promise<KvStatus> {
+  let leader: KvStatus | undefined;
+  await until("a leader", async () => {
+    const statuses = (await Promise.all(hosts.map(statusOf))).filter((status) => status !== null);
+    const term = Math.max(...statuses.map(({ term }) => term));
+    const commitIndex = Math.max(...statuses.map(({ commitIndex }) => commitIndex));
+    leader = statuses.find((one) => one.role === "leader" && one.term === term && one.commitIndex === commitIndex);
+    return leader !== undefined;
+  }, { intervalMs: 200 });
+  assert(leader !== undefined);
+  return leader;
+}
+
+/** Makes a write, and waits until these nodes have applied it. */
+async function untilCaughtUp(...expected: Host[]): Promise<void> {
+  await clerk.put("marker", "");
+  const { commitIndex } = await findLeader();
+  for (const host of expected) {
+    const hasApplied = async (): Promise<boolean> => ((await statusOf(host))?.lastApplied ?? 0) >= commitIndex;
+    await until(`${host} to catch up`, hasApplied, { intervalMs: 200 });
+  }
+}
+
+const steps: Record<string, () => Promise<void>> = {
+  async "two nodes bootstrap, and a third joins"() {
+    for (const host of ["n1", "n2"] as const) start(host, ["--peers", `n1=${addressOf("n1")},n2=${addressOf("n2")}`]);
+    start("n3", [...joining("n1", "n2"), "--advertise", addressOf("n3")]);
+    await append("bootstrapped");
+    await balsa(["n1", "n2"], "member", "add", "n3", addressOf("n3"));
+    await untilCaughtUp(...hosts);
+  },
+
+  async "every host loses 10 % of its packets"() {
+    for (const host of hosts) await dropPackets(host, 10);
+    for (let count = 0; count < 20; count++) await append(`lossy ${count}`);
+    for (const host of hosts) await dropPackets(host, 0);
+    await untilCaughtUp(...hosts);
+  },
+
+  async "the name server is silent, and the leader is cut off and returns"() {
+    const leader = (await findLeader()).id as Host;
+    const startedMs = performance.now();
+    dns.delayMs = Infinity;
+    dns.queries.clear();
+    await dropPackets(leader, 100);
+    await append("cut off");
+    await until("a node to report DNS", () => hosts.some((host) => logs[host].includes("its last known address")));
+    await until("a lookup to time out", () => [...dns.queries.values()].some((count) => count > 1));
+    // A write of this size needs the thread pool even on a fast disk.
+    await clerk.put("large", "x".repeat(600_000));
+    await dropPackets(leader, 0);
+    await append("returned");
+    await untilCaughtUp(...hosts);
+    const maxLookups = 1 + Math.ceil((performance.now() - startedMs) / 1000 / lookupTimeoutSeconds);
+    for (const [asked, count] of dns.queries) assertLessOrEqual(count, maxLookups, `${count} lookups by ${asked}`);
+  },
+
+  async "a node starts and stops while the name server is silent"() {
+    await stop("n2");
+    start("n2", joining("n1", "n3"));
+    await until("n2 to report DNS", () => logs.n2.includes("the DNS lookup"));
+    assertEquals(await stop("n2", "SIGTERM"), 0);
+    await append("without n2");
+  },
+
+  async "the name server is slower than a dial, and Deno permits only names"() {
+    dns.delayMs = 2_500;
+    const names = hosts.map((host) => `${host}.balsa.test`);
+    const others = ["--allow-read", "--allow-write", "--allow-env", "--no-prompt"];
+    start("n2", joining("n1", "n3"), [`--allow-net=0.0.0.0,${names.join()}`, ...others]);
+    await until("a new process to get the status", () => balsa(["n1"], "status").then(() => true, () => false));
+    assertEquals(await balsa(["n1", "n3"], "get", "journal"), `${journal}\n`);
+    await untilCaughtUp("n2");
+    dns.delayMs = 0;
+  },
+
+  async "two hosts are lost, the third recovers, and a name moves to a new address"() {
+    await untilCaughtUp("n3");
+    for (const host of hosts) await stop(host);
+    await Deno.remove(`${directory}/n1`, { recursive: true });
+    await run(
+      onHost("n1", "sh", "-ec", `ip address del ${hostIps.n1}/24 dev eth0; ip address add 10.77.0.11/24 dev eth0`),
+    );
+    dns.records.set("n1.balsa.test", ["10.77.0.11"]);
+    await run([Deno.execPath(), ...balsaArguments, "disk", "recover", `${directory}/n3`, "--accept-loss"]);
+    start("n3", [...joining("n1", "n2"), "--advertise", addressOf("n3")]);
+    start("n1", joining("n3"));
+    await balsa(["n3"], "member", "add", "n1", addressOf("n1"));
+    assertStringIncludes(await balsa(["n1"], "member", "list"), addressOf("n3"));
+    await using recovered = new Clerk([addressOf("n1")], { tls: tlsOf("client"), timeoutMs: 60_000 });
+    await recovered.append("journal", "recovered;");
+    assertEquals(await recovered.get("journal"), `${journal}recovered;`);
+    assert(await recovered.get("large") === "x".repeat(600_000));
+  },
+};
+
+function fail(error: unknown): never {
+  for (const host of hosts) console.error(`Log of ${host}:\n${logs[host]}`);
+  console.error(error);
+  Deno.exit(1);
+}
+
+setTimeout(() => fail(new Error("the scenario has not finished within 6 minutes")), 360_000);
+for (const [name, step] of Object.entries(steps)) {
+  console.log(`${(performance.now() / 1000).toFixed(0)} s: ${name}`);
+  await step().catch(fail);
+}
+Deno.exit(0);
