@@ -104,8 +104,8 @@ class Dialler {
   readonly #network: Network;
   readonly #address: string;
   readonly #options: DialOptions;
-  /** The connection on which the latest hello was sent. */
-  #greeted: Connection | null = null;
+  /** The handshake in progress that started last. */
+  #latest: { readonly connection: Connection; readonly outcome: Promise<DialOutcome> } | null = null;
 
   constructor(network: Network, address: string, options: DialOptions) {
     this.#network = network;
@@ -164,32 +164,39 @@ class Dialler {
       .then(([first]) => first === undefined || first instanceof Error ? Promise.reject(first) : first);
   }
 
-  #handshake(socket: Socket, signal: AbortSignal): Promise<DialOutcome> {
+  async #handshake(socket: Socket, signal: AbortSignal): Promise<DialOutcome> {
     const { hello, clock, limits } = this.#options;
     const address = this.#address;
-    return new Promise((resolve) => {
-      const connection = new Connection(socket, clock, limits, {
-        frame(item) {
-          const outcome = checkHelloReply(item, address, hello, connection);
-          if (outcome.kind !== "connected") connection.close(outcome.reason);
-          end(outcome);
-        },
-        closed: (reason) => end(unreachable(`${address}: ${reason}`)),
-      });
-      const onAbort = (): void => connection.close(messageOf(signal.reason));
-      const end = (outcome: DialOutcome): void => {
-        signal.removeEventListener("abort", onAbort);
-        if (this.#greeted === connection) this.#greeted = null;
-        resolve(outcome);
-      };
-      signal.addEventListener("abort", onAbort, { once: true });
-      if (signal.aborted) return onAbort();
-      // A node keeps only the newest connection from each peer. If both addresses are its own, the older connection
-      // would win the race, and then be closed.
-      if (hello.role === "peer") this.#greeted?.close("no answer to the hello");
-      this.#greeted = connection;
-      connection.send(encodeHello(hello));
+    const { promise: outcome, resolve } = Promise.withResolvers<DialOutcome>();
+    const connection = new Connection(socket, clock, limits, {
+      frame(item) {
+        const checked = checkHelloReply(item, address, hello, connection);
+        if (checked.kind !== "connected") connection.close(checked.reason);
+        end(checked);
+      },
+      closed: (reason) => end(unreachable(`${address}: ${reason}`)),
     });
+    const onAbort = (): void => connection.close(messageOf(signal.reason));
+    const end = (result: DialOutcome): void => {
+      signal.removeEventListener("abort", onAbort);
+      if (this.#latest?.connection === connection) this.#latest = null;
+      resolve(result);
+    };
+    signal.addEventListener("abort", onAbort, { once: true });
+    if (signal.aborted) {
+      onAbort();
+      return await outcome;
+    }
+    // A node keeps only the newest connection from each peer. If both addresses are its own, the older connection
+    // would win the race, and then be closed.
+    const isExclusive = hello.role === "peer";
+    if (isExclusive) this.#latest?.connection.close("no answer to the hello");
+    this.#latest = { connection, outcome };
+    connection.send(encodeHello(hello));
+    const result = await outcome;
+    // A failure starts the next attempt at once, which would in turn cut the newer handshake short.
+    if (isExclusive && result.kind === "unreachable" && this.#latest !== null) await this.#latest.outcome;
+    return result;
   }
 }
 

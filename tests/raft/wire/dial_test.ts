@@ -81,11 +81,11 @@ Deno.test("dial: addresses that drop packets, refuse or belong to another node a
 Deno.test("dial: a peer has only one hello in flight, because the newest connection replaces the others", async () => {
   const db = new Fixture();
   db.dial({ hello: toN2 });
-  await db.answer("db", "::5", "10.0.0.2");
+  await db.answer("db", "::5", "10.0.0.2", "10.0.0.3");
   const first = await db.accept(0);
   await db.clock.advance(250);
   const second = await db.accept(1);
-  assertEquals([first.closeReason !== null, second.closeReason !== null], [true, false]);
+  assertEquals([first.closeReason !== null, second.closeReason !== null, db.dialled.length], [true, false, 2]);
 });
 
 Deno.test("dial: every address is tried within the timeout, from the one that the caller chooses", async () => {
