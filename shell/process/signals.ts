@@ -117,8 +117,8 @@ export class Termination implements Disposable {
   }
 }
 
-/** Time, in milliseconds, that interrupted work gets to clean up. Docker sends SIGKILL after 10 seconds. */
-const cleanUpTimeoutMs = 8_000;
+/** Time, in milliseconds, that interrupted work gets to clean up, in case a disk hangs. */
+const cleanUpTimeoutMs = 30_000;
 
 /**
  * Runs work that must clean up after a termination signal, such as work that writes a file. When its `AbortSignal`
