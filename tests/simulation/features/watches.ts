@@ -9,7 +9,6 @@ import { ClerkError, CompactedError } from "../../../kv/client/errors.ts";
 import type { WatchOptions } from "../../../kv/client/watch.ts";
 import type { KeyWrite } from "../../../kv/operations/transaction.ts";
 import type { FeatureClient, FeatureContext, FeatureWorkload } from "./feature_context.ts";
-import { StandbyChecker } from "./standby_checker.ts";
 import { WatchChecker } from "./watch_checker.ts";
 import { WatchTruth } from "./watch_truth.ts";
 import { Violation } from "../violation.ts";
@@ -38,11 +37,6 @@ export class WatchesWorkload implements FeatureWorkload {
   constructor(context: FeatureContext) {
     this.#context = context;
     context.onExecuted(({ store, context: { sequence } }) => this.#truth.executed(store, sequence));
-    const standbys = new StandbyChecker();
-    context.onExecuted((operated) => {
-      const problem = standbys.check(operated.store, operated.context);
-      if (problem !== null) context.onViolation(new Violation("watch", problem));
-    });
   }
 
   /** See {@link FeatureWorkload.turn}. */

@@ -16,7 +16,7 @@ export const watchMutants: readonly Mutant[] = [
     find: "[] : this.#archive.read(selection, from);",
     replace: "[] : null;",
     whyItMatters: "after writes to other keys, a watch that keeps up fails when its node dies",
-    focus: "features",
+    focus: "operations",
     provokes: ["watch"],
   },
   {
@@ -26,7 +26,7 @@ export const watchMutants: readonly Mutant[] = [
     find: " || generations.some((one) => one.hasGap(selection, from.index))) return null;",
     replace: ") return null;",
     whyItMatters: "a watch that has fallen behind silently skips changes",
-    focus: "features",
+    focus: "operations",
   },
   {
     name: "watch-skips-an-entry",

@@ -8,6 +8,7 @@
  * | answers, exports and backups agree with a model; no key has the same version twice | `model.ts` |
  * | invalid calls are refused; no token reaches or sees a key outside its prefix | `client.ts` |
  * | a write that failed with any code but "unknown" was not done | `model.ts`, `impatient_client.ts` |
+ * | every replica can take over the watch of a quiet key, however much else was written | `standby_checker.ts` |
  *
  * @module
  */
@@ -24,6 +25,7 @@ import { Cluster } from "./cluster.ts";
 import { generators } from "./generators.ts";
 import { ImpatientClient, impatientPrefix } from "./impatient_client.ts";
 import { expectSame } from "./model.ts";
+import { StandbyChecker } from "./standby_checker.ts";
 import { largestReplies } from "./watches.ts";
 import { writeAny } from "./writes.ts";
 
@@ -165,5 +167,9 @@ class Operations implements Scenario {
 export async function runOperations(seed: number, options: RunOptions = {}): Promise<SeedReport> {
   const random = new SeededRandom(`operations ${seed}`).stream("thresholds");
   using _thresholds = shrinkThresholds(random, random.pick([0, 0.5, 1]));
-  return await runScenario(seed, options, new Operations(seed, options));
+  const scenario = new Operations(seed, options);
+  using _standbys = new StandbyChecker((violation) => {
+    if (options.only?.has(violation.check) !== false) scenario.simulation.scheduler.fail(violation);
+  });
+  return await runScenario(seed, options, scenario);
 }

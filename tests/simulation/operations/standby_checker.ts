@@ -3,8 +3,9 @@
  *
  * @module
  */
-import type { KvMachine } from "../../../kv/machine/machine.ts";
+import { KvMachine } from "../../../kv/machine/machine.ts";
 import type { CommandContext } from "../../../raft/service/served_machine.ts";
+import { Violation } from "../violation.ts";
 
 /** How old the position of a watch may be after a failover, in milliseconds of cluster time. */
 const failoverMs = 30_000;
@@ -15,15 +16,34 @@ const quietWatch = { kind: "watch", isPrefix: false, key: "", offset: 0, maxByte
 /** The number of commands between two checks of a replica. Each check scans the replica's history. */
 const checkInterval = 8;
 
-export class StandbyChecker {
+/** Observes all stores of this process until it is disposed of. */
+export class StandbyChecker implements Disposable {
+  readonly #apply = KvMachine.prototype.apply;
   /**
    * For each replica, the command from which a watch would resume, and the number of the last command. The key is the
    * replica's store, which is replaced when a snapshot is restored.
    */
   readonly #positions = new WeakMap<object, { readonly from: CommandContext; readonly last: number }>();
 
+  constructor(onViolation: (violation: Violation) => void) {
+    const apply = this.#apply;
+    const check = (machine: KvMachine, context: CommandContext): void => {
+      const problem = this.#check(machine, context);
+      if (problem !== null) onViolation(new Violation("watch", problem));
+    };
+    KvMachine.prototype.apply = function (operation, context) {
+      const outcome = apply.call(this, operation, context);
+      check(this, context);
+      return outcome;
+    };
+  }
+
+  [Symbol.dispose](): void {
+    KvMachine.prototype.apply = this.#apply;
+  }
+
   /** Called when a replica has executed a command. Returns the problem, or null. */
-  check(machine: KvMachine, { sequence, clusterTimeMs }: CommandContext): string | null {
+  #check(machine: KvMachine, { sequence, clusterTimeMs }: CommandContext): string | null {
     const { store } = machine.state;
     const known = this.#positions.get(store);
     // A recovery skips sequence numbers in order to end all watches.
