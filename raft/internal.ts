@@ -36,3 +36,4 @@ export {
 export { decodeText, eachLine, TextError } from "./encoding/text.ts";
 export { slowLookupMs } from "./ports/resolver.ts";
 export { truncate } from "./encoding/truncate.ts";
+export { isLoopback, parseAddress } from "./ports/network.ts";

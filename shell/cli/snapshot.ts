@@ -18,7 +18,15 @@ import {
   type ShardsBackup,
   type SnapshotOptions,
 } from "../../kv/internal.ts";
-import { type Backup, type BackupInfo, openBackup, restoreBackup, saveBackup } from "../../raft/internal.ts";
+import {
+  type Backup,
+  type BackupInfo,
+  isLoopback,
+  openBackup,
+  parseAddress,
+  restoreBackup,
+  saveBackup,
+} from "../../raft/internal.ts";
 import { readAddress, readPeers, readServers } from "../common/addresses.ts";
 import { type Command, type Flags, jsonOption, type Option } from "../common/command.ts";
 import { CommandFailed, UsageError } from "../common/failure.ts";
@@ -294,6 +302,15 @@ async function restoreShards(output: Output, flags: Flags, [file = ""]: readonly
     const text = flags.text(name);
     return text === null ? undefined : readAddress(`--${name}`, text, true);
   });
+  const isLocal = (address: string): boolean => isLoopback(parseAddress(address).hostname);
+  const [offered, remote] = [advertise ?? listen, Object.values(groups).flat().find((server) => !isLocal(server))];
+  // This is no error, because that server may run on this machine.
+  if (offered !== undefined && isLocal(offered) && remote !== undefined) {
+    output.note(
+      `Only this machine can reach ${offered}. If ${remote} is another machine, the restore waits forever: ` +
+        "stop it, and run it again with this machine's address in --listen or --advertise",
+    );
+  }
   const { servers, tls, token } = await readTarget(flags, output, localShards);
   const backup = await openShardsBackup(file);
   const notice = new WaitingNotice(output);

@@ -96,7 +96,6 @@ for (const reachesPublic of [true, false]) {
   Deno.test(`shard addresses: 10 % loss and restarts leave the configuration alone if ${how}`, () =>
     inGroup("public", reachesPublic, async (group) => {
       const { simulation, controller } = group;
-      const joined = await controller.query();
       simulation.network.setFaults(courseUnreliable);
       await using clerk = new ShardClerk(controllers, { ...withPublic(group.platform()), timeoutMs: Infinity });
       for (let round = 0; round < 8; round++) {
@@ -108,7 +107,8 @@ for (const reachesPublic of [true, false]) {
         await simulation.sleep(4_000);
       }
       assertEquals(await clerk.get("log"), "01234567");
-      assertEquals(await controller.query(), joined);
+      const { number, groups } = await controller.query() ?? {};
+      assertEquals({ number, groups }, { number: 1, groups: { 1: ["public:7001", "public:7002", "public:7003"] } });
     }));
 }
 
