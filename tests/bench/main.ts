@@ -12,6 +12,7 @@ import { failover } from "./sections/failover.ts";
 import { clerkCount, keyCount, logLength, memberCount, oneKey, valueSizes } from "./sections/growth.ts";
 import { distance } from "./sections/distance.ts";
 import { idle } from "./sections/idle.ts";
+import { locks } from "./sections/locks.ts";
 import { mapReduce } from "./sections/mapreduce.ts";
 import { catchUp, pauses, start } from "./sections/nodes.ts";
 import { reads } from "./sections/reads.ts";
@@ -24,6 +25,7 @@ const sections: Readonly<Record<string, (sizes: Sizes) => Promise<Findings>>> = 
   "reads": reads,
   "tls": tls,
   "watches": watches,
+  "locks": locks,
   "log-length": logLength,
   "keys": keyCount,
   "clerks": clerkCount,

@@ -142,6 +142,7 @@ async function paste(name: string): Promise<void> {
 
 const guides = [
   "embedding",
+  "locks",
   "node",
   "mapreduce",
   "shards",

@@ -11,7 +11,7 @@
  * that the tests need no checkout of that release:
  *
  * ```sh
- * echo 'export { Clerk, KvServer } from "CHECKOUT/mod.ts";' > RELEASE.ts
+ * echo 'export { Clerk, KvServer, Lock } from "CHECKOUT/mod.ts";' > RELEASE.ts
  * deno bundle --minify --no-config --output RELEASE.js RELEASE.ts && gzip -9 RELEASE.js
  * ```
  *

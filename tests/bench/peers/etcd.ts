@@ -26,6 +26,8 @@ const frameHeaderBytes = 5;
 export class EtcdCluster implements AsyncDisposable {
   readonly #nodes: PeerProcesses;
   #leader: ClientHttp2Session | null = null;
+  #leaderUrl = "";
+  readonly #contenders: ClientHttp2Session[] = [];
 
   private constructor(nodes: PeerProcesses) {
     this.#nodes = nodes;
@@ -92,7 +94,23 @@ export class EtcdCluster implements AsyncDisposable {
     };
   }
 
+  /**
+   * Returns a client of etcd's lock service, with its own connection and lease. It acquires the lock `name`, and returns
+   * the function that releases it.
+   */
+  async contender(name: string): Promise<() => Promise<() => Promise<unknown>>> {
+    const session = connect(this.#leaderUrl);
+    session.on("error", () => {});
+    const lease = this.#contenders.push(session);
+    await callOn(session, "etcdserverpb.Lease/LeaseGrant", [integerField(1, 3_600), integerField(2, lease)]);
+    return async () => {
+      const reply = await callOn(session, "v3lockpb.Lock/Lock", [field(1, name), integerField(2, lease)]);
+      return () => callOn(session, "v3lockpb.Lock/Unlock", [field(1, String(fieldsOf(reply).get(2)))]);
+    };
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
+    for (const session of this.#contenders) session.close();
     this.#leader?.close();
     await this.#nodes[Symbol.asyncDispose]();
   }
@@ -102,10 +120,11 @@ export class EtcdCluster implements AsyncDisposable {
       const session = connect(url);
       session.on("error", () => {});
       try {
-        const status = fieldsOf(await callOn(session, "Maintenance/Status", []));
+        const status = fieldsOf(await callOn(session, "etcdserverpb.Maintenance/Status", []));
         const member = fieldsOf(status.get(1) as Buffer).get(2);
         if (member !== undefined && member === status.get(4)) {
           this.#leader = session;
+          this.#leaderUrl = url;
           return true;
         }
       } catch {
@@ -118,7 +137,7 @@ export class EtcdCluster implements AsyncDisposable {
 
   #call(method: string, fields: readonly Buffer[]): Promise<Buffer> {
     if (this.#leader === null) throw new Error("etcd has no leader");
-    return callOn(this.#leader, method, fields);
+    return callOn(this.#leader, `etcdserverpb.${method}`, fields);
   }
 }
 
@@ -129,7 +148,7 @@ function callOn(session: ClientHttp2Session, method: string, fields: readonly Bu
   message.writeUInt32BE(message.length - frameHeaderBytes, 1);
   const stream = session.request({
     ":method": "POST",
-    ":path": `/etcdserverpb.${method}`,
+    ":path": `/${method}`,
     "content-type": "application/grpc",
     "te": "trailers",
   });
@@ -151,6 +170,11 @@ function callOn(session: ClientHttp2Session, method: string, fields: readonly Bu
 function field(number: number, text: string): Buffer {
   const bytes = Buffer.from(text);
   return Buffer.concat([Buffer.from([number << 3 | 2, bytes.length]), bytes]);
+}
+
+/** Encodes a protobuf field of an integer type. The value must be below 16,384. */
+function integerField(number: number, integer: number): Buffer {
+  return Buffer.from([number << 3, integer & 0x7f | 0x80, integer >> 7]);
 }
 
 /** Decodes a protobuf message that contains only integers and bytes. Returns the values by field number. */

@@ -1,5 +1,11 @@
 import { assert, assertEquals } from "@std/assert";
+import { maxWaitersPerLock } from "../../../kv/limits.ts";
+import { KvMachine } from "../../../kv/machine/machine.ts";
+import type { Operation } from "../../../kv/operations/mod.ts";
 import { LockTable } from "../../../kv/state/locks.ts";
+import type { Outcome } from "../../../kv/state/store.ts";
+import { seededRandom } from "../../support/seeded_random.ts";
+import { restore, restored, snapshotOf } from "../snapshots.ts";
 
 const full = { kind: "failed", reason: "storeFull" } as const;
 const notHeld = { kind: "lockNotHeld" } as const;
@@ -55,4 +61,62 @@ Deno.test("LockTable: sweeping expired locks has no visible effect", () => {
   for (let n = 1; n <= 1000; n++) {
     assertEquals(busy.acquire(`l${n}`, 100, 1000 + n, 1040), reloaded.acquire(`l${n}`, 100, 1000 + n, 1040), `l${n}`);
   }
+});
+
+Deno.test("LockTable: a grant skips expired waiters, keeps the waiter's expiry, and is never overtaken", () => {
+  const locks = new LockTable();
+  locks.acquire("a", 1000, 1, 0);
+  assertEquals([locks.enqueue("a", 500, 2, 0), locks.enqueue("a", 2000, 3, 0), locks.enqueue("a", 2000, 4, 0)], [
+    2,
+    3,
+    4,
+  ]);
+  assertEquals([locks.grant("a", 5, 999), locks.renewWaiter("a", 2, 6, 999)], [0, notHeld]);
+  assertEquals(locks.acquire("a", 100, 7, 1000), { kind: "lockHeld", remainingMs: 1000 });
+  assertEquals([...locks.grantable(1000)], ["a"]);
+  assertEquals([locks.grant("a", 8, 1000), locks.grant("a", 9, 1000)], [8, 0]);
+  assertEquals(locks.held("a", 1000), { name: "a", token: 8, ticket: 3, leaseMs: 2000, expiresAtMs: 2000 });
+  assertEquals([locks.renewWaiter("a", 3, 10, 1500), locks.renewWaiter("a", 4, 11, 1500)], [8, 0]);
+  assertEquals([locks.dequeue("a", 3, 12, 3000), locks.held("a", 3000)?.token], [0, 12]);
+  assertEquals([locks.release("a", 12, 13, 3000), locks.size], [0, 0]);
+});
+
+Deno.test("LockTable: only live waiters count towards the limit of a lock, and a full queue fits into a snapshot", () => {
+  const machine = new KvMachine();
+  let sequence = 0;
+  const enqueue = (target: KvMachine, leaseMs: number, clusterTimeMs: number): Outcome =>
+    target.apply({ kind: "enqueueLock", name: "a", leaseMs }, { sequence: ++sequence, clusterTimeMs });
+  for (let count = 0; count <= maxWaitersPerLock; count++) enqueue(machine, count === 5 ? 100 : 1000, 1);
+  for (const target of [restored(snapshotOf(machine)), machine]) {
+    assertEquals(enqueue(target, 100, 100), { kind: "refused", message: "the lock already has 10000 waiters" });
+    assertEquals(enqueue(target, 100, 101), sequence);
+  }
+});
+
+Deno.test("LockTable: a replica that is restored before each random command behaves like one that never is", () => {
+  const options = { maxLocks: 3, maxLockWaiters: 5 };
+  const random = seededRandom(1);
+  const pick = (count: number): number => Math.floor(random() * count);
+  const machine = new KvMachine(options);
+  const outcomes = new Set<string>();
+  for (let [sequence, clusterTimeMs] = [1, 1]; sequence < 3000; sequence++, clusterTimeMs += pick(30)) {
+    const [name, leaseMs, recent] = [`l${pick(4)}`, 100 + pick(400), Math.max(1, sequence - pick(15))];
+    const operations: Operation[] = [
+      { kind: "acquireLock", name, leaseMs },
+      { kind: "enqueueLock", name, leaseMs },
+      { kind: "enqueueLock", name, leaseMs },
+      { kind: "releaseLock", name, token: recent },
+      { kind: "renewLockWaiter", name, ticket: recent },
+      { kind: "dequeueLock", name, ticket: recent },
+      { kind: "grantLock", name },
+    ];
+    const operation = operations[pick(operations.length)] ?? { kind: "expireLeases" };
+    const copy = new KvMachine(options);
+    restore(copy, snapshotOf(machine));
+    const outcome = machine.apply(operation, { sequence, clusterTimeMs });
+    assertEquals(copy.apply(operation, { sequence, clusterTimeMs }), outcome, `command ${sequence}`);
+    assertEquals(snapshotOf(copy), snapshotOf(machine), `command ${sequence}`);
+    if (typeof outcome === "object") outcomes.add(outcome.kind);
+  }
+  assertEquals([...outcomes].sort(), ["failed", "lockHeld", "lockNotHeld", "refused"]);
 });

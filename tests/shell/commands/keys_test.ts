@@ -132,6 +132,13 @@ Deno.test("txn takes a transaction as JSON and prints which branch was taken", a
   });
 });
 
+Deno.test("txn compares the fencing token of a lock", async () => {
+  await withLines(false, async (run) => {
+    const line = `txn '{"compare":[{"lock":"free","token":7}],"else":[{"kind":"put","key":"fenced","value":"!"}]}'`;
+    assertEquals([(await run(line)).results, (await run("get fenced")).results], [["else"], ["!"]]);
+  });
+});
+
 const usageErrors: readonly (readonly [line: string, ...messages: string[]])[] = [
   ["cas color", "Missing argument"],
   ["cas color blue", "the expected value and the new value"],
@@ -162,6 +169,8 @@ const usageErrors: readonly (readonly [line: string, ...messages: string[]])[] =
   [`txn '{"then":[{"kind":"cut","key":"a"}]}'`, "put, append, delete or increment"],
   [`txn '{"compare":[{"key":"a"}]}'`, 'neither "value" nor "version"'],
   [`txn '{"compare":[{"key":"a","version":"1"}]}'`, '"version" is not a number'],
+  [`txn '{"compare":[{"lock":"l"}]}'`, '"token" is not a number'],
+  [`txn '{"compare":[{"key":"a","token":7}]}'`, '"key" is not known in the comparison of a lock'],
   ["lock", "name"],
   ["lock name", "lock NAME -- command"],
   ["lock --lease 5 name -- true", "of 100ms or more"],

@@ -1,0 +1,82 @@
+/**
+ * Measures how fast a contended lock passes from one holder to the next, beside etcd's lock if etcd is installed.
+ *
+ * @module
+ */
+import { Lock } from "../../../mod.ts";
+import { LoadedCluster } from "../load.ts";
+import { EtcdCluster } from "../peers/etcd.ts";
+import { missingPackages } from "../peers/processes.ts";
+import type { Findings } from "../report.ts";
+import { median } from "../shards_load.ts";
+import type { Sizes } from "../sizes.ts";
+
+const levels = [2, 8, 200];
+
+/** Acquires the lock, and returns the function that releases it. */
+type Contender = () => Promise<() => Promise<unknown>>;
+
+export async function locks({ seconds }: Sizes): Promise<Findings> {
+  const rows = await balsaRows(seconds);
+  const hasEtcd = (await missingPackages({ "etcd-server": "etcd" })).length === 0;
+  if (hasEtcd) rows.push(...await etcdRows(seconds));
+  return {
+    tables: [{
+      title: "Handovers of one lock",
+      note: "three nodes; each contender has its own connection, releases at once and asks again" +
+        (hasEtcd ? "" : "; install etcd-server to compare"),
+      columns: ["system", "contenders", "handovers/s", "release to acquire, p50 ms", "fewest turns", "most turns"],
+      rows,
+    }],
+    charts: [],
+  };
+}
+
+async function balsaRows(seconds: number): Promise<(string | number)[][]> {
+  await using cluster = await LoadedCluster.start();
+  const rows = [];
+  for (const count of levels) {
+    await using clerks = new AsyncDisposableStack();
+    const contenders = Array.from({ length: count }, (): Contender => {
+      const lock = new Lock(clerks.use(cluster.nodes.client()), "contended");
+      return () => lock.acquire().then((held) => () => held.release());
+    });
+    rows.push(["Balsa", count, ...await contend(contenders, seconds)]);
+  }
+  return rows;
+}
+
+async function etcdRows(seconds: number): Promise<(string | number)[][]> {
+  await using cluster = await EtcdCluster.start();
+  const rows = [];
+  for (const count of levels) {
+    const contenders = await Promise.all(Array.from({ length: count }, () => cluster.contender("contended")));
+    rows.push(["etcd", count, ...await contend(contenders, seconds)]);
+  }
+  return rows;
+}
+
+/** Measures for `seconds`, starting once every contender has had a turn and a third as long has passed. */
+async function contend(contenders: readonly Contender[], seconds: number): Promise<number[]> {
+  const warmUntilMs = performance.now() + seconds * 1000 / 3;
+  const cold = new Set(contenders);
+  const handoversMs: number[] = [];
+  let [releasedMs, endMs] = [0, Infinity];
+  const turns = await Promise.all(contenders.map(async (acquire) => {
+    let count = 0;
+    while (performance.now() < endMs) {
+      const release = await acquire();
+      const nowMs = performance.now();
+      cold.delete(acquire);
+      if (endMs === Infinity) endMs = cold.size === 0 && nowMs >= warmUntilMs ? nowMs + seconds * 1000 : Infinity;
+      else if (nowMs < endMs) {
+        handoversMs.push(nowMs - releasedMs);
+        count++;
+      }
+      releasedMs = performance.now();
+      await release();
+    }
+    return count;
+  }));
+  return [handoversMs.length / seconds, median(handoversMs), Math.min(...turns), Math.max(...turns)];
+}

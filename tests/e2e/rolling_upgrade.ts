@@ -1,0 +1,233 @@
+/**
+ * A rolling upgrade from an earlier release to the current release, while clients write and contend for a lock. One
+ * node is rolled back before any new feature is used. The nodes and clients of both releases are real processes.
+ *
+ * @module
+ */
+import { assert, assertEquals } from "@std/assert";
+import { Clerk } from "../../mod.ts";
+import { currentVersion } from "../../raft/core/version.ts";
+import { until } from "../support/until.ts";
+import { ProcessCluster } from "../support/process_cluster.ts";
+
+/** The number of Clerks in each client process. */
+const clerks = 4;
+
+/**
+ * The maximum duration of a call, in milliseconds. Calls stay short because a leader transfers its leadership when it
+ * receives SIGTERM.
+ */
+const longestCallMs = 5_000;
+
+const now = new URL("../../mod.ts", import.meta.url).href;
+
+/** The program of a node. Arguments: `ID PEERS DIRECTORY UPGRADE_AFTER_MS`. */
+const nodeProgram = (release: string): string => `
+import { KvServer } from "${release}";
+const [id, peersText, dataDir, upgradeAfter] = Deno.args;
+const peers = JSON.parse(peersText);
+const settings = { maxRaftState: 200_000, upgradeAfterMs: Number(upgradeAfter) };
+const server = await KvServer.start({ id, listen: peers[id], peers, dataDir, ...settings });
+Deno.addSignalListener("SIGTERM", async () => {
+  await server[Symbol.asyncDispose]();
+  Deno.exit(0);
+});
+`;
+
+/**
+ * The program of a client process. Arguments: `NAME SERVERS HOLDER_FILE`. Each Clerk appends to its own key and verifies that it
+ * reads back each append exactly once. Each Clerk also appends to a shared key. Two more Clerks take turns at a lock, and create the holder file while they hold it. The process prints the number of
+ * completed calls, and exits when its input closes.
+ */
+const clientProgram = (release: string): string => `
+import * as balsa from "${release}";
+const { Clerk, Lock } = balsa;
+const [name, servers, holderFile] = Deno.args;
+let [calls, turns, longestMs, isOver] = [0, 0, 0, false];
+const timeoutMs = ${longestCallMs};
+const run = async (key) => {
+  await using clerk = new Clerk(servers.split(","), { timeoutMs });
+  let expected = "";
+  let counted = 0;
+  for (let serial = 0; !isOver; serial++) {
+    const timed = async (call) => {
+      const startedMs = performance.now();
+      const outcome = await call;
+      longestMs = Math.max(longestMs, performance.now() - startedMs);
+      calls++;
+      return outcome;
+    };
+    const isPut = serial % 50 === 0;
+    await timed(isPut ? clerk.put(key, serial + " ") : clerk.append(key, serial + " "));
+    expected = (isPut ? "" : expected) + serial + " ";
+    const found = await timed(clerk.get(key));
+    if (found !== expected) throw new Error(key + " is " + found + ", not " + expected);
+    await timed(clerk.append("shared", key + ";"));
+    counted++;
+  }
+  return [key, counted];
+};
+const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
+const contend = async () => {
+  await using clerk = new Clerk(servers.split(","), { timeoutMs });
+  for (; !isOver; turns++) {
+    const held = await new Lock(clerk, "job", { leaseMs: 30_000 }).acquire();
+    // This throws if another client holds the lock.
+    Deno.writeTextFileSync(holderFile, name, { createNew: true });
+    await pause(20);
+    Deno.removeSync(holderFile);
+    if (!await held.release()) throw new Error("the lock was lost");
+    await pause(100 * Math.random());
+  }
+};
+const contending = Lock === undefined ? [] : [contend(), contend()];
+const running = Promise.all(Array.from({ length: ${clerks} }, (_, at) => run(name + at)));
+Promise.all([running, ...contending]).catch((error) => {
+  console.log(JSON.stringify({ calls, turns, longestMs, problem: String(error) }));
+  Deno.exit(1);
+});
+const timer = setInterval(() => console.log(JSON.stringify({ calls, turns, longestMs })), 50);
+for await (const _ of Deno.stdin.readable);
+isOver = true;
+const counted = Object.fromEntries(await running);
+await Promise.all(contending);
+clearInterval(timer);
+console.log(JSON.stringify({ calls, turns, longestMs, counted }));
+`;
+
+/** The latest report of a client process. */
+interface Progress {
+  readonly calls: number;
+  /** How often the process has held the lock. */
+  readonly turns: number;
+  readonly longestMs: number;
+  readonly problem?: string;
+  /** The number of appends to the shared key, by client. */
+  readonly counted?: Readonly<Record<string, number>>;
+}
+
+const denoRun = ["run", "-qA", "--no-check", "--no-config"];
+
+/** A process that runs several Clerks. */
+class ClientProcess {
+  progress: Progress = { calls: 0, turns: 0, longestMs: 0 };
+  readonly #child: Deno.ChildProcess;
+  readonly #read: Promise<void>;
+
+  constructor(program: string, name: string, servers: readonly string[], holderFile: string) {
+    const args = [...denoRun, program, name, servers.join(","), holderFile];
+    this.#child = new Deno.Command(Deno.execPath(), { args, stdin: "piped", stdout: "piped" }).spawn();
+    this.#read = this.#follow();
+  }
+
+  async #follow(): Promise<void> {
+    let rest = "";
+    for await (const text of this.#child.stdout.pipeThrough(new TextDecoderStream())) {
+      const lines = (rest + text).split("\n");
+      rest = lines.pop() ?? "";
+      for (const line of lines) this.progress = JSON.parse(line);
+    }
+  }
+
+  async finish(): Promise<Progress> {
+    await this.#child.stdin.close();
+    await this.#read;
+    await this.#child.status;
+    return this.progress;
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    try {
+      this.#child.kill("SIGKILL");
+    } catch (error) {
+      if (!(error instanceof TypeError)) throw error; // The process has already exited.
+    }
+    await this.#child.stdin.close().catch(() => {});
+    await this.#read;
+    await this.#child.status;
+  }
+}
+
+/** Unpacks the module of an earlier release, and writes the node and client programs for both releases. */
+async function writePrograms(directory: string, earlier: string): Promise<void> {
+  const packed = await Deno.open(new URL(`../releases/${earlier}.js.gz`, import.meta.url));
+  await Deno.writeFile(`${directory}/earlier.js`, packed.readable.pipeThrough(new DecompressionStream("gzip")));
+  for (const [name, release] of [["first", `file://${directory}/earlier.js`], ["now", now]] as const) {
+    await Deno.writeTextFile(`${directory}/${name}_node.ts`, nodeProgram(release));
+    await Deno.writeTextFile(`${directory}/${name}_clients.ts`, clientProgram(release));
+  }
+}
+
+/** The release to upgrade from. */
+interface EarlierRelease {
+  /** Its bundle is `tests/releases/NAME.js.gz`. */
+  readonly name: string;
+  readonly clusterVersion: number;
+  /** Whether the cluster finally switches to the current cluster version, while the clients of both releases run. */
+  readonly switchesVersion: boolean;
+}
+
+/** Upgrades a cluster. Throws if a call fails or is not applied exactly once, or if the lock has two holders. */
+export async function upgradeUnderLoad(earlier: EarlierRelease): Promise<void> {
+  await using nodes = new ProcessCluster();
+  const { directory, ids, addresses: servers } = nodes;
+  await writePrograms(directory, earlier.name);
+  const start = (id: string, release: "first" | "now", upgradeAfterMs = 600_000): void => {
+    const args = [...denoRun, `${directory}/${release}_node.ts`, id, JSON.stringify(nodes.peers), nodes.dataDir(id)];
+    nodes.spawn(id, { args: [...args, String(upgradeAfterMs)], stderr: "inherit" });
+  };
+  for (const id of ids) start(id, "first");
+  await until("a leader", async () => (await nodes.status("n1"))?.leader != null, { timeoutMs: 30_000 });
+
+  await using first = new ClientProcess(`${directory}/first_clients.ts`, "first", servers, `${directory}/holder`);
+  await using later = new ClientProcess(`${directory}/now_clients.ts`, "now", servers, `${directory}/holder`);
+  const untilProgress = async (): Promise<void> => {
+    const before = [first, later].map(({ progress }) => progress.calls);
+    const turnsOf = (): number => first.progress.turns + later.progress.turns;
+    const turnsBefore = turnsOf();
+    await until("the clients to make progress", () => {
+      for (const { progress: { problem } } of [first, later]) assertEquals(problem, undefined);
+      return turnsOf() > turnsBefore + 3 &&
+        [first, later].every(({ progress }, at) => progress.calls > (before[at] ?? 0) + 200);
+    }, { timeoutMs: 30_000 });
+  };
+  await untilProgress();
+  const steps = [["n1", "now"], ["n2", "now"], ["n1", "first"], ["n3", "now"], ["n1", "now"]] as const;
+  const restart = async (id: string, release: "first" | "now", upgradeAfterMs?: number): Promise<void> => {
+    await nodes.stop(id);
+    start(id, release, upgradeAfterMs);
+    await until(`${id} to catch up`, async () => {
+      const status = await nodes.status(id);
+      return status !== null && status.leader !== null && status.lastApplied > 0 && status.waiting === "";
+    }, { timeoutMs: 30_000 });
+    await untilProgress();
+  };
+  for (const [id, release] of steps) await restart(id, release);
+  const versions = (): Promise<unknown[]> =>
+    Promise.all(ids.map(async (id) => (await nodes.status(id))?.clusterVersion));
+  await until("all nodes to report their cluster version", async () => {
+    const found = (await versions()).filter((version) => version !== undefined);
+    assertEquals(found, found.map(() => earlier.clusterVersion), "the cluster version must not have been raised");
+    return found.length === ids.length;
+  }, { timeoutMs: 30_000 });
+  if (earlier.switchesVersion) {
+    for (const id of ids) await restart(id, "now", 0);
+    await until("the switch", async () => (await versions()).every((one) => one === currentVersion), {
+      timeoutMs: 30_000,
+    });
+    await untilProgress();
+  }
+
+  const outcomes = await Promise.all([first.finish(), later.finish()]);
+  for (const { problem } of outcomes) assertEquals(problem, undefined);
+  await using clerk = new Clerk(servers);
+  const shared = (await clerk.get("shared")).split(";").slice(0, -1);
+  const found: Record<string, number> = {};
+  for (const key of shared) found[key] = (found[key] ?? 0) + 1;
+  assertEquals(found, Object.assign({}, ...outcomes.map(({ counted }) => counted)));
+  const calls = outcomes.reduce((sum, outcome) => sum + outcome.calls, 0);
+  const longestMs = Math.max(...outcomes.map((outcome) => outcome.longestMs));
+  assert(calls > 2_000, `${calls} calls`);
+  const turns = outcomes.map((outcome) => outcome.turns).join(" and ");
+  console.log(`${calls} calls, none failed; the longest took ${Math.round(longestMs)} ms; ${turns} turns at the lock`);
+}

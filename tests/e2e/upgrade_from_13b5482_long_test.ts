@@ -1,0 +1,5 @@
+/** Tests a rolling upgrade from the last release without lock queues, up to the switch to the new cluster version. */
+import { upgradeUnderLoad } from "./rolling_upgrade.ts";
+
+Deno.test("during a rolling upgrade from commit 13b5482 in which one node is rolled back, no call fails and the lock never has two holders", () =>
+  upgradeUnderLoad({ name: "13b5482", clusterVersion: 6, switchesVersion: true }));
