@@ -93,7 +93,7 @@
  * is null, there is no upper bound. Keys are ordered by UTF-16 code units. With `keysOnly`, every value is "". To get
  * the next page, send the `cursor` of the previous page. `index` is the number of commands that the store has executed.
  *
- * To wait for a lock, a client sends `enqueueLock`, and then `lockGrant` as a long-poll query, while it renews its lease
+ * To wait for a lock, a client sends `enqueueLock`, and then `lockGrant` as a long-poll query to the leader, while it renews its lease
  * with `renewLockWaiter`; `kv/client/lock_queue.ts` has the rules. Before cluster version 7, these commands are refused
  * as bad requests, and the client repeats `acquireLock` instead.
  *
@@ -124,6 +124,7 @@ export const kvProtocol: Protocol<Operation, Outcome, KvQuery, KvAnswer> = {
   scopeOf,
   sinceOf: (operation) => operations.sinceOf(operation),
   hasFallback,
+  waitsAtLeader: (query) => query.kind === "lockGrant",
   // Other servers may have a longer history.
   isLocal: (answer) => "kind" in answer && answer.kind === "compacted",
 };

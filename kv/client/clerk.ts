@@ -223,7 +223,8 @@ export class StoreCalls extends KeyCalls {
 
   /** @internal */
   protected override longPoll(query: KvQuery, options: ServiceWaitOptions): Promise<KvAnswer> {
-    return this.#service.wait(query, options);
+    // This query goes to the leader, so it must not share the connection of watches, which any node may serve.
+    return this.#service.spare.wait(query, options);
   }
 
   /** @internal */

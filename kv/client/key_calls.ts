@@ -83,7 +83,7 @@ export abstract class KeyCalls {
   ): Promise<Result>;
 
   /**
-   * Sends a long-poll query.
+   * Sends a long-poll query to the leader.
    *
    * @internal
    */

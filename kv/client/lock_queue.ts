@@ -28,6 +28,12 @@ import type { ServiceWaitOptions } from "../../raft/service/client/options.ts";
 /** How long a waiter that gives up waits for the cluster to confirm that it has left the queue, in milliseconds. */
 const leaveWaitMs = 500;
 
+/**
+ * The maximum time between two renewals, in milliseconds. Only a renewal reveals that a waiter is gone, for example
+ * because a backup was restored.
+ */
+const maxRenewalMs = 10_000;
+
 /** The pause after the servers have refused a long-poll query, in milliseconds. */
 const refusedPauseMs = 250;
 
@@ -143,7 +149,7 @@ class QueuedWaiter {
   async #awaitGrant(ticket: number): Promise<number | null> {
     const ageMs = (): number => this.#clock.monotonicMs() - this.#sentAtMs;
     while (!this.#signal.aborted) {
-      const untilRenewalMs = this.#leaseMs * renewalShare - ageMs();
+      const untilRenewalMs = Math.min(this.#leaseMs * renewalShare, maxRenewalMs) - ageMs();
       if (untilRenewalMs > 0) {
         const granted = await this.#within(untilRenewalMs, this.#longPoll ??= this.#askForGrant(ticket));
         if (granted !== null) this.#longPoll = null;

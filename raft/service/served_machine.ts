@@ -46,6 +46,11 @@ export interface Protocol<Command, Result, Query, Answer> {
    * compacted the requested data. The client then tries the other nodes, too.
    */
   readonly isLocal?: (answer: Answer) => boolean;
+  /**
+   * Returns whether followers redirect a long-poll query to the leader. A follower may learn of a commit only with the
+   * next heartbeat, so the leader can answer sooner.
+   */
+  readonly waitsAtLeader?: (query: Query) => boolean;
 }
 
 /** The sequence number and time of a command. They are the same on all replicas. */

@@ -21,13 +21,12 @@ const longestCallMs = 5_000;
 
 const now = new URL("../../mod.ts", import.meta.url).href;
 
-/** The program of a node. Arguments: `ID PEERS DIRECTORY UPGRADE_AFTER_MS`. */
+/** The program of a node. Arguments: `ID PEERS DIRECTORY`. */
 const nodeProgram = (release: string): string => `
 import { KvServer } from "${release}";
-const [id, peersText, dataDir, upgradeAfter] = Deno.args;
+const [id, peersText, dataDir] = Deno.args;
 const peers = JSON.parse(peersText);
-const settings = { maxRaftState: 200_000, upgradeAfterMs: Number(upgradeAfter) };
-const server = await KvServer.start({ id, listen: peers[id], peers, dataDir, ...settings });
+const server = await KvServer.start({ id, listen: peers[id], peers, dataDir, maxRaftState: 200_000 });
 Deno.addSignalListener("SIGTERM", async () => {
   await server[Symbol.asyncDispose]();
   Deno.exit(0);
@@ -172,9 +171,9 @@ export async function upgradeUnderLoad(earlier: EarlierRelease): Promise<void> {
   await using nodes = new ProcessCluster();
   const { directory, ids, addresses: servers } = nodes;
   await writePrograms(directory, earlier.name);
-  const start = (id: string, release: "first" | "now", upgradeAfterMs = 600_000): void => {
+  const start = (id: string, release: "first" | "now"): void => {
     const args = [...denoRun, `${directory}/${release}_node.ts`, id, JSON.stringify(nodes.peers), nodes.dataDir(id)];
-    nodes.spawn(id, { args: [...args, String(upgradeAfterMs)], stderr: "inherit" });
+    nodes.spawn(id, { args, stderr: "inherit" });
   };
   for (const id of ids) start(id, "first");
   await until("a leader", async () => (await nodes.status("n1"))?.leader != null, { timeoutMs: 30_000 });
@@ -193,16 +192,15 @@ export async function upgradeUnderLoad(earlier: EarlierRelease): Promise<void> {
   };
   await untilProgress();
   const steps = [["n1", "now"], ["n2", "now"], ["n1", "first"], ["n3", "now"], ["n1", "now"]] as const;
-  const restart = async (id: string, release: "first" | "now", upgradeAfterMs?: number): Promise<void> => {
+  for (const [id, release] of steps) {
     await nodes.stop(id);
-    start(id, release, upgradeAfterMs);
+    start(id, release);
     await until(`${id} to catch up`, async () => {
       const status = await nodes.status(id);
       return status !== null && status.leader !== null && status.lastApplied > 0 && status.waiting === "";
     }, { timeoutMs: 30_000 });
     await untilProgress();
-  };
-  for (const [id, release] of steps) await restart(id, release);
+  }
   const versions = (): Promise<unknown[]> =>
     Promise.all(ids.map(async (id) => (await nodes.status(id))?.clusterVersion));
   await until("all nodes to report their cluster version", async () => {
@@ -210,8 +208,14 @@ export async function upgradeUnderLoad(earlier: EarlierRelease): Promise<void> {
     assertEquals(found, found.map(() => earlier.clusterVersion), "the cluster version must not have been raised");
     return found.length === ids.length;
   }, { timeoutMs: 30_000 });
+  await using clerk = new Clerk(servers, { timeoutMs: 30_000 });
   if (earlier.switchesVersion) {
-    for (const id of ids) await restart(id, "now", 0);
+    // The first use of a new feature makes the cluster switch, if all members are connected to the leader.
+    await until(
+      "a new feature to be accepted",
+      () => clerk.transaction({ compare: [{ lock: "job", token: 1 }] }).then(() => true, () => false),
+      { timeoutMs: 30_000 },
+    );
     await until("the switch", async () => (await versions()).every((one) => one === currentVersion), {
       timeoutMs: 30_000,
     });
@@ -220,7 +224,6 @@ export async function upgradeUnderLoad(earlier: EarlierRelease): Promise<void> {
 
   const outcomes = await Promise.all([first.finish(), later.finish()]);
   for (const { problem } of outcomes) assertEquals(problem, undefined);
-  await using clerk = new Clerk(servers);
   const shared = (await clerk.get("shared")).split(";").slice(0, -1);
   const found: Record<string, number> = {};
   for (const key of shared) found[key] = (found[key] ?? 0) + 1;

@@ -172,12 +172,14 @@ function wait<Command, Result, Query, Answer>(
   client: Pick<RpcServerConnection, "isOpen">,
   hold: () => void,
 ): void {
-  const { waiting, protocol: { answer: shape } } = served.machine;
+  const { waiting, protocol: { answer: shape, waitsAtLeader } } = served.machine;
   if (waiting === undefined) {
     return respond(refusalToCbor({ kind: "badRequest", message: "this machine does not support long-poll queries" }));
   }
   const known = waitMs === 0 ? null : waiting.look(query);
   if (known !== null) return respond(itemReply(known, shape));
+  const { id, leader } = served.node;
+  if (leader !== id && waitsAtLeader?.(query)) return respond(refusalToCbor(served.refusal("notLeader", leader)));
   read(served, [query], "linearizable", respond, ([current]) => {
     const available = waitMs === 0 ? current : waiting.look(query);
     if (available !== null && available !== undefined) return respond(itemReply(available, shape));

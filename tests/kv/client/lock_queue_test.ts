@@ -43,12 +43,28 @@ Deno.test("lock queue: eight contenders take turns in a fixed order, across a fa
     assertEquals(turns.join(""), "01234567".repeat(3));
   }));
 
+Deno.test("lock queue: a handover does not wait for a heartbeat, whichever node the waiter knows", () =>
+  inCluster({}, async (cluster, simulation) => {
+    const lock = new Lock(cluster.client(), "l");
+    for (const [id, address] of Object.entries(cluster.peers)) {
+      const held = await lock.acquire();
+      const waiting = new Lock(cluster.client(`client of ${id}`, {}, [address]), "l").acquire();
+      await simulation.sleep(517);
+      const releasedMs = simulation.nowMs;
+      const [next] = await Promise.all([waiting, held.release()]);
+      assert(simulation.nowMs - releasedMs < 5, `${simulation.nowMs - releasedMs} ms of virtual time through ${id}`);
+      await next.release();
+    }
+  }));
+
 Deno.test("lock queue: an observer that may only read sees a dead leader go, although no client writes", () =>
   inCluster({ size: 1 }, async (cluster, simulation) => {
     await using tokens = new TokensClient(cluster.addresses, cluster.platform());
-    const admin = await tokens.add({ name: "admin", read: true, write: true, admin: true });
+    const admin = await tokens.add({ name: "admin", read: true, write: true, admin: true, prefix: null });
     await using adminTokens = new TokensClient(cluster.addresses, { ...cluster.platform(), token: admin });
-    const observer = cluster.client("observer", { token: await adminTokens.add({ name: "observer", read: true }) });
+    const observer = cluster.client("observer", {
+      token: await adminTokens.add({ name: "observer", read: true, write: false, admin: false, prefix: null }),
+    });
     await new Election(cluster.client("leader", { token: admin }), "e", { leaseMs: 2_000 }).campaign("a");
     simulation.process("leader").kill();
     await simulation.sleep(1_000);
