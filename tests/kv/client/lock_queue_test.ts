@@ -2,8 +2,8 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { lockQueuesSince } from "../../../kv/limits.ts";
 import { ClerkError, Election, Lock } from "../../../kv/mod.ts";
-import { TokensClient } from "../../../raft/mod.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
+import { addToken } from "../../simulation/operations/administration.ts";
 import { type ClusterOptions, KvCluster } from "../../support/simulated_cluster.ts";
 import { assertCode } from "../assert_code.ts";
 import { FakeCluster, operationsIn, withClerks } from "../fake_cluster.ts";
@@ -59,11 +59,12 @@ Deno.test("lock queue: a handover does not wait for a heartbeat, whichever node 
 
 Deno.test("lock queue: an observer that may only read sees a dead leader go, although no client writes", () =>
   inCluster({ size: 1 }, async (cluster, simulation) => {
-    await using tokens = new TokensClient(cluster.addresses, cluster.platform());
-    const admin = await tokens.add({ name: "admin", read: true, write: true, admin: true, prefix: null });
-    await using adminTokens = new TokensClient(cluster.addresses, { ...cluster.platform(), token: admin });
+    const [{ addresses }, ports] = [cluster, cluster.platform()];
+    const rights = { read: true, write: true, admin: true, prefix: null };
+    const admin = await addToken(addresses, ports, { ...rights, name: "admin" });
+    const readOnly = { ...rights, name: "observer", write: false, admin: false };
     const observer = cluster.client("observer", {
-      token: await adminTokens.add({ name: "observer", read: true, write: false, admin: false, prefix: null }),
+      token: await addToken(addresses, { ...ports, token: admin }, readOnly),
     });
     await new Election(cluster.client("leader", { token: admin }), "e", { leaseMs: 2_000 }).campaign("a");
     simulation.process("leader").kill();
