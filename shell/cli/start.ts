@@ -9,7 +9,7 @@ import { LocalCluster } from "../process/local_cluster.ts";
 import type { Output } from "../common/output.ts";
 import { palette } from "../common/render.ts";
 import { Announcer, History, historyFile, type ReplEvents, runRepl } from "../repl/repl.ts";
-import { onTermination } from "../process/signals.ts";
+import { onTermination, Termination } from "../process/signals.ts";
 import { withShell } from "../common/session.ts";
 import {
   type ClusterTarget,
@@ -73,7 +73,12 @@ export async function runShell(target: ClusterTarget, events: ReplEvents | null 
   return await withShell(target, async (context) => {
     if (!Deno.stdin.isTerminal() || !target.output.isTerminal) return await runBatch(context, Deno.stdin.readable);
     target.output.note(palette(target.output.colors).faint("Type help for the commands, Ctrl-D to leave."));
-    return await runRepl(context, History.open(historyFile((name) => Deno.env.get(name))), events);
+    const history = History.open(historyFile((name) => Deno.env.get(name)));
+    if (events !== null) return await runRepl(context, history, events);
+    // The prompt must close before the process exits, to restore the terminal mode.
+    using termination = new Termination();
+    const announcer = new Announcer((text) => target.output.note(text));
+    return await runRepl(context, history, { leave: termination.signal, announcer }) || termination.exitCode;
   });
 }
 

@@ -107,6 +107,11 @@ export class Termination implements Disposable {
     return this.#abort.signal;
   }
 
+  /** The exit code for the first signal that has arrived; 0 if none has. */
+  get exitCode(): number {
+    return this.#exitCode;
+  }
+
   /** Returns the error with which the command ends after a signal. `outcome` says what became of its work. */
   failure(outcome: string): CommandFailed {
     return new CommandFailed(`Interrupted: ${outcome}`, this.#exitCode);

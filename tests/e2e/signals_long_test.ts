@@ -1,6 +1,6 @@
 /** Commands end cleanly on a signal, also as the first process of a container, and leave no partial files. */
-import { assertEquals, assertStringIncludes } from "@std/assert";
-import { Machines } from "../support/machines.ts";
+import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { balsa, Machines } from "../support/machines.ts";
 import { RunningCommand } from "../support/running_command.ts";
 
 function namesIn(directory: string): string[] {
@@ -58,6 +58,42 @@ Deno.test("signals: a node under nohup survives SIGHUP", async () => {
   await machines.put("color", "blue", "n1");
   node.process.kill("SIGTERM");
   assertEquals(await node.exit(), 0);
+});
+
+Deno.test({
+  name: "signals: the prompt restores the terminal mode",
+  ignore: Deno.build.os !== "linux",
+  async fn() {
+    await using machines = new Machines("n1");
+    const preload = `${machines.directory}/stop_at_prompt.js`;
+    await Deno.writeTextFile(
+      preload,
+      `
+      const timer = setInterval(() => {
+        if (!process.stdin.isRaw) return;
+        clearInterval(timer);
+        Deno.kill(Deno.pid, "SIGTERM");
+      }, 10);
+      Deno.unrefTimer(timer);`,
+    );
+    const words = [
+      Deno.execPath(),
+      ...balsa.toSpliced(1, 0, `--preload=${preload}`),
+      "shell",
+      ...machines.serversFlag("n1"),
+    ];
+    const line = `${words.map((word) => `'${word.replaceAll("'", "'\\''")}'`).join(" ")}; echo "code $?"; stty -a`;
+    const terminal = new Deno.Command("script", {
+      args: ["-qfec", line, "/dev/null"],
+      env: { SHELL: "/bin/sh", XDG_STATE_HOME: machines.directory },
+      stdin: "piped",
+      stdout: "piped",
+      signal: AbortSignal.timeout(60_000),
+    }).spawn();
+    const shown = new TextDecoder().decode((await terminal.output()).stdout);
+    await terminal.stdin.close();
+    assertMatch(shown, /code 143.*\sicanon\s.*\secho\s/s);
+  },
 });
 
 /**
