@@ -101,7 +101,7 @@
  * previous answer. To get only future changes, start with both set to 0. A deleted key has version 0 and value "". An
  * answer has at most 8,192 changes. After an answer, the client has all changes made by commands before `index`. The
  * answer `[6, firstIndex]` means that this server has discarded the changes before `firstIndex`. Other servers may
- * still have them.
+ * still have them. While other keys change, a server may answer before the wait has ended, with only a newer position.
  *
  * @module
  */
