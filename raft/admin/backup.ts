@@ -214,8 +214,8 @@ export async function openBackup(path: string): Promise<Backup> {
     const [checksum = new Uint8Array()] = await Array.fromAsync(read(path, Math.max(0, end), size));
     if (!hash.digest().equals(checksum)) throw fail(damaged);
     const chunks = (from = 0): AsyncIterable<Uint8Array> => read(path, headEnd + from, end);
-    const { header, chunks: rest } = await openSnapshot(chunks());
-    await rest[Symbol.asyncIterator]().return?.();
+    const snapshot = read(path, headEnd, end);
+    const { header } = await openSnapshot(snapshot).finally(() => snapshot.return(undefined));
     const { applied: last, clusterTimeMs } = header;
     return { info: { clusterName, clusterId, last, clusterTimeMs, bytes: size }, chunks };
   } catch (error) {

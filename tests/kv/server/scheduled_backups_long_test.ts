@@ -161,3 +161,20 @@ Deno.test("scheduled backups: a node with a certificate saves backups without a 
   await until("two more backups", () => count() >= before + 2);
   assertEquals(machines.log("n1").match(/backupFailed.*/g), null);
 });
+
+Deno.test(
+  "scheduled backups: verifying a backup leaves no file open",
+  { ignore: Deno.build.os !== "linux" },
+  async () => {
+    await using fixture = await createFixture();
+    {
+      await using saving = await fixture.start(hour);
+      await until("a backup", () => saving.messagesOf("backupSaved").length > 0);
+    }
+    await openBackup(`${fixture.directory}/${fixture.backups()[0]}`);
+    const targets = [...Deno.readDirSync("/proc/self/fd")].map(({ name }) =>
+      Deno.readLink(`/proc/self/fd/${name}`).catch(() => "")
+    );
+    assertEquals((await Promise.all(targets)).filter((path) => path.includes(fixture.directory)), []);
+  },
+);
