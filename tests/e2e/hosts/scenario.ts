@@ -111,6 +111,11 @@ const steps: Record<string, () => Promise<void>> = {
   },
 
   async "the name server is silent, and the leader is cut off and returns"() {
+    // Followers rarely talk to each other, but they must know each other's addresses for an election in an outage.
+    const pairs = hosts.flatMap((from) =>
+      hosts.filter((to) => to !== from).map((to) => `${hostIps[from]} ${to}.balsa.test`)
+    );
+    await until("every node to look up every other", () => pairs.every((pair) => dns.queries.has(pair)));
     const leader = (await findLeader()).id as Host;
     const startedMs = performance.now();
     dns.delayMs = Infinity;
