@@ -46,9 +46,10 @@ export type ReplicatedCalls<Commands> = {
     : never;
 };
 
-/** A command's parameters without the state. */
+/** A command's parameters without the state. An argument that accepts undefined can be omitted. */
 export type ReplicatedArgument<Values extends readonly unknown[]> = Values extends
-  readonly [unknown, infer Argument, ...unknown[]] ? [argument: Argument]
+  readonly [unknown, infer Argument, ...unknown[]]
+  ? (undefined extends Argument ? [argument?: Argument] : [argument: Argument])
   : Values extends readonly [] | readonly [unknown] ? []
   : [argument?: Values[1]];
 

@@ -74,6 +74,7 @@ export {
   type MachineTest,
   MachineTestError,
   type MachineTestRuns,
+  type PreviousMachineTest,
   type ServedMachineTest,
   testMachine,
 } from "./test_machine.ts";

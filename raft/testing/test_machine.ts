@@ -28,9 +28,11 @@ import { crc32, mixWord } from "../encoding/checksums.ts";
 import { digestOf } from "../node/value_digest.ts";
 import { ObjectMachine } from "../replicate/object_machine.ts";
 import type { ObjectCommand } from "../replicate/object_protocol.ts";
-import type { ReplicatedCommand } from "../replicate/program.ts";
+import type { ProgramOptions, ReplicatedCommand } from "../replicate/program.ts";
 import { type ReplicatedArgument, serveObject } from "../replicate/replicate.ts";
+import { jobAt } from "../replicate/schedule.ts";
 import { decodePlain } from "../replicate/state.ts";
+import { tables, timeOf } from "../replicate/system_area.ts";
 import { StateError } from "../replicate/copy.ts";
 import { CallError } from "../service/client/call_error.ts";
 import type { RepeatContext, ServedMachine } from "../service/served_machine.ts";
@@ -45,14 +47,14 @@ import { Simulation } from "./simulation.ts";
  * covers the result and the whole state. If two replicas report different digests for the same command, they have
  * diverged. When only the leader executes commands and the replicas apply the leader's changes, `onApplied` is called
  * after each batch of changes instead. It then receives the number of the last command in the batch, and null as the
- * command.
+ * command. The fourth argument is the id of the log entry, because a batch such as a migration has no commands.
  *
  * The digest of the state is computed from the bytes of a snapshot. The node also compares the digest from before a
  * snapshot with the digest after restoring that snapshot, which detects an incomplete restore immediately.
  */
 export function observe<Command, Result, Query, Answer>(
   machine: ServedMachine<Command, Result, Query, Answer>,
-  onApplied: (number: number, command: Command | null, digest: number) => void,
+  onApplied: (number: number, command: Command | null, digest: number, entry?: number) => void,
 ): void {
   const apply = machine.apply.bind(machine);
   const repeat = machine.repeat?.bind(machine);
@@ -73,7 +75,7 @@ export function observe<Command, Result, Query, Answer>(
       ...repeat !== undefined && {
         repeat(changes: Uint8Array, context: RepeatContext) {
           const fits = repeat(changes, context);
-          if (fits) onApplied(context.sequence, null, digest());
+          if (fits) onApplied(context.sequence, null, digest(), context.id);
           return fits;
         },
       },
@@ -101,12 +103,27 @@ export interface MachineTestRuns {
 /** A test of a state and its commands. */
 export interface MachineTest<State extends object, Commands extends Record<string, ReplicatedCommand<State>>>
   extends MachineTestRuns {
-  /** The state and its commands, as for `replicate()`. */
-  readonly machine: { readonly state: () => State; readonly commands: Commands };
+  /** The program, as for `replicate()`. Its effects are not run: each counts as successful. */
+  readonly machine: { readonly state: () => State; readonly commands: Commands } & ProgramOptions<NoInfer<State>>;
+  /**
+   * The test of the previous version of the program. Each run starts with that test, and then deploys this version one
+   * node at a time, so that `migrate` runs on the states that the previous version produces.
+   */
+  readonly previous?: PreviousMachineTest;
   /** Returns the next call. The function must take all its random choices from `random`. */
   readonly command: (random: SeededRandom) => MachineCall<Commands>;
-  /** Returns false or throws if the state is invalid. Called after each command on each node. */
+  /** Returns false or throws if the state is invalid. Called after each command, timer and migration. */
   readonly invariant?: (state: State) => boolean;
+}
+
+/** A {@link MachineTest} with any state and commands. */
+export interface PreviousMachineTest {
+  /** See {@link MachineTest.machine}. */
+  readonly machine: { readonly state: () => object; readonly commands: object };
+  /** See {@link MachineTest.command}. */
+  readonly command: (random: SeededRandom) => readonly [name: string, ...argument: unknown[]];
+  /** See {@link MachineTest.invariant}. */
+  readonly invariant?: (state: never) => boolean;
 }
 
 /** A test of a state machine that takes and restores its own snapshots. */
@@ -123,12 +140,16 @@ export interface ServedMachineTest<Command, Result, Query, Answer, Machine> exte
 export interface Applied {
   /** The command's number. It is null for a speculative execution on the leader, which other replicas do not repeat. */
   readonly number: number | null;
+  /** The id of the log entry, if the node has replayed the leader's changes. */
+  readonly entry?: number | undefined;
   /** Digest of the result and of the state after the command. */
   readonly digest: number;
   /** Returns the command as text. */
   readonly text: () => string;
   /** Checks the invariant. */
   readonly invariantHolds: () => boolean;
+  /** Why a timer or a migration was refused. Neither has a caller that would get the error. */
+  readonly refusal?: string | null;
 }
 
 /** A node under test. */
@@ -137,6 +158,8 @@ export interface TestedNode {
   call(random: SeededRandom): Promise<unknown>;
   /** Resolves when the node has applied all acknowledged commands. */
   caughtUp(): Promise<unknown>;
+  /** Returns when each pending timer is due, in cluster time and in ascending order. */
+  dueTimes?(): number[];
 }
 
 /** Starts a node with a new machine. */
@@ -150,31 +173,47 @@ export class MachineTestError extends Error {
 
 /** Returns a function that starts a node in the same way as `replicate()`. */
 export function replicatedNodes<State extends object, Commands extends Record<string, ReplicatedCommand<State>>>(
-  { machine: { state, commands }, command, invariant = () => true }: MachineTest<State, Commands>,
+  { machine: program, command, invariant = () => true }: MachineTest<State, Commands>,
 ): StartNode {
+  // Real effects would reach the outside world, and would not run on virtual time.
+  const effects = Object.fromEntries(Object.keys(program.effects ?? {}).map((name) => [name, () => {}]));
   return async (options, onApplied) => {
     const { platform = realPlatform } = options;
-    const machine = new ObjectMachine(state(), commands);
+    const machine = new ObjectMachine(program.state(), program.commands, platform.clock, platform.random, {
+      ...program,
+      effects,
+    });
+    // During a deploy, the state may belong to another version.
+    const holds = (): boolean => !machine.isPrepared || machine.state.read(invariant);
     observe(
       machine,
-      (number, applied, digest) =>
-        onApplied({ number, digest, text: () => textOf(applied), invariantHolds: () => machine.state.read(invariant) }),
+      (number, applied, digest, entry) =>
+        onApplied({ number, entry, digest, text: () => textOf(applied), invariantHolds: holds }),
     );
     const running = machine.running.bind(machine);
     machine.running = (isChecked) => {
       const copy = running(isChecked);
       const [run, prepare] = [copy.run.bind(copy), copy.prepare.bind(copy)];
-      const check = (text: () => string): void =>
-        onApplied({ number: null, digest: 0, text, invariantHolds: () => copy.state.read(invariant) });
+      const check = (text: () => string, refusal: string | null): void =>
+        onApplied({ number: null, digest: 0, text, refusal, invariantHolds: () => copy.state.read(invariant) });
       copy.run = (command, context, changes) => {
+        const [slot] = command.kind === "fire" ? copy.system.due(tables.timers, context.clusterTimeMs, 1) : [];
+        const job = jobAt(copy.system, slot);
         const result = withPlatform(platform, () => run(command, context, changes));
-        check(() => textOf(command));
+        const isRefused = job !== null && result.kind === "wrong" && machine.program.has(job.name);
+        const text = (): string => job === null ? textOf(command) : `the timer ${textOf({ ...job, kind: "call" })}`;
+        check(text, isRefused ? result.message : null);
         return result;
       };
-      copy.prepare = (context, changes) => withPlatform(platform, () => prepare(context, changes));
+      copy.prepare = (context, changes) => {
+        const problem = withPlatform(platform, () => prepare(context, changes));
+        const { failure } = machine.program;
+        if (failure !== null || changes.length > 0) check(() => "the migration", failure);
+        return problem;
+      };
       return copy;
     };
-    const node = await serveObject(machine, options);
+    const node = await serveObject(machine, { ...options, onEvent() {} });
     return {
       async call(random) {
         const [name, argument] = command(random);
@@ -187,6 +226,7 @@ export function replicatedNodes<State extends object, Commands extends Record<st
         }
       },
       caughtUp: () => node.read(() => null),
+      dueTimes: () => [...machine.system.records(tables.timers)].map(([slot]) => timeOf(slot)),
     };
   };
 }
@@ -264,7 +304,7 @@ function hex(bytes: Uint8Array): string {
 function textOf(command: ObjectCommand | null): string {
   if (command === null) return "a batch of changes";
   if (command.kind === "initialize") return "the initial state";
-  if (command.kind !== "call") return "a timer";
+  if (command.kind !== "call") return "the leader's bookkeeping";
   const argument = decodePlain(command.argument);
   return `${command.name}(${
     argument === undefined
@@ -290,6 +330,9 @@ const maxRaftState = 4096;
  * replies.
  */
 const callTimeoutMs = 1_000;
+
+/** How often the clocks skip ahead at the end of a run, to run pending timers and those that they schedule. */
+const finalSkips = 3;
 
 /** Number of most recent faults listed in a failure report. */
 const shownFaults = 8;
@@ -317,36 +360,46 @@ export async function testMachine<
   Machine,
 >(test: MachineTest<State, Commands> | ServedMachineTest<Command, Result, Query, Answer, Machine>): Promise<void> {
   const { seeds = 20, firstSeed = 1 } = test;
-  const startNode = "state" in test.machine
-    ? replicatedNodes(test as MachineTest<State, Commands>)
-    : servedNodes(test as ServedMachineTest<Command, Result, Query, Answer, Machine>);
-  for (let seed = firstSeed; seed < firstSeed + seeds; seed++) await new Run(startNode, seed).run();
+  const versions = "state" in test.machine
+    ? versionsOf(test as MachineTest<State, Commands>)
+    : [servedNodes(test as ServedMachineTest<Command, Result, Query, Answer, Machine>)];
+  for (let seed = firstSeed; seed < firstSeed + seeds; seed++) await new Run(seed).run(versions);
+}
+
+/** Returns the functions that start the nodes of each version of a program, oldest first. */
+function versionsOf<State extends object, Commands extends Record<string, ReplicatedCommand<State>>>(
+  test: MachineTest<State, Commands>,
+): StartNode[] {
+  const previous = test.previous as MachineTest<State, Commands> | undefined;
+  return [...previous === undefined ? [] : versionsOf(previous), replicatedNodes(test)];
 }
 
 class Run {
-  readonly #startNode: StartNode;
+  /** Starts a node with the version that is being tested. */
+  #startNode: StartNode | undefined;
   readonly #simulation: Simulation;
   readonly #random: SeededRandom;
   readonly #nodes = new Map<Name, TestedNode>();
   readonly #faults: string[] = [];
-  /** For each command number, the first replica that executed the command and the digest that it reported. */
+  /** For each command number or entry id, the first replica that executed the command and the digest that it reported. */
   readonly #digests = new Map<number, { readonly digest: number; readonly node: Name }>();
   #problem: string | null = null;
-  #callsLeft = calls;
+  #callsLeft = 0;
 
-  constructor(startNode: StartNode, seed: number) {
-    this.#startNode = startNode;
+  constructor(seed: number) {
     this.#simulation = new Simulation({ seed });
     this.#random = this.#simulation.random.stream("machine test");
   }
 
-  async run(): Promise<void> {
+  async run(versions: readonly StartNode[]): Promise<void> {
     using simulation = this.#simulation;
     await simulation.run(async () => {
-      await Promise.all(names.map((name) => this.#start(name)));
-      const working = Promise.all(Array.from({ length: callers }, () => this.#call()));
-      while (this.#callsLeft > 0 && this.#problem === null) await this.#fault();
-      await working;
+      for (const startNode of versions) if (this.#problem === null) await this.#test(startNode);
+      for (let skips = 0; skips < finalSkips && this.#problem === null; skips++) {
+        if (this.#dueTimes().length === 0) break;
+        await this.#skipTo(this.#dueTimes().at(-1) ?? 0);
+        await simulation.sleep(2_000);
+      }
       // Make every replica execute all commands, so that all replicas are compared.
       for (const node of this.#nodes.values()) if (this.#problem === null) await node.caughtUp();
     }).catch((error) => this.#problem ??= String(error));
@@ -358,6 +411,43 @@ class Run {
         `To repeat only this run: testMachine({ …, firstSeed: ${simulation.seed}, seeds: 1 })`,
       ].join("\n"),
     );
+  }
+
+  /** Starts or deploys a version, and makes its calls under faults. */
+  async #test(startNode: StartNode): Promise<void> {
+    const isFirst = this.#startNode === undefined;
+    this.#startNode = startNode;
+    if (isFirst) await Promise.all(names.map((name) => this.#start(name)));
+    for (const name of isFirst ? [] : names) {
+      this.#faults.push(`${name} got the next version at ${Math.round(this.#simulation.nowMs)} ms`);
+      this.#simulation.process(name).kill({ kind: "process" });
+      await this.#start(name);
+      await this.#simulation.sleep(600 * this.#random.next());
+    }
+    this.#callsLeft = calls;
+    const working = Promise.all(Array.from({ length: callers }, () => this.#call()));
+    while (this.#callsLeft > 0 && this.#problem === null) {
+      await this.#fault();
+      const dueTimes = this.#dueTimes();
+      if (dueTimes.length > 0 && this.#random.next() < 0.3) await this.#skipTo(this.#random.pick(dueTimes));
+    }
+    await working;
+  }
+
+  #dueTimes(): number[] {
+    return [...this.#nodes.values()].flatMap((node) => node.dueTimes?.() ?? []).sort((one, other) => one - other);
+  }
+
+  /** Moves all clocks ahead to `timeMs`. The nodes restart, because running nodes distrust a clock that jumps. */
+  async #skipTo(timeMs: number): Promise<void> {
+    const byMs = timeMs - this.#simulation.process("n1").time.wallMs();
+    if (byMs <= 0) return;
+    this.#faults.push(`all nodes were down for ${byMs} ms at ${Math.round(this.#simulation.nowMs)} ms`);
+    for (const name of names) {
+      this.#simulation.process(name).kill({ kind: "process" });
+      this.#simulation.process(name).time.jumpWall(byMs);
+    }
+    await Promise.all(names.map((name) => this.#start(name)));
   }
 
   async #start(name: Name): Promise<void> {
@@ -373,7 +463,8 @@ class Run {
         if (error !== null) this.#problem ??= `node ${name} has stopped: ${String(error)}`;
       },
     };
-    this.#nodes.set(name, await this.#startNode(options, (applied) => this.#check(name, applied)));
+    const node = await this.#startNode?.(options, (applied) => this.#check(name, applied));
+    if (node !== undefined) this.#nodes.set(name, node);
   }
 
   /** Runs one caller, which sends calls to random nodes until the run has made all its calls. */
@@ -408,15 +499,16 @@ class Run {
     await this.#start(name);
   }
 
-  #check(node: Name, { number, digest, text, invariantHolds }: Applied): void {
+  #check(node: Name, { number, entry, digest, text, invariantHolds, refusal }: Applied): void {
+    if (refusal) this.#problem ??= `${text()} was refused on ${node}: ${refusal}`;
     const where = (): string => number === null ? `after ${text()},` : `after command ${number}, ${text()},`;
-    const first = number === null ? undefined : this.#digests.get(number);
+    const first = number === null ? undefined : this.#digests.get(entry ?? number);
     if (first !== undefined && first.digest !== digest) {
       this.#problem ??=
         `${where()} ${node} has a different state or result than ${first.node}. Does a command use anything ` +
         "besides the state, its argument and its context? Is anything missing from snapshots?";
     }
-    if (first === undefined && number !== null) this.#digests.set(number, { digest, node });
+    if (first === undefined && number !== null) this.#digests.set(entry ?? number, { digest, node });
     try {
       if (!invariantHolds()) this.#problem ??= `${where()} the invariant does not hold on ${node}`;
     } catch (error) {

@@ -120,3 +120,10 @@ Deno.test({
     await interrupt("SIGKILL", ["eval", program]);
   },
 });
+
+Deno.test("bench: the benchmark of timers runs all its phases", async () => {
+  const args = ["run", "-qA", ...await configFlags(), "tests/bench/timers.ts", "300", "2500"];
+  const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), { args, cwd: root }).output();
+  assertEquals(code, 0, new TextDecoder().decode(stderr));
+  assertStringIncludes(new TextDecoder().decode(stdout), "migrate 2500 entries");
+});

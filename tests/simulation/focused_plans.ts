@@ -54,6 +54,7 @@ export const scenarioNames = [
   "recoveries",
   "rebuilds",
   "replicate",
+  "deploys",
 ] as const;
 
 /** The name of a scenario. */

@@ -21,6 +21,7 @@ import { observe } from "./observation.ts";
 import { runOperations } from "./operations/operations.ts";
 import { Readers } from "./readers.ts";
 import { runRebuilds } from "./rebuilds/rebuilds.ts";
+import { runDeploys } from "./replicate/deploys.ts";
 import { runReplicate } from "./replicate/replicate.ts";
 import type { RunOptions, SeedReport } from "./seed_report.ts";
 import type { SwarmPlan } from "./swarm_plan.ts";
@@ -141,6 +142,7 @@ const scenarios: Readonly<Record<ScenarioName, (seed: number, options: RunOption
   recoveries: runRecoveries,
   rebuilds: runRebuilds,
   replicate: runReplicate,
+  deploys: runDeploys,
 };
 
 function isScenario(focus: FocusName): focus is ScenarioName {

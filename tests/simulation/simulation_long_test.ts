@@ -78,6 +78,7 @@ Deno.test("a focused run injects the faults of its focus, and passes", async () 
     operations: "backup compared with the model",
     rebuilds: "cluster replaced under its clients",
     recoveries: "cluster recovered from a directory",
+    deploys: "state migrated",
     replicate: "state loaded in several chunks",
   };
   for (const focus of focusNames) {

@@ -1,4 +1,5 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
+import type { ReplicatedContext } from "../../../mod.ts";
 import { type MachineTest, MachineTestError, testMachine } from "../../../raft/testing/mod.ts";
 
 interface Bank {
@@ -66,4 +67,51 @@ Deno.test("testMachine: a seed reproduces its run even if commands use randomnes
   }
   assert(new Set(seen[0]).size > 100);
   assertEquals(seen[0], seen[1]);
+});
+
+/** A bank whose transfers arrive a day later, through the command `arrive`. */
+function slowBank(arrive: (bank: Bank, transfer: Transfer) => void): Promise<void> {
+  const send = (_: Bank, argument: Transfer, { after }: ReplicatedContext): void => {
+    after(24 * 3600 * 1000, "arrive", argument);
+    after(0, "mail");
+  };
+  const { machine: { state }, command, invariant = () => true } = bankWith(transfer);
+  const effects = { mail: () => void mails++ };
+  return testMachine({
+    machine: { state, commands: { transfer: send, arrive }, effects },
+    command,
+    invariant,
+    seeds: 1,
+  });
+}
+let mails = 0;
+
+Deno.test("testMachine: runs distant timers, but no effects", async () => {
+  let arrivals = 0;
+  await slowBank(() => void arrivals++);
+  assert(arrivals > 100 && mails === 0, `${arrivals} arrivals, ${mails} mails`);
+  await assertRejects(
+    () => slowBank(({ accounts }, { to }) => void (accounts[to] = -1000)),
+    MachineTestError,
+    'after the timer arrive({"from":',
+  );
+  await assertRejects(
+    () => slowBank(({ accounts }) => void (accounts.ann = Symbol() as never)),
+    MachineTestError,
+    "was refused",
+  );
+});
+
+Deno.test("testMachine: migrates the states of the previous version", async () => {
+  const inCents = (migrate: (bank: Bank) => void): Promise<void> =>
+    testMachine({
+      previous: bankWith(transfer),
+      machine: { version: 1, state: (): Bank => ({ accounts: { ann: 30_000 } }), commands: { transfer }, migrate },
+      command: (random) => ["transfer", { from: random.pick(people), to: random.pick(people), amount: 150 }],
+      invariant: ({ accounts }) => people.reduce((sum, name) => sum + (accounts[name] ?? 0), 0) === 30_000,
+      seeds: 1,
+    });
+  await inCents(({ accounts }) => people.forEach((name) => accounts[name] = 100 * (accounts[name] ?? 0)));
+  await assertRejects(() => inCents(() => {}), MachineTestError, "after the migration, the invariant does not hold");
+  await assertRejects(() => inCents(() => JSON.parse("")), MachineTestError, "the migration was refused");
 });

@@ -23,6 +23,7 @@ import { rebuildMutants } from "./rebuilds.ts";
 import { recoveryMutants } from "./recoveries.ts";
 import { replicateMutants } from "./replicate.ts";
 import { connectMutants } from "./replicate_connect.ts";
+import { deployMutants } from "./replicate_deploys.ts";
 import { shardMutants } from "./shards.ts";
 import { storageMutants } from "./storage.ts";
 import { upgradeMutants } from "./upgrades.ts";
@@ -52,4 +53,5 @@ export const catalogue: readonly Mutant[] = [
   ...upgradeMutants,
   ...replicateMutants,
   ...connectMutants,
+  ...deployMutants,
 ];

@@ -1,0 +1,92 @@
+/**
+ * A rolling upgrade from the code of release 13b5482, in the simulator. `tests/releases/13b5482_replicate.js.gz` is a
+ * minified `deno bundle` of that release's `replicate` and `connect`.
+ */
+import { assert, assertEquals, assertRejects } from "@std/assert";
+import { CallError, connect, replicate, type Replicated, type ReplicatedContext } from "../../../mod.ts";
+import { Simulation } from "../../../raft/testing/mod.ts";
+import { SimulatedCluster } from "../../support/simulated_cluster.ts";
+
+type Release = { readonly replicate: typeof replicate; readonly connect: typeof connect };
+
+const packed = await Deno.readFile(new URL("../../releases/13b5482_replicate.js.gz", import.meta.url));
+const source = await new Response(new Blob([packed]).stream().pipeThrough(new DecompressionStream("gzip"))).bytes();
+const former: Release = await import(`data:text/javascript;base64,${source.toBase64()}`);
+const current: Release = { replicate, connect };
+
+interface Shop {
+  sales: number;
+  coupon?: string;
+  migrations?: number;
+}
+
+const commands = {
+  sell: (shop: Shop) => ++shop.sales,
+  redeem: (shop: Shop) => delete shop.coupon,
+  sellLater: (_shop: Shop, _: undefined, context: ReplicatedContext) => context.after(100, "sell"),
+};
+type App = Replicated<Shop, typeof commands>;
+
+const first = { state: (): Shop => ({ sales: 0, coupon: "welcome" }), commands };
+const second = {
+  ...first,
+  version: 1,
+  state: (): Shop => ({ ...first.state(), migrations: 0 }),
+  migrate: (shop: Shop) => void (shop.migrations = (shop.migrations ?? NaN) + 1),
+};
+
+for (const seed of [1, 2]) {
+  Deno.test(`a rolling upgrade from 13b5482 under calls, with a rollback, loses nothing (seed ${seed})`, async () => {
+    using simulation = new Simulation({ seed });
+    await simulation.run(async () => {
+      const cluster = new SimulatedCluster<App, { release: Release; program: object }, never, never>(simulation, {
+        start: ({ release = former, program = first, ...options }) =>
+          release.replicate({ ...options, ...program, maxRaftState: 2000, onEvent() {} } as never) as Promise<App>,
+        connect: () => undefined as never,
+      });
+      const deploy = async (ids: readonly string[], release: Release, program: object): Promise<void> => {
+        for (const id of ids) {
+          await cluster.stop(id);
+          await cluster.start(id, { release, program });
+          await cluster.server(id).read(() => null);
+          await simulation.sleep(300);
+        }
+      };
+      await cluster.startAll();
+      await using oldClient = former.connect<App>(cluster.addresses, cluster.platform("old"));
+      await using newClient = current.connect<App>(cluster.addresses, cluster.platform("new"));
+      const keyed = { idempotencyKey: "a" };
+      await assertRejects(() => newClient.call.sell(undefined, keyed), CallError, "requires cluster version 7");
+      await oldClient.call.redeem();
+
+      const acknowledged: number[] = [];
+      let isBusy = true;
+      const working = Promise.all([oldClient, newClient].map(async (client) => {
+        for (; isBusy; await simulation.sleep(40)) {
+          const sales = await client.call.sell();
+          acknowledged.push(sales);
+          const seen = await client.read((shop) => shop);
+          assert(seen.sales >= sales && seen.coupon === undefined, JSON.stringify(seen));
+        }
+      }));
+      const upgrading = (async () => {
+        await deploy(cluster.ids, current, first);
+        // An unchanged program has written nothing that the former release cannot read.
+        await deploy(cluster.ids, former, first);
+        await deploy(cluster.ids, current, first);
+        acknowledged.push(await newClient.call.sell(undefined, keyed));
+        await deploy(cluster.ids, current, second);
+      })().finally(() => isBusy = false);
+      await Promise.all([working, upgrading]);
+
+      const { length } = acknowledged;
+      assertEquals(acknowledged.toSorted((one, other) => one - other), Array.from({ length }, (_, at) => at + 1));
+      await oldClient.call.sellLater();
+      await simulation.sleep(500);
+      await using lateClient = former.connect<App>(cluster.addresses, cluster.platform("late"));
+      for (const reader of [oldClient, newClient, lateClient, ...cluster.servers.values()]) {
+        assertEquals(await reader.read((shop) => shop), { sales: length + 1, migrations: 1 });
+      }
+    });
+  });
+}

@@ -1,0 +1,167 @@
+/**
+ * The editions of the program in the scenario "deploys". Each edition adds a field, and every second one raises the
+ * version. Commands note what they find wrong in the state, so that only committed executions count.
+ *
+ * @module
+ */
+import {
+  type ProgramOptions,
+  type ReplicatedContext,
+  type ReplicatedEffect,
+  ReplicatedMap,
+} from "../../../raft/replicate/replicate.ts";
+
+/** The newest edition. */
+export const lastEdition = 5;
+
+/** The period of `tick`, and the retention of idempotency keys, in milliseconds. */
+export const tickMs = 400;
+export const retentionMs = 5_000;
+
+/** The argument of `order`. */
+export interface Order {
+  /** The unique name of the request, which is also its idempotency key if it has one. */
+  readonly name: string;
+  readonly delayMs: number;
+  /** The key of the timer; null for none. */
+  readonly key: string | null;
+  /** What the command does after it has scheduled its timer and its mail. */
+  readonly ending: "return" | "throw" | "cancel" | "fail later";
+}
+
+/** One execution of `order`. */
+export interface Execution {
+  readonly name: string;
+  readonly atMs: number;
+  /** How often its timer must take effect, and how often it has. */
+  readonly expected: number;
+  readonly fired: number;
+}
+
+/** The state. It also has the field `since${edition}` for each edition so far. */
+export interface State extends Record<`since${number}`, number> {
+  /** The version whose form the data has. */
+  form: number;
+  migrations: (readonly [from: number, to: number])[];
+  /** By position, starting at 1. */
+  readonly orders: ReplicatedMap<number, Execution>;
+  /** The position of the order whose timer is pending under each key. */
+  pending: Record<string, number>;
+  ticks: number[];
+  doomed?: true;
+  isDropped: boolean;
+  problems: string[];
+}
+
+interface Expiry {
+  readonly position: number;
+  readonly dueMs: number;
+  readonly order: Order;
+}
+
+/** The commands. */
+export type Commands = {
+  order(state: State, order: Order, context: ReplicatedContext): number;
+  expire(state: State, expiry: Expiry, context: ReplicatedContext): void;
+  tick(state: State, nothing: undefined, context: ReplicatedContext): void;
+  drop(state: State): void;
+};
+
+/** What varies between the processes of one edition. */
+export interface Variation {
+  /** Returns a string that no other execution gets. */
+  readonly unique: () => string;
+  /** Receives the position and the name of an order. */
+  readonly mail: ReplicatedEffect;
+  readonly isMigrationBroken: boolean;
+}
+
+/** Returns the version of an edition. */
+export function versionOf(edition: number): number {
+  return edition >> 1;
+}
+
+function update({ orders }: State, position: number, change: (execution: Execution) => Partial<Execution>): void {
+  const execution = orders.get(position);
+  if (execution !== undefined) orders.set(position, { ...execution, ...change(execution) });
+}
+
+function commandsOf(edition: number, unique: () => string): Commands {
+  const check = (state: State): void => {
+    if (state.form !== versionOf(edition)) state.problems.push(`edition ${edition} ran on form ${state.form}`);
+    if (state[`since${edition}`] !== edition) state.problems.push(`edition ${edition} ran without its field`);
+    if (state.isDropped && state.doomed) state.problems.push("a deleted field has come back");
+  };
+  return {
+    order(state, order, { after, cancel, clusterTimeMs }) {
+      check(state);
+      const { name, delayMs, key, ending } = order;
+      const position = state.orders.size + 1;
+      const isCancelled = ending === "cancel" && key !== null;
+      const expected = isCancelled || ending === "fail later" ? 0 : 1;
+      state.orders.set(position, { name, atMs: clusterTimeMs, expected, fired: 0 });
+      after(delayMs, "expire", { position, dueMs: clusterTimeMs + delayMs, order }, { key: key ?? undefined });
+      after(position % 3 === 0 ? delayMs : 0, "mail", [position, name]);
+      if (key !== null) {
+        update(state, state.pending[key] ?? 0, () => ({ expected: 0 }));
+        state.pending[key] = position;
+        if (isCancelled) cancel(key);
+      }
+      if (ending === "throw") throw new Error(unique());
+      return position;
+    },
+    expire(state, { position, dueMs, order: { key, ending } }, { clusterTimeMs }) {
+      check(state);
+      if (clusterTimeMs < dueMs) state.problems.push(`timer ${position} ran ${dueMs - clusterTimeMs} ms early`);
+      update(state, position, ({ fired }) => ({ fired: fired + 1 }));
+      if (key !== null) delete state.pending[key];
+      if (ending === "fail later") throw new Error("the timer fails");
+    },
+    tick(state, _, { clusterTimeMs }) {
+      check(state);
+      // A late tick can be followed by a punctual one, but three ticks span more than a period.
+      if (clusterTimeMs - (state.ticks.at(-2) ?? 0) < tickMs) state.problems.push("ticks are too frequent");
+      state.ticks = [...state.ticks.slice(-1), clusterTimeMs];
+    },
+    drop(state) {
+      check(state);
+      delete state.doomed;
+      state.isDropped = true;
+    },
+  };
+}
+
+/** Returns an edition. Edition 0 has no recurring work, so it can run before cluster version 7. */
+export function programOf(
+  edition: number,
+  { unique, mail, isMigrationBroken }: Variation,
+): ProgramOptions<State> & { readonly state: () => State; readonly commands: Commands } {
+  const version = versionOf(edition);
+  const migrate = (state: State, from: number): void => {
+    if (state.form !== from) state.problems.push(`form ${state.form} was migrated from version ${from}`);
+    state.form = version;
+    state.migrations.push([from, version]);
+    if (!isMigrationBroken) return;
+    state.problems.push("a migration that threw has left changes");
+    throw new Error("the migration fails");
+  };
+  return {
+    state: () => ({
+      ...Object.fromEntries(Array.from({ length: edition + 1 }, (_, at) => [`since${at}`, at])),
+      form: version,
+      migrations: [],
+      orders: new ReplicatedMap(),
+      pending: {},
+      ticks: [],
+      doomed: true,
+      isDropped: false,
+      problems: [],
+    }),
+    commands: commandsOf(edition, unique),
+    effects: { mail },
+    effectTimeoutMs: 500,
+    every: edition === 0 ? {} : { tick: tickMs },
+    idempotency: { retentionMs },
+    ...version > 0 && { version, migrate },
+  };
+}
