@@ -92,6 +92,7 @@ export {
 } from "./raft/mod.ts";
 
 export {
+  type AcquireOptions,
   type AcquireResult,
   type Append,
   type BackupSchedule,
@@ -106,6 +107,7 @@ export {
   type CountOptions,
   type Delete,
   Election,
+  type ElectionClerk,
   type ElectionLeader,
   type FoundStore,
   type GetOptions,

@@ -48,8 +48,15 @@ export type {
   TransactionComparison,
 } from "./client/options.ts";
 export { HeldLease, type LeaseClerk, RenewedLease } from "./client/renewed_lease.ts";
-export { HeldLock, Lock, type LockClerk, type LockOptions } from "./client/lock.ts";
-export { Election, type ElectionLeader, type Lead, Leadership, type LeadOptions } from "./client/election.ts";
+export { type AcquireOptions, HeldLock, Lock, type LockClerk, type LockOptions } from "./client/lock.ts";
+export {
+  Election,
+  type ElectionClerk,
+  type ElectionLeader,
+  type Lead,
+  Leadership,
+  type LeadOptions,
+} from "./client/election.ts";
 export { Barrier } from "./client/barrier.ts";
 export { ClerkError, type ClerkErrorCode, CompactedError } from "./client/errors.ts";
 export { Watch, type WatchEvent, type WatchOptions, type WatchTarget } from "./client/watch.ts";

@@ -3,8 +3,10 @@
  *
  * @module
  */
+import { Election } from "./election.ts";
 import { callFailure, ClerkError, type ClerkErrorCode } from "./errors.ts";
 import { KeyCalls } from "./key_calls.ts";
+import { type AcquireOptions, type HeldLock, lock, type LockOptions } from "./lock.ts";
 import { done, expectAnswer, numberOf, type ToResult } from "./results.ts";
 import {
   anyOf,
@@ -175,6 +177,32 @@ export class StoreCalls extends KeyCalls {
     const sentAtMs = this.clock.monotonicMs();
     const scope = new ClusterScope();
     return new HeldLease(this, await this.grantLease(ttlMs, { ...limits, scope }), ttlMs, sentAtMs, scope);
+  }
+
+  /**
+   * Waits until the lock `name` is free, acquires it, and renews it in the background until it is released. Waits
+   * indefinitely unless `timeoutMs` is set. This is short for `new Lock(clerk, name).acquire()`; to try only once, use
+   * `Lock.tryAcquire`.
+   *
+   * @example A write that is executed only while the lock is held
+   * ```ts
+   * import { KvServer } from "@balsa/balsa";
+   *
+   * await using server = await KvServer.inMemory();
+   * await using clerk = server.clerk();
+   *
+   * await using held = await clerk.lock("nightly", { timeoutMs: 5000 });
+   * const compare = [{ lock: held.name, token: held.token }];
+   * console.log(await clerk.transaction({ compare, then: [{ kind: "put", key: "report", value: "done" }] })); // true
+   * ```
+   */
+  lock(name: string, options: AcquireOptions = {}): Promise<HeldLock> {
+    return lock(this, name, options);
+  }
+
+  /** Returns the {@link Election} `name`. This client does not take part until it calls `lead` or `campaign`. */
+  election(name: string, options: LockOptions = {}): Election {
+    return new Election(this, name, options);
   }
 
   /** Cancels all calls and closes all connections. Writes in flight fail with "unknown". */

@@ -7,9 +7,9 @@
  *
  * @module
  */
-import type { Clerk } from "./clerk.ts";
 import { ClerkError } from "./errors.ts";
-import { type HeldLock, Lock, type LockOptions } from "./lock.ts";
+import type { KeyCalls } from "./key_calls.ts";
+import { type HeldLock, Lock, type LockClerk, type LockOptions } from "./lock.ts";
 import { anyOf, type CallOptions } from "./options.ts";
 import { poll } from "./shared_time.ts";
 import { key as keyLimits } from "../operations/operation.ts";
@@ -17,6 +17,9 @@ import { describeType, textProblem } from "../../raft/encoding/fields.ts";
 
 /** The prefix that is added to an election's name to form its lock name and its key. */
 const prefix = "election/";
+
+/** The part of a `Clerk` or `ShardClerk` that an election uses. */
+export type ElectionClerk = LockClerk & Pick<KeyCalls, "getValue" | "putIfVersion">;
 
 /** The leader of an election, as other clients see it. */
 export interface ElectionLeader {
@@ -46,11 +49,11 @@ export interface LeadOptions extends CallOptions {
  *
  * @example One of several programs leads, and the others know where to find it
  * ```ts
- * import { Election, KvServer } from "@balsa/balsa";
+ * import { KvServer } from "@balsa/balsa";
  *
  * await using server = await KvServer.inMemory();
  * await using clerk = server.clerk();
- * const election = new Election(clerk, "scheduler");
+ * const election = clerk.election("scheduler");
  *
  * const jobs = await election.lead(async ({ signal, token }) => {
  *   console.log((await election.leader())?.value, token > 0); // 10.0.0.1:8080 true
@@ -64,14 +67,14 @@ export interface LeadOptions extends CallOptions {
 export class Election {
   /** The name of the election. */
   readonly name: string;
-  readonly #clerk: Clerk;
+  readonly #clerk: ElectionClerk;
   readonly #lock: Lock;
 
   /**
    * Creates a handle for the election `name` in the cluster of `clerk`. A leader that fails to renew its lock for
    * `leaseMs` loses leadership.
    */
-  constructor(clerk: Clerk, name: string, options: LockOptions = {}) {
+  constructor(clerk: ElectionClerk, name: string, options: LockOptions = {}) {
     const problem = textProblem(name, { ...keyLimits, name: "the name" });
     if (problem !== null) throw new ClerkError("invalid", `Cannot create an election: ${problem}`);
     this.#clerk = clerk;
@@ -173,13 +176,13 @@ export class Election {
 export class Leadership implements AsyncDisposable {
   /** The fencing token, which protected resources should check. It is greater than the tokens of all former leaders. */
   readonly token: number;
-  readonly #clerk: Clerk;
+  readonly #clerk: ElectionClerk;
   readonly #name: string;
   readonly #held: HeldLock;
   #value = "";
 
   /** Created by {@link Election}. */
-  constructor(clerk: Clerk, name: string, held: HeldLock) {
+  constructor(clerk: ElectionClerk, name: string, held: HeldLock) {
     this.#clerk = clerk;
     this.#name = name;
     this.#held = held;

@@ -13,23 +13,28 @@
  *
  * @module
  */
-import type { Clerk } from "./clerk.ts";
 import { ClerkError } from "./errors.ts";
+import type { KeyCalls } from "./key_calls.ts";
 import type { AcquireResult, CallOptions } from "./options.ts";
 import { RenewedLease } from "./renewed_lease.ts";
 import { poll } from "./shared_time.ts";
+import type { Random } from "../../raft/ports/clock.ts";
 import { ClusterScope } from "../../raft/service/client/cluster_scope.ts";
 
 /** The part of a `Clerk` or `ShardClerk` that a lock uses. A lock whose client lacks `lockQueue` polls. */
 export type LockClerk =
-  & Pick<Clerk, "clock" | "random" | "acquireLock" | "renewLock" | "releaseLock" | "lockState">
-  & Partial<Pick<Clerk, "lockQueue">>;
+  & Pick<KeyCalls, "clock" | "acquireLock" | "renewLock" | "releaseLock" | "lockState">
+  & Partial<Pick<KeyCalls, "lockQueue">>
+  & { readonly random: Random };
 
 /** Settings of a {@link Lock}. */
 export interface LockOptions {
   /** How long the lock stays held without a renewal, in milliseconds: 100 to 3,600,000; 10,000 by default. */
   readonly leaseMs?: number;
 }
+
+/** Settings of `Clerk.lock`. By default, the call waits indefinitely. */
+export interface AcquireOptions extends LockOptions, CallOptions {}
 
 const defaultLeaseMs = 10_000;
 
@@ -154,6 +159,12 @@ export class Lock {
     const text = `Cannot acquire lock ${JSON.stringify(this.name)}: the signal was aborted`;
     return new ClerkError("aborted", text, { cause: signal.reason });
   }
+}
+
+/** Waits until the lock `name` is free and acquires it; see `Clerk.lock`. */
+export async function lock(clerk: LockClerk, name: string, options: AcquireOptions): Promise<HeldLock> {
+  const { leaseMs = defaultLeaseMs, ...limits } = options;
+  return await new Lock(clerk, name, { leaseMs }).acquire(limits);
 }
 
 /** An acquired lock. Its lease is renewed until the lock is released or lost. */

@@ -7,8 +7,10 @@
  * @module
  */
 import { Clerk, StoreCalls, type StoreCallsOptions } from "../../client/clerk.ts";
+import { Election } from "../../client/election.ts";
 import { ClerkError, operationError } from "../../client/errors.ts";
 import { KeyCalls } from "../../client/key_calls.ts";
+import { type AcquireOptions, type HeldLock, lock, type LockOptions } from "../../client/lock.ts";
 import type { ToResult } from "../../client/results.ts";
 import {
   type CallOptions,
@@ -197,6 +199,16 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
     const lease = new ShardsLease({ id, ttlMs, grant, onEnded: () => void this.#leases.delete(id) });
     this.#leases.set(id, lease);
     return Promise.resolve(lease);
+  }
+
+  /** Waits until the lock `name` is free and acquires it; see `Clerk.lock`. */
+  lock(name: string, options: AcquireOptions = {}): Promise<HeldLock> {
+    return lock(this, name, options);
+  }
+
+  /** Returns the {@link Election} `name`; see `Clerk.election`. */
+  election(name: string, options: LockOptions = {}): Election {
+    return new Election(this, name, options);
   }
 
   /** See `Clerk.status`; the server may belong to the controller or to any group. */

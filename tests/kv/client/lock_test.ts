@@ -226,3 +226,14 @@ Deno.test("Lock: under random faults, fencing tokens only increase, and historie
   }
   assert(lost > 5, `only ${lost} locks were lost: the faults have no effect`);
 });
+
+Deno.test("Clerk.lock: acquires the lock with the given lease, and waits until the timeout while it is held", async () => {
+  await withClerks(async (cluster, first, second) => {
+    {
+      await using held = await first.lock("l", { leaseMs: 60_000 });
+      assertEquals(await second.lockState("l"), { token: held.token, remainingMs: 60_000 });
+      await cluster.after(2000, assertCode(second.lock("l", { timeoutMs: 1000 }), "timeout"));
+    }
+    assertEquals((await second.lockState("l")).token, 0);
+  });
+});

@@ -45,3 +45,15 @@ Deno.test("shards: when a lock moves to a group without queues, its holder keeps
     assert((await waiting).token > held.token);
   });
 });
+
+Deno.test("shards: lock() and election() exclude other clients", () =>
+  inWorld({ groups: [1, 2], servers: 1, shardCount: 4 }, async (world) => {
+    const [first, second] = [world.clerk(), world.clerk()];
+    await world.controller().join(world.groups(1, 2));
+    await using held = await first.lock("l");
+    assertEquals((await second.lockState("l")).token, held.token);
+    await first.election("e").lead(async ({ token }) => {
+      assertEquals(await second.election("e").leader(), { value: "first", token });
+    }, { value: "first" });
+    assertEquals(await second.election("e").leader(), null);
+  }));
