@@ -37,10 +37,13 @@ async function balsaRows(seconds: number): Promise<(string | number)[][]> {
   const rows = [];
   for (const count of levels) {
     await using clerks = new AsyncDisposableStack();
-    const contenders = Array.from({ length: count }, (): Contender => {
-      const lock = new Lock(clerks.use(cluster.nodes.client()), "contended");
-      return () => lock.acquire().then((held) => () => held.release());
-    });
+    const contenders: Contender[] = [];
+    while (contenders.length < count) {
+      const clerk = clerks.use(cluster.nodes.client());
+      await clerk.put("warm", "");
+      const lock = new Lock(clerk, "contended", { leaseMs: 60_000 });
+      contenders.push(() => lock.acquire().then((held) => () => held.release()));
+    }
     rows.push(["Balsa", count, ...await contend(contenders, seconds)]);
   }
   return rows;
