@@ -135,7 +135,7 @@ Deno.test("txn takes a transaction as JSON and prints which branch was taken", a
 Deno.test("txn compares the fencing token of a lock", async () => {
   await withLines(false, async (run) => {
     const line = `txn '{"compare":[{"lock":"free","token":7}],"else":[{"kind":"put","key":"fenced","value":"!"}]}'`;
-    assertEquals([(await run(line)).results, (await run("get fenced")).results], [["else"], ["!"]]);
+    assertEquals([(await run(line)).results, (await run("scan --prefix f")).results], [["else"], ["fenced\t!"]]);
   });
 });
 
