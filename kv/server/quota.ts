@@ -30,8 +30,8 @@ const programBytes = 16 * mebibyte;
 const keysShare = 0.6;
 
 /**
- * Under heavy load, a node's resident memory stays below this reserve plus `residentFactor` times the quota. The factor
- * covers the state, garbage that is not collected yet, and the log. `tests/bench/quota_memory.ts` measures both.
+ * A node is assumed to need this reserve plus `residentFactor` times the quota as resident memory. The factor covers
+ * the state, garbage that is not collected yet, and the log. `tests/bench/quota_memory.ts` measures the real figure.
  */
 const processReserveBytes = 384 * mebibyte;
 const residentFactor = 3;
