@@ -147,7 +147,7 @@ Deno.test("an upgraded store enables monotonic key versions once all nodes have 
   };
   await nodes.leader();
   const load = new Load(nodes);
-  const [older, newer] = [keepVersionsSince - 1, keepVersionsSince];
+  const [older, newer] = [keepVersionsSince - 1, currentVersion];
   assertEquals(await recreated(), [3, "ok"], "versions restart after a delete");
 
   for (const id of ["n1", "n2"]) {
