@@ -7,6 +7,9 @@ import {
   ReplicatedMap,
   StateError,
 } from "../../../raft/replicate/replicate.ts";
+import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
+import { ObjectMachine } from "../../../raft/replicate/object_machine.ts";
+import { PlainState } from "../../../raft/replicate/state.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { AppCluster } from "./app_cluster.ts";
 
@@ -152,6 +155,24 @@ test("a version waits for the last member of an earlier release, which serves un
   assertEquals([await shops.server(leader).call.sell(), shops.leader()], [3, last]);
   await shops.deploy(second, [last]);
   assertEquals(await shops.server(leader).call.sell(), 400);
+});
+
+Deno.test("program: a leader founds the state with its own fields and version, whatever another node sends", () => {
+  const foreign = { kind: "initialize", state: new PlainState({ other: 1 }).encode() } as const;
+  for (const program of [first, second]) {
+    const machine = new ObjectMachine(program.state(), {}, undefined, undefined, program);
+    const [copy, changes, context] = [machine.running(false), new CborWriter(), {
+      clusterTimeMs: 1,
+      clusterVersion: 7,
+    }];
+    copy.prepare(context, changes);
+    copy.run(foreign, context, changes);
+    assert(machine.repeat(changes.finish(), { sequence: 1, id: 1 }));
+    assertEquals([machine.state.fields(), machine.figures().stateVersion], [
+      Object.keys(program.state()),
+      program.version,
+    ]);
+  }
 });
 
 Deno.test("program: invalid options are rejected", async () => {

@@ -25,9 +25,9 @@ const mutants: readonly Omit<Mutant, "focus">[] = [
     name: "deploys-version-not-stored-with-migration",
     origin: "the changes of a migration and the new version are one entry",
     file: copy,
-    find: "    this.finish(changes);\n    return null;",
-    replace: "    return null;",
-    whyItMatters: "a failover between the two entries migrates the state twice",
+    find: "this.system.setNumber(versionCounter, program.version);",
+    replace: "if (this.system.count(tables.recurring) === 0) this.system.setNumber(versionCounter, program.version);",
+    whyItMatters: "the next leader migrates the state again",
   },
   {
     name: "deploys-failed-migration-ignored",
@@ -36,15 +36,6 @@ const mutants: readonly Omit<Mutant, "focus">[] = [
     find: "return `cannot ${steps}: ${result.message}`;",
     replace: "return null;",
     whyItMatters: "new commands run on a state of the old form",
-  },
-  {
-    name: "deploys-initial-state-without-its-version",
-    origin: "only the leader sets the initial state of a program that has a version",
-    file: "raft/replicate/readiness.ts",
-    find: "if (program.version === 0) await",
-    replace: "await",
-    also: [{ file: copy, find: '"initialize" && !this.#hasSystemArea', replace: '"initialize"' }],
-    whyItMatters: "a state of the new form is migrated again",
   },
   {
     name: "deploys-outdated-leader-stays",

@@ -76,7 +76,8 @@ class DeploysScenario implements Scenario {
       size: random.pick([1, 3, 3, 3, 3]),
       maxRaftState: random.pick([3_000, 20_000, 1e9]),
       onStopped: (error) => error !== null && this.#fail("node-failure", `a node has stopped: ${error.message}`),
-      onEvent: ({ event, message }) => {
+      onEvent: ({ event, message, node }) => {
+        if (event === "stateUpgrading" && !this.#isCalm && random.chance(0.3)) this.#spawn(this.#interrupt(node));
         if (forbiddenEvents.includes(event)) this.#fail("divergence", `${event}: ${message}`);
         if (event === "programBlocked") this.counters.add("leader with a program that cannot serve");
       },
@@ -108,6 +109,8 @@ class DeploysScenario implements Scenario {
     for (const id of cluster.ids) {
       await this.#deploy(id, id === "n1" ? lastEdition : random.integer(lastEdition + 1), false);
     }
+    // One leader now stays long enough to retry effects and to remove keys.
+    await this.simulation.sleep(3_000);
     this.#isCalm = true;
     await working;
     const last = { name: "last", delayMs: 0, key: null, ending: "return" } as const;
@@ -175,6 +178,15 @@ class DeploysScenario implements Scenario {
     simulation.network.heal();
   }
 
+  /** Cuts off a leader while its migration is in flight. */
+  async #interrupt(id: string): Promise<void> {
+    const { simulation } = this;
+    await simulation.sleep(this.#random.between(0, 8));
+    simulation.network.partition([[id], this.names.filter((other) => other !== id)]);
+    await simulation.sleep(700);
+    simulation.network.heal();
+  }
+
   /** Places orders. Some have an idempotency key, and are repeated from other processes. */
   async #work(client: Pick<App, "call">): Promise<void> {
     const [{ simulation }, random] = [this, this.#random];
@@ -188,11 +200,16 @@ class DeploysScenario implements Scenario {
       };
       const untilMs = simulation.nowMs + retentionMs;
       const isKeyed = random.chance(0.5);
-      for (const delayMs of isKeyed ? [0, random.pick([0, 5]), random.between(0, 2_500)] : [0]) {
+      for (const delayMs of isKeyed ? [0, random.pick([0, 5]), random.between(0, 1_900)] : [0]) {
         this.#spawn(simulation.sleep(delayMs).then(() => this.#order(anyCaller(), order, isKeyed, untilMs)));
       }
+      if (order.key === null) continue;
+      // Replace the timer at about the time when it is due.
+      const rival = { ...order, name: `${order.name} again`, delayMs: 300 };
+      const rivalMs = order.delayMs + random.between(-10, 10);
+      this.#spawn(simulation.sleep(Math.max(0, rivalMs)).then(() => this.#order(anyCaller(), rival, false, 0)));
     }
-    await simulation.sleep(2_500);
+    await simulation.sleep(2_000);
   }
 
   async #order({ call }: Pick<App, "call">, order: Order, isKeyed: boolean, untilMs: number): Promise<void> {

@@ -16,7 +16,7 @@ export const lastEdition = 5;
 
 /** The period of `tick`, and the retention of idempotency keys, in milliseconds. */
 export const tickMs = 400;
-export const retentionMs = 5_000;
+export const retentionMs = 2_000;
 
 /** The argument of `order`. */
 export interface Order {
