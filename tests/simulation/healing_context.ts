@@ -84,7 +84,9 @@ function linkDelaysOf(
   { latency, bytesPerSecond, paddingBytes }: SwarmPlan,
 ): { roundTripMs: number; backlogMs: number } {
   if (bytesPerSecond === Infinity) return { roundTripMs: 0, backlogMs: 0 };
-  return { roundTripMs: 2 * (latency?.maxMs ?? 0), backlogMs: 2 * 1_000 * paddingBytes / bytesPerSecond };
+  // A returning follower may receive three snapshots: one queued while it was silent, the newer one that replaced it,
+  // and one for the entries that were compacted during those transfers.
+  return { roundTripMs: 2 * (latency?.maxMs ?? 0), backlogMs: 3 * 1_000 * paddingBytes / bytesPerSecond };
 }
 
 /** Whether a promise is fulfilled in time. Rejects if the promise rejects. */

@@ -63,7 +63,7 @@ function damage(name: string, cut: readonly Link[], elections = 0): Damage {
 }
 
 /** Returns null unless there are at least three voters that agree on the configuration and the leader. */
-function drawDamage({ cluster, monitor }: HealingContext, random: SeededRandom): Damage | null {
+function drawDamage({ cluster, monitor, plan }: HealingContext, random: SeededRandom): Damage | null {
   const leader = cluster.leader();
   const log = leader === undefined ? undefined : monitor.viewOf(leader)?.state.log;
   if (leader === undefined || log === undefined || log.configurationIndex > log.commitIndex) return null;
@@ -74,6 +74,10 @@ function drawDamage({ cluster, monitor }: HealingContext, random: SeededRandom):
   // node that would be cut off.
   const followed = (id: string): string => nameOf(monitor.viewOf(id)?.state.leader ?? "");
   if (voters.some((id) => followed(id) !== leader)) return null;
+  // For the same reason, the leader must have heard from that node. Its replies take a connection of their own.
+  const progress = [...monitor.viewOf(leader)?.state.leadership?.progress.values() ?? []];
+  const timeoutTicks = plan.timing.electionTimeoutTicks;
+  if (progress.some(({ id, silentTicks }) => voters.includes(nameOf(id)) && silentTicks >= timeoutTicks)) return null;
   const follower = random.pick(voters.filter((id) => id !== leader));
   const into = (node: NodeId): Link[] => cluster.ids.filter((id) => id !== node).map((id) => [id, node]);
   switch (random.pick(["link", "link", "deaf leader", "deaf leader", "deaf follower", "away"] as const)) {
