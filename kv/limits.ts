@@ -82,6 +82,12 @@ export const clerkWatchBytes = 1024 * 1024;
 export const minTtlMs = 100;
 export const maxTtlMs = 31 * 24 * 60 * 60 * 1000;
 
+/** The first cluster version in which keys can have a TTL. */
+export const keyTtlsSince = 7;
+
+/** Maximum TTL of a key, in milliseconds of cluster time: 10 years. The minimum is 1. Replicated. */
+export const maxKeyTtlMs = 3650 * 24 * 60 * 60 * 1000;
+
 /** Maximum number of leases. Replicated. */
 export const maxLeases = 100_000;
 

@@ -46,6 +46,8 @@ export type {
   SnapshotOptions,
   Transaction,
   TransactionComparison,
+  TransactionWrite,
+  TtlOptions,
 } from "./client/options.ts";
 export { HeldLease, type LeaseClerk, RenewedLease } from "./client/renewed_lease.ts";
 export { type AcquireOptions, HeldLock, Lock, type LockClerk, type LockOptions } from "./client/lock.ts";
@@ -71,6 +73,7 @@ export type { KvStatus } from "./protocol.ts";
 export type { LeaseState, LockState, PrefixSize, RangeEntry, SnapshotEntry } from "./operations/answers.ts";
 export type { KeyWrite } from "./operations/transaction.ts";
 export type { Append, Delete, Increment, Put, PutWithLease } from "./operations/keys.ts";
+export type { PutWithTtl } from "./operations/ttl.ts";
 export type { ReadResult } from "./state/store.ts";
 export type { Value } from "./values.ts";
 export { maxKeyBytes, maxValueBytes } from "./limits.ts";

@@ -21,7 +21,7 @@
  * | append | `[2, key, value]` | the key's new version |
  * | putIfVersion | `[3, key, value, version]`; version 0 expects a missing key | the key's new version |
  * | delete | `[4, key]` | 1 if the key existed, otherwise 0 |
- * | transaction | `[5, [comparison, …], [command, …], [command, …]]`; each command is a put, append, delete, increment or putWithLease | 1 if all comparisons held, otherwise 0 |
+ * | transaction | `[5, [comparison, …], [command, …], [command, …]]`; each command is a put, append, delete, increment, putWithLease or putWithTtl | 1 if all comparisons held, otherwise 0 |
  * | deletePrefix | `[7, prefix, limit]`; `limit` is 1 to 10,000 | the number of deleted keys |
  * | increment | `[8, key, by]` | the sum |
  * | acquireLock | `[9, name, leaseMs]`; `leaseMs` is 100 ms to an hour | the lock's token |
@@ -41,6 +41,9 @@
  * | dequeueLock | `[23, name, ticket]`; also releases the lock if the waiter holds it | 0 |
  * | grantLock | `[24, name]`; only the leader may propose it | the lock's token, or 0 if there was no grant |
  * | countMemory | `[25]`; only the leader may propose it | 0 |
+ * | putWithTtl | `[26, key, value, ttlMs]`; `ttlMs` is 1 ms to 3,650 days; since cluster version 7 | the key's new version |
+ * | putIfVersionWithTtl | `[27, key, value, version, ttlMs]`; since cluster version 7 | the key's new version |
+ * | expireKeys | `[28, limit]`; only the leader may propose it | the number of deleted keys |
  *
  * | comparison | bytes |
  * |---|---|
@@ -76,6 +79,8 @@
  * |---|---|---|
  * | get | `[1, key]` | `[value, version]`; `["", 0]` for a missing key |
  * | range | `[2, prefix, from, to \| null, cursor \| null, limit, reverse, keysOnly]` | `[1, [[key, version, value], …], cursor \| null, index]` |
+ * | rangeWithTtls | `[12, …]`, with the fields of `range` | `[10, [[key, version, value, ttlMs], …], cursor \| null, index]`; `ttlMs` is what remains of the key's TTL, the TTL of its lease, or 0 |
+ * | ttl | `[11, key]` | `[9, remainingMs]`, until the key's TTL or lease ends; 0 if the key is missing or does not expire |
  * | count | `[3, prefix, from, to \| null]` | `[2, count]` |
  * | sizes | `[9, prefix, separators, cursor \| null]`; since cluster version 6 | `[8, [[prefix, keys, bytes], …], cursor \| null]` |
  * | lock | `[4, name]` | `[3, token, remainingMs]`; both are 0 if the lock is free |
@@ -135,7 +140,7 @@ export const kvProtocol: Protocol<Operation, Outcome, KvQuery, KvAnswer> = {
  */
 function scopeOf(item: Operation | KvQuery): readonly string[] {
   if (!isQuery(item)) return scopeOfOperation(item);
-  if (item.kind === "range" || item.kind === "count" || item.kind === "sizes") return [item.prefix];
+  if ("prefix" in item) return [item.prefix];
   return item.kind === "watch" ? [item.key] : queries.keysOf(item);
 }
 

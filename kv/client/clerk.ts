@@ -227,7 +227,7 @@ export class StoreCalls extends KeyCalls {
     options: CallOptions,
     toResult: ToResult<Result>,
   ): Promise<Result> {
-    if (!this.#hasSessions && operation.kind !== "putIfVersion") {
+    if (!this.#hasSessions && operation.kind !== "putIfVersion" && operation.kind !== "putIfVersionWithTtl") {
       const reason = "a Clerk without sessions can only read and call putIfVersion; create a Clerk with sessions";
       return Promise.reject(new ClerkError("invalid", `Cannot ${operationText(operation)}: ${reason}`));
     }

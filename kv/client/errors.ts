@@ -132,6 +132,13 @@ export function operationError(failure: Exclude<Outcome, number>, operation: Ope
   }
 }
 
+const upgradeHint = "; it probably runs an older release, so upgrade it";
+
+/** Returns whether a message says that the server does not know a kind of operation or query. */
+export function isUnknownKind(message: string): boolean {
+  return /the server refused it: .*this (operation|query)[ a-z]* is unknown/.test(message);
+}
+
 /** Converts a {@link CallError} to the {@link ClerkError} that the caller receives. */
 export function callFailure({ outcome, reason, message, cause }: CallError, item: unknown): ClerkError {
   const options = cause === undefined ? {} : { cause };
@@ -140,7 +147,11 @@ export function callFailure({ outcome, reason, message, cause }: CallError, item
   if (outcome === "notDone") {
     const code = reason === "expired" ? "timeout" : reason === "tooManyWaiting" ? "tooManyWatches" : reason;
     const limit = code === "tooManyWatches" ? `; a node holds at most ${maxWaitingWatches} watches` : "";
-    return new ClerkError(code, `Cannot ${text}: ${message}${limit}`, options);
+    return new ClerkError(
+      code,
+      `Cannot ${text}: ${message}${limit}${isUnknownKind(message) ? upgradeHint : ""}`,
+      options,
+    );
   }
   return new ClerkError(
     "unknown",

@@ -21,6 +21,7 @@ import {
   type SizesOptions,
   type Transaction,
   transactionOf,
+  type TtlOptions,
 } from "./options.ts";
 import {
   acquireResult,
@@ -39,7 +40,7 @@ import { defaultPageKeys, deletedKeysPerCommand } from "../limits.ts";
 import type { ReadResult } from "../state/store.ts";
 import type { WatchSelection } from "../state/watches.ts";
 import { type KvAnswer, type LockState, mergedSizes, type PrefixSize, type RangeEntry } from "../operations/answers.ts";
-import type { Operation } from "../operations/mod.ts";
+import { type Operation, operationText } from "../operations/mod.ts";
 import type { KvQuery } from "../operations/queries.ts";
 import type { Clock } from "../../raft/ports/clock.ts";
 import type { ServiceWaitOptions } from "../../raft/service/client/options.ts";
@@ -96,9 +97,32 @@ export abstract class KeyCalls {
    */
   protected abstract watchSource(selection: WatchSelection): WatchSource;
 
-  /** Replaces the value of a key. Fails with "unknownLease" if `lease` is given and does not exist. */
+  /**
+   * Replaces the value of a key, and its TTL or lease. Fails with "unknownLease" if `lease` is given and does not exist.
+   *
+   * With `ttlMs`, the key is deleted shortly after that time, never before it, and watches see the deletion. `append` and
+   * `increment` keep a key's TTL.
+   *
+   * @example A key that expires
+   * ```ts
+   * import { KvServer } from "@balsa/balsa";
+   *
+   * await using server = await KvServer.inMemory();
+   * await using clerk = server.clerk();
+   *
+   * await clerk.put("sessions/ada", "token", { ttlMs: 60_000 });
+   * console.log(await clerk.ttl("sessions/ada") !== null); // true
+   * await clerk.put("sessions/ada", "token");
+   * console.log(await clerk.ttl("sessions/ada")); // null
+   * ```
+   */
   put(key: string, value: string | Uint8Array, options: PutOptions = {}): Promise<void> {
-    const { lease } = options;
+    const { lease, ttlMs } = options;
+    if (ttlMs !== undefined) {
+      if (lease === undefined) return this.execute({ kind: "putWithTtl", key, value, ttlMs }, options, done);
+      const attempt = operationText({ kind: "put", key, value });
+      return Promise.reject(new ClerkError("invalid", `Cannot ${attempt}: give either ttlMs or lease, not both`));
+    }
     if (lease !== undefined) return this.execute({ kind: "putWithLease", key, value, lease }, options, done);
     return this.execute({ kind: "put", key, value }, options, done);
   }
@@ -163,9 +187,13 @@ export abstract class KeyCalls {
     key: string,
     value: string | Uint8Array,
     version: number,
-    options: CallOptions = {},
+    options: TtlOptions = {},
   ): Promise<PutIfVersionResult> {
-    return this.execute({ kind: "putIfVersion", key, value, version }, options, putIfVersionResult).catch((error) => {
+    const { ttlMs } = options;
+    const operation: Operation = ttlMs === undefined
+      ? { kind: "putIfVersion", key, value, version }
+      : { kind: "putIfVersionWithTtl", key, value, version, ttlMs };
+    return this.execute(operation, options, putIfVersionResult).catch((error) => {
       if (error instanceof ClerkError && error.code === "unknown") return { kind: "maybe" };
       throw error;
     });
@@ -173,7 +201,7 @@ export abstract class KeyCalls {
 
   /**
    * Atomically moves the value of `key` to the key `to`, and deletes `key`. Any existing value of `to` is overwritten.
-   * If `key` has a lease, the lease moves with the value. Returns whether `key` existed.
+   * A TTL or a lease moves with the value. Returns whether `key` existed.
    */
   rename(key: string, to: string, options: CallOptions = {}): Promise<boolean> {
     return this.execute({ kind: "rename", key, to }, options, keyExisted);
@@ -219,10 +247,10 @@ export abstract class KeyCalls {
     key: string,
     expected: string | Uint8Array | null,
     value: string | Uint8Array,
-    options: CallOptions = {},
+    { ttlMs, ...options }: TtlOptions = {},
   ): Promise<boolean> {
     const comparison = expected === null ? { key, absent: true as const } : { key, value: expected };
-    return this.transaction({ compare: [comparison], then: [{ kind: "put", key, value }] }, options);
+    return this.transaction({ compare: [comparison], then: [{ kind: "put", key, value, ttlMs }] }, options);
   }
 
   /**
@@ -341,6 +369,14 @@ export abstract class KeyCalls {
       const { token, remainingMs } = expectAnswer("lock", answer);
       return { token, remainingMs };
     });
+  }
+
+  /**
+   * Returns the milliseconds until a key expires, through its TTL or its lease. Returns null if the key is missing or does
+   * not expire, and 1 if its deletion is overdue.
+   */
+  ttl(key: string, options: GetOptions = {}): Promise<number | null> {
+    return this.ask({ kind: "ttl", key }, options, (answer) => expectAnswer("ttl", answer).remainingMs || null);
   }
 
   /** Same as {@link getValue}. */

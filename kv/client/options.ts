@@ -5,6 +5,7 @@
  */
 import { ClerkError } from "./errors.ts";
 import type { OpenKvEntry } from "../state/open_kv/table.ts";
+import type { Put } from "../operations/keys.ts";
 import type { KeySelection } from "../operations/queries.ts";
 import type { Comparison, KeyWrite, Transaction as TransactionOperation } from "../operations/transaction.ts";
 import { describeNumber, describeType } from "../../raft/encoding/fields.ts";
@@ -91,8 +92,17 @@ export interface CallOptions {
   readonly scope?: ClusterScope | undefined;
 }
 
-/** Settings of one put. */
-export interface PutOptions extends CallOptions {
+/** Settings of a write that replaces a key's value. */
+export interface TtlOptions extends CallOptions {
+  /**
+   * Deletes the key after this many milliseconds: at least 1, and at most 10 years. Without this option, the key loses
+   * any previous TTL. Needs cluster version 7.
+   */
+  readonly ttlMs?: number | undefined;
+}
+
+/** Settings of one put. Give at most one of `ttlMs` and `lease`. */
+export interface PutOptions extends TtlOptions {
   /**
    * The id of a lease. The key is deleted when the lease expires or is revoked. Without this option, the key is
    * detached from any previous lease.
@@ -156,7 +166,7 @@ export interface SnapshotOptions extends Pick<CallOptions, "signal"> {
   /** Returns only keys with this prefix. */
   readonly prefix?: string;
   /**
-   * Whether keys that are attached to a lease have `ttlMs`; false by default. Servers of release 0.1 do not report it.
+   * Whether keys with a TTL or a lease have `ttlMs`; false by default. Servers of release 0.1 do not report it.
    */
   readonly ttls?: boolean;
   /**
@@ -208,6 +218,9 @@ export type TransactionComparison =
   /** The lock with this name is held under this fencing token. Needs cluster version 7. */
   | { readonly lock: string; readonly token: number };
 
+/** A write of a transaction. A put may have a `ttlMs`; see {@link TtlOptions}. */
+export type TransactionWrite = KeyWrite | (Put & Pick<TtlOptions, "ttlMs">);
+
 /**
  * A transaction consists of comparisons and two branches of writes. It may have at most 128 comparisons and writes in
  * total.
@@ -216,9 +229,9 @@ export interface Transaction {
   /** The conditions; none by default. */
   readonly compare?: readonly TransactionComparison[];
   /** Writes to execute in this order if all comparisons hold. */
-  readonly then?: readonly KeyWrite[];
+  readonly then?: readonly TransactionWrite[];
   /** Writes to execute in this order if any comparison fails. */
-  readonly else?: readonly KeyWrite[];
+  readonly else?: readonly TransactionWrite[];
 }
 
 /** The result of an attempt to acquire a lock. */
@@ -246,7 +259,18 @@ export function transactionOf(transaction: Transaction): TransactionOperation {
       `Cannot run the transaction: ${name} is ${describeType(part)}; give an array of objects`,
     );
   }
-  return { kind: "transaction", comparisons: compare.map(comparisonOf), then, else: otherwise };
+  return {
+    kind: "transaction",
+    comparisons: compare.map(comparisonOf),
+    then: then.map(writeOf),
+    else: otherwise.map(writeOf),
+  };
+}
+
+function writeOf(write: TransactionWrite): KeyWrite {
+  if (write.kind === "putWithTtl" || !("ttlMs" in write) || write.ttlMs === undefined) return write;
+  if (write.kind === "put") return { ...write, kind: "putWithTtl", ttlMs: write.ttlMs };
+  throw new ClerkError("invalid", "Cannot run the transaction: only a put without a lease can have a ttlMs");
 }
 
 function comparisonOf(comparison: TransactionComparison): Comparison {

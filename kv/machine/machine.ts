@@ -7,6 +7,7 @@
 import type { Backup } from "../../raft/mod.ts";
 import { openSnapshot } from "../../raft/node/state_machine.ts";
 import { ConnectTable, TableReader, tableSlices } from "../state/open_kv/table.ts";
+import { ExpiryTable } from "../state/expiries.ts";
 import { LeaseTable, type LeaseTableOptions } from "../state/leases.ts";
 import { LockTable, type LockTableOptions } from "../state/locks.ts";
 import { type Outcome, Store, type StoreOptions } from "../state/store.ts";
@@ -54,6 +55,16 @@ const thresholds = defineThresholds("kvScrub", {
 /** Maximum number of expired locks that the leader grants to their next waiters at a time. */
 const maxGrantsAtOnce = 1_000;
 
+const expiryThresholds = defineThresholds("kvExpiry", {
+  /** Maximum number of keys that a leader expires at a time. Other writes wait a few milliseconds for such a batch. */
+  keys: { normal: 2_000, tiny: 1 },
+});
+
+/** How many more keys a leader may expire in the current round. The shards of a group share one budget. */
+export class ExpiryBudget {
+  keys: number = expiryThresholds.keys;
+}
+
 /** The replicated state of a store. */
 export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvAnswer> {
   /** See {@link kvProtocol}. */
@@ -71,6 +82,7 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
   /** The statistics of the discarded state, until a restore replaces it. */
   #discardedFigures: ReturnType<KvMachine["figures"]> | null = null;
   #restoredBytes = 0;
+  #hasRestoredTtls = false;
 
   /** Creates an empty store. */
   constructor(options: KvMachineOptions = {}) {
@@ -97,6 +109,11 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
     return this.#restoredBytes;
   }
 
+  /** Whether the latest {@link restoring} has met a key with a TTL so far. */
+  get hasRestoredTtls(): boolean {
+    return this.#hasRestoredTtls;
+  }
+
   /** Executes an operation. */
   apply(operation: Operation, context: CommandContext): Outcome {
     const state = this.#state;
@@ -115,6 +132,7 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
     state.clusterTimeMs += byMs;
     state.locks.postpone(byMs);
     state.leases.postpone(byMs);
+    state.expiries.postpone(byMs);
   }
 
   /** Invalidates all watch positions, because clients may have seen changes that were lost. */
@@ -134,8 +152,8 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
   }
 
   /**
-   * Returns a digest of keys, values, types and versions. Locks and leases are omitted, because a difference in them
-   * shows up in the results of commands. Each call also checks some values for memory corruption, and throws if it
+   * Returns a digest of keys, values, types and versions. Locks, leases and TTLs are omitted, because a difference
+   * in them shows up in the results of commands. Each call also checks some values for memory corruption, and throws if it
    * finds any.
    */
   digest(): number {
@@ -187,11 +205,12 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
   snapshot(): Iterable<Uint8Array> {
     // After a restart, the history begins at this snapshot.
     this.history.listener?.reportProgress();
-    const { store, locks, leases, table, clusterTimeMs } = this.#state;
+    const { store, locks, leases, expiries, table, clusterTimeMs } = this.#state;
     const slices = snapshotSlices({
       entries: store.singlePass(),
       locks: locks.freeze(clusterTimeMs),
       leases: leases.freeze(),
+      expiries: expiries.freeze(),
       hash: store.hash(),
       quotaBytes: store.quotaBytes,
       deletedVersion: store.keepsVersions ? store.deletedVersion : null,
@@ -207,9 +226,9 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
    */
   excerpt(query: KvQuery): Iterable<Uint8Array> | null {
     if (query.kind !== "range") return null;
-    const { store, leases, table } = this.#state;
+    const { store, leases, expiries, table, nowMs } = this.#state;
     const [from, until] = boundsOf(query);
-    const slices = excerptSlices(store.singlePass(from, until), leases.freeze());
+    const slices = excerptSlices(store.singlePass(from, until), leases.freeze(), expiries.freeze(), nowMs);
     return table.size === 0 || from !== "" || until !== undefined ? slices : concatenated(slices, tableSlices(table));
   }
 
@@ -229,6 +248,7 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
       push: (bytes) => {
         reader.push(bytes);
         this.#restoredBytes = reader.memoryBytes;
+        this.#hasRestoredTtls = reader.hasExpiries;
       },
       end: (sequence = 0) => {
         const { index, ...restored } = reader.end();
@@ -246,20 +266,31 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
   }
 
   /**
-   * Returns a lower bound on the cluster time at which the next lease, lock or `Deno.openKv` key expires. Returns
-   * Infinity if nothing expires.
+   * Returns a lower bound on the cluster time at which the next lease, lock or key expires. Returns Infinity if nothing
+   * expires.
    */
   nextExpiryMs(nowMs: number): number {
+    return Math.min(this.#nextLeaseExpiryMs(nowMs), this.#state.expiries.nextExpiryMs(nowMs));
+  }
+
+  /** Like {@link nextExpiryMs}, for everything that `expireLeases` ends. */
+  #nextLeaseExpiryMs(nowMs: number): number {
     const { leases, locks, table, clusterTimeMs } = this.#state;
     return Math.min(leases.nextExpiryMs(nowMs), locks.nextExpiryMs(nowMs, clusterTimeMs), table.nextExpiryMs);
   }
 
   /**
-   * Returns the operations that the leader proposes once {@link nextExpiryMs} is reached. The first one advances
-   * cluster time, which is all that an expired lock without waiters needs, so that works in every cluster version.
+   * Returns the operations that the leader proposes once {@link nextExpiryMs} is reached, and takes their keys from the
+   * budget. `expireLeases` advances cluster time, which is all that an expired lock without waiters needs, so that works
+   * in every cluster version.
    */
-  expiryOperations(nowMs: number): Operation[] {
-    const operations: Operation[] = [{ kind: "expireLeases" }];
+  expiryOperations(nowMs: number, budget: ExpiryBudget = new ExpiryBudget()): Operation[] {
+    const { expiries } = this.#state;
+    const limit = expiries.expired(nowMs, budget.keys).length;
+    budget.keys -= limit;
+    const operations: Operation[] = limit === 0 ? [] : [{ kind: "expireKeys", limit }];
+    if (expiries.nextExpiryMs(nowMs) <= nowMs && this.#nextLeaseExpiryMs(nowMs) > nowMs) return operations;
+    operations.push({ kind: "expireLeases" });
     for (const name of this.#state.locks.grantable(nowMs)) {
       if (operations.push({ kind: "grantLock", name }) > maxGrantsAtOnce) break;
     }
@@ -268,9 +299,9 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
 
   /** Connects a new store to the history, and to the tables that share its quota. */
   #connectStore(): void {
-    const { store, leases, table } = this.#state;
+    const { store, leases, expiries, table } = this.#state;
     store.changes = this.history;
-    store.otherBytes = () => leases.memoryBytes + table.memoryBytes;
+    store.otherBytes = () => leases.memoryBytes + expiries.memoryBytes + table.memoryBytes;
   }
 
   #notifyExpirer(): void {
@@ -290,9 +321,10 @@ class State implements ReadableState {
   store: Store;
   locks: LockTable;
   leases: LeaseTable;
+  expiries = new ExpiryTable();
   table = new ConnectTable();
   clusterTimeMs = 0;
-  /** When this replica applied the last command, in monotonic milliseconds. Valid while there are locks or leases. */
+  /** When this replica applied the last command, in monotonic milliseconds. Valid while anything can expire. */
   #appliedAtMs = 0;
 
   constructor(history: WatchHistory, options: KvMachineOptions) {
@@ -304,7 +336,7 @@ class State implements ReadableState {
   }
 
   noteApplied(): void {
-    if (this.locks.size > 0 || this.leases.size > 0) this.#appliedAtMs = this.clock?.monotonicMs() ?? 0;
+    if (this.locks.size + this.leases.size + this.expiries.size > 0) this.#appliedAtMs = this.clock?.monotonicMs() ?? 0;
   }
 
   get nowMs(): number {
@@ -374,7 +406,7 @@ export async function contentsOf({ chunks }: Backup): Promise<BackupContents | n
 /**
  * Streams a backup's keys that start with `prefix`, in order and with their values, without keeping them in memory.
  * Afterwards, calls `onOpenKvEntry` for each key that was written through `Deno.openKv`. Throws if the backup belongs
- * to a different state machine. With `ttls`, the backup is read twice, and keys with a lease have `ttlMs`.
+ * to a different state machine. With `ttls`, the backup is read twice, and expiring keys have `ttlMs`.
  */
 export async function* entriesOf(
   { chunks }: Backup,
@@ -387,7 +419,7 @@ export async function* entriesOf(
   const slices = async function* (): AsyncGenerator<Uint8Array> {
     yield* innerSlices((await openSnapshot(chunks())).chunks);
   };
-  const entries = entriesIn(slices(), onOpenKvEntry);
+  const entries = entriesIn(slices(), onOpenKvEntry, ttls);
   for await (const entry of ttls ? withTtls(entries, slices()) : entries) {
     if (entry.key.startsWith(prefix)) yield entry;
   }

@@ -8,6 +8,7 @@
  * |---|---|
  * | first, exactly one | `["balsa-kv", version]`; the format version is 4 |
  * | entries, any number | `[1, [key, version, value, key, version, value, …]]`: keys ascending over the whole snapshot |
+ * | expiries, directly before each frame of entries in which a key has a TTL | `[8, [expiresAtMs, …], clusterTimeMs]`: one time for each of those entries, 0 for a key without a TTL |
  * | locks, any number | `[4, [name, token, leaseMs, expiresAtMs, …], queue]`: names ascending over the whole snapshot; `queue` is optional |
  * | leases, any number | `[5, [lease, ttlMs, expiresAtMs, …]]`: ids ascending over the whole snapshot |
  * | attachments, any number | `[6, [key, lease, …]]`: the keys that are attached to leases, ascending over the whole snapshot |
@@ -18,6 +19,8 @@
  * A lock that has waiters, or was granted to a waiter, is the last lock of its frame. `queue` belongs to that lock, and
  * is `[the holder's ticket or 0, ticket, leaseMs, expiresAtMs, …]`, with tickets ascending. Releases before cluster
  * version 7 ignore `queue`, so they can open new backups and receive shards.
+ *
+ * Releases before cluster version 7 refuse to restore a snapshot with expiries, rather than make those keys permanent.
  *
  * A string value is a CBOR text string, and a binary value is a byte string. `hash` is `Store.hash()`. `index` and
  * `clusterTimeMs` belong to the last command, and are 0 if no command was executed. `quota` is `Store.quotaBytes`.
@@ -33,6 +36,7 @@
  */
 import { type OpenKvEntry, OpenKvEntryReader } from "../state/open_kv/table.ts";
 import { maxStoreBytes, snapshotThresholds as thresholds } from "../limits.ts";
+import { ExpiryTable, type FrozenExpiries, remainingMsOf } from "../state/expiries.ts";
 import { type FrozenLeases, LeaseTable, type LeaseTableOptions } from "../state/leases.ts";
 import { type FrozenLock, LockTable, type LockTableOptions, type LockWaiter } from "../state/locks.ts";
 import { Store, type StoreEntry, type StoreOptions } from "../state/store.ts";
@@ -64,6 +68,7 @@ export const leasesFrame = 5;
 export const attachmentsFrame = 6;
 /** Only in excerpts. */
 const ttlsFrame = 7;
+const expiriesFrame = 8;
 
 /** A point-in-time view of the state to write into a snapshot. */
 interface FrozenState {
@@ -72,6 +77,8 @@ interface FrozenState {
   readonly locks: Iterable<FrozenLock>;
   /** See `LeaseTable.freeze`. */
   readonly leases: FrozenLeases;
+  /** See `ExpiryTable.freeze`. */
+  readonly expiries: FrozenExpiries;
   /** See `Store.hash`. */
   readonly hash: string;
   /** See `Store.quotaBytes`. */
@@ -91,6 +98,7 @@ interface RestoredState {
   readonly store: Store;
   readonly locks: LockTable;
   readonly leases: LeaseTable;
+  readonly expiries: ExpiryTable;
   /** Sequence number of the last command. */
   readonly index: number;
   /** Cluster time of the last command. */
@@ -102,7 +110,10 @@ export function* snapshotSlices(state: FrozenState): IterableIterator<Uint8Array
   const writer = new CborWriter(2 * thresholds.frameBytes);
   const frame = (item: CborValue): Uint8Array => frameOf(writer, () => writer.value(item));
   yield frame([magic, formatVersion]);
-  yield* entrySlices(writer, state.entries);
+  yield* entrySlices(writer, state.entries, (batch) => {
+    const times = state.expiries.size === 0 ? [] : batch.map(([key]) => state.expiries.expiryOf(key));
+    return times.some((timeMs) => timeMs !== 0) ? [expiriesFrame, times, state.clusterTimeMs] : null;
+  });
   const locks = yield* lockSlices(frame, state.locks);
   yield* leaseSlices(frame, state.leases);
   const { entries, hash, index, clusterTimeMs, leases, quotaBytes, deletedVersion, countsMemory } = state;
@@ -124,34 +135,41 @@ export function* snapshotSlices(state: FrozenState): IterableIterator<Uint8Array
 
 /**
  * Yields a partial snapshot for {@link entriesIn}. It consists of the header, the entry frames, and `[3, keys]` as the
- * last frame. If keys of an entry frame have leases, `[7, [key, ttlMs, …]]` precedes it; earlier releases skip that.
+ * last frame. If keys of an entry frame expire, `[7, [key, ttlMs, …]]` precedes it; earlier releases skip that.
  */
 export function* excerptSlices(
   entries: SinglePass<StoreEntry>,
   { numbers, byKey }: FrozenLeases,
+  expiries: FrozenExpiries,
+  nowMs: number,
 ): IterableIterator<Uint8Array> {
   const writer = new CborWriter(2 * thresholds.frameBytes);
   yield frameOf(writer, () => writer.value([magic, formatVersion]));
   const ttlsMs = new Map<number | undefined, number | undefined>();
   for (let at = 0; at < numbers.length; at += 3) ttlsMs.set(numbers[at], numbers[at + 1]);
-  yield* entrySlices(writer, entries, byKey.size === 0 ? undefined : (key) => ttlsMs.get(byKey.get(key)));
+  yield* entrySlices(writer, entries, (batch) => {
+    const ttls = byKey.size + expiries.size === 0 ? [] : batch.flatMap(([key]) => {
+      const expiresAtMs = expiries.expiryOf(key);
+      const ttlMs = expiresAtMs === 0 ? ttlsMs.get(byKey.get(key)) : remainingMsOf(expiresAtMs, nowMs);
+      return ttlMs === undefined ? [] : [key, ttlMs];
+    });
+    return ttls.length > 0 ? [ttlsFrame, ttls] : null;
+  });
   yield frameOf(writer, () => writer.value([lastFrame, entries.size]));
   yield endFrame;
 }
 
+/** `preludeOf` returns the item of a frame that must precede a frame of entries, or null. */
 function* entrySlices(
   writer: CborWriter,
   entries: SinglePass<StoreEntry>,
-  ttlOf?: (key: string) => number | undefined,
+  preludeOf: (batch: readonly (readonly [string, StoreEntry])[]) => CborValue,
 ): IterableIterator<Uint8Array> {
   let batch: (readonly [string, StoreEntry])[] = [];
   let batchBytes = 0;
   const flush = function* (): IterableIterator<Uint8Array> {
-    const ttls = ttlOf === undefined ? [] : batch.flatMap(([key]) => {
-      const ttlMs = ttlOf(key);
-      return ttlMs === undefined ? [] : [key, ttlMs];
-    });
-    if (ttls.length > 0) yield frameOf(writer, () => writer.value([ttlsFrame, ttls]));
+    const prelude = preludeOf(batch);
+    if (prelude !== null) yield frameOf(writer, () => writer.value(prelude));
     yield frameOf(writer, () => writeEntries(writer, batch));
     batch = [];
     batchBytes = 0;
@@ -238,7 +256,7 @@ export class ForeignStateError extends ShapeError {
 /**
  * Streams the entries of a snapshot in key order, without building a store. Afterwards, calls `onOpenKvEntry` for each
  * entry of the `Deno.openKv` table. Throws a {@link ForeignStateError} for a snapshot of a different state machine.
- * With `hasTtls`, the keys of an excerpt have their TTLs; for whole snapshots, see `leased_keys.ts`.
+ * With `hasTtls`, expiring keys have `ttlMs`, except for the leased keys of a whole snapshot; see `leased_keys.ts`.
  */
 export async function* entriesIn(
   chunks: AsyncIterable<Uint8Array>,
@@ -248,12 +266,14 @@ export async function* entriesIn(
   let entries: SnapshotEntry[] = [];
   /** The TTLs of the keys in the next entry frame. */
   const ttlsMs = new Map<string, number>();
+  /** The same for a whole snapshot, by position in that frame; 0 for none. */
+  let remainingMs: readonly number[] = [];
   let count = 0;
   let [isForeign, expectedCount] = [true, -1];
   let openKvEntries: OpenKvEntry[] = [];
   let table: OpenKvEntryReader | null = null;
   const frames = new FrameReader((item) => {
-    const [kind, fields] = arrayFrom(item, "a snapshot frame");
+    const [kind, fields, timeMs] = arrayFrom(item, "a snapshot frame");
     if (isForeign && kind !== magic) throw new ForeignStateError();
     isForeign = false;
     if (kind === lastFrame) expectedCount = counterFrom(fields, 0, "the number of keys");
@@ -261,16 +281,20 @@ export async function* entriesIn(
       const items = arrayFrom(fields, "a snapshot frame");
       for (let at = 0; at + 1 < items.length; at += 2) ttlsMs.set(String(items[at]), Number(items[at + 1]));
     }
+    if (kind === expiriesFrame && hasTtls) {
+      remainingMs = expiriesFrom(fields).map((atMs) => atMs === 0 ? 0 : remainingMsOf(atMs, Number(timeMs)));
+    }
     if (kind !== entriesFrame) return;
     const items = arrayFrom(fields, "a snapshot frame");
     for (let at = 0; at + 2 < items.length; at += 3) {
       const value = items[at + 2];
       const kept = value instanceof Uint8Array ? value.slice() : String(value);
       const entry = { key: String(items[at]), version: Number(items[at + 1]), value: kept };
-      const ttlMs = ttlsMs.get(entry.key);
-      entries.push(ttlMs === undefined ? entry : { ...entry, ttlMs });
+      const ttlMs = ttlsMs.get(entry.key) ?? remainingMs[at / 3] ?? 0;
+      entries.push(ttlMs === 0 ? entry : { ...entry, ttlMs });
     }
     ttlsMs.clear();
+    remainingMs = [];
   }, (rest) => (table ??= new OpenKvEntryReader((entry) => openKvEntries.push(entry))).push(rest));
   for await (const chunk of chunks) {
     try {
@@ -290,11 +314,18 @@ export async function* entriesIn(
   }
 }
 
+function expiriesFrom(times: CborValue | undefined): number[] {
+  return arrayFrom(times, "a snapshot frame").map((timeMs) => counterFrom(timeMs, 0, "expiresAtMs"));
+}
+
 /** Reads a snapshot in chunks. Throws a {@link ShapeError} or a `CborError` if the snapshot is invalid. */
 export class SnapshotReader {
   readonly #store: Store;
   readonly #locks: LockTable;
   readonly #leases: LeaseTable;
+  readonly #expiries = new ExpiryTable();
+  /** The expiry times for the next frame, which must hold entries. */
+  #pendingExpiries: readonly number[] | null = null;
   readonly #frames: FrameReader;
   /** The kind of the previous frame. The kinds must appear in a fixed order. */
   #kind = 0;
@@ -316,7 +347,12 @@ export class SnapshotReader {
 
   /** The memory of the keys that were read so far. */
   get memoryBytes(): number {
-    return this.#store.memoryBytes + this.#leases.memoryBytes;
+    return this.#store.memoryBytes + this.#leases.memoryBytes + this.#expiries.memoryBytes;
+  }
+
+  /** Whether a frame of expiries was read. */
+  get hasExpiries(): boolean {
+    return this.#pendingExpiries !== null || this.#expiries.size > 0;
   }
 
   /** Reads the next bytes. */
@@ -333,12 +369,23 @@ export class SnapshotReader {
     if (this.#kind === 0) throw new ForeignStateError();
     if (this.#kind !== lastFrame || !this.#frames.hasEnded) throw new ShapeError("the snapshot is cut short");
     const [store, locks, leases] = [this.#store, this.#locks, this.#leases];
-    return { store, locks, leases, index: this.#index, clusterTimeMs: this.#clusterTimeMs };
+    return { store, locks, leases, expiries: this.#expiries, index: this.#index, clusterTimeMs: this.#clusterTimeMs };
   }
 
   #frame(item: CborValue): void {
     const [kind, ...fields] = arrayFrom(item, "a snapshot frame");
     if (this.#kind === 0) return this.#header(kind, fields[0]);
+    const times = this.#pendingExpiries;
+    this.#pendingExpiries = null;
+    if (
+      times !== null && (kind !== entriesFrame || arrayFrom(fields[0], "a snapshot frame").length !== 3 * times.length)
+    ) {
+      throw new ShapeError("a snapshot frame of expiries does not match the frame after it");
+    }
+    if (kind === expiriesFrame && this.#kind === entriesFrame) {
+      this.#pendingExpiries = expiriesFrom(fields[0]);
+      return;
+    }
     const order = [entriesFrame, locksFrame, leasesFrame, attachmentsFrame, lastFrame];
     const isInOrder = typeof kind === "number" && order.indexOf(kind) >= Math.max(0, order.indexOf(this.#kind));
     if (!isInOrder || this.#kind === lastFrame) {
@@ -352,7 +399,7 @@ export class SnapshotReader {
       throw new ShapeError(`items of a snapshot frame of kind ${kind} must come in groups of ${width}`);
     }
     for (let at = 0; at < items.length; at += width) {
-      if (kind === entriesFrame) this.#entry(items[at], items[at + 1], items[at + 2]);
+      if (kind === entriesFrame) this.#entry(items[at], items[at + 1], items[at + 2], times?.[at / 3] ?? 0);
       else if (kind === locksFrame) {
         this.#lock(items.slice(at, at + width), at + width < items.length ? undefined : fields[1]);
       } else if (kind === leasesFrame) this.#lease(items[at], items[at + 1], items[at + 2]);
@@ -370,12 +417,18 @@ export class SnapshotReader {
     }
   }
 
-  #entry(keyField: CborValue | undefined, versionField: CborValue | undefined, value: CborValue | undefined): void {
+  #entry(
+    keyField: CborValue | undefined,
+    versionField: CborValue | undefined,
+    value: CborValue | undefined,
+    expiresAtMs: number,
+  ): void {
     const key = this.#ascending(keyField, keyLimits, this.#lastKey);
     const problem = valueProblem(value, valueLimits);
     if (problem !== null) throw new ShapeError(problem);
     this.#lastKey = key;
     this.#store.load(key, value as Value, counterFrom(versionField, 1, "a version"));
+    if (expiresAtMs !== 0) this.#expiries.set(key, expiresAtMs);
   }
 
   #lock([nameField, tokenField, leaseMs, expiresAtMs]: readonly CborValue[], queue: CborValue | undefined): void {
@@ -401,6 +454,7 @@ export class SnapshotReader {
     const lease = counterFrom(leaseField, 1, "a lease");
     if (this.#store.entry(key) === undefined) throw new ShapeError("a key that is attached to a lease is missing");
     if (!this.#leases.has(lease)) throw new ShapeError(`a key is attached to lease ${lease}, which is missing`);
+    if (this.#expiries.expiryOf(key) !== 0) throw new ShapeError("a key has both a lease and a TTL");
     this.#lastAttachedKey = key;
     this.#leases.attach(key, lease);
   }

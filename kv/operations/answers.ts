@@ -20,7 +20,10 @@ export interface RangeEntry extends ReadResult {
 
 /** A key of a snapshot or a backup. */
 export interface SnapshotEntry extends RangeEntry {
-  /** The TTL of the key's lease, in milliseconds. Present only if the key has a lease and `ttls` was requested. */
+  /**
+   * The time that remains of the key's TTL, or the TTL of its lease, in milliseconds. Present only if the key expires and
+   * `ttls` was requested.
+   */
   readonly ttlMs?: number;
 }
 
@@ -34,6 +37,20 @@ export interface RangeAnswer {
   readonly cursor: string | null;
   /** The number of commands that the store had executed when it read the page. */
   readonly index: number;
+}
+
+/** A page of a range, with the TTLs of its keys. */
+interface RangeWithTtlsAnswer extends Omit<RangeAnswer, "kind" | "entries"> {
+  readonly kind: "rangeWithTtls";
+  /** `ttlMs` is that of a {@link SnapshotEntry}, or 0 if the key does not expire. */
+  readonly entries: readonly Required<SnapshotEntry>[];
+}
+
+/** The time until a key expires. */
+interface TtlAnswer {
+  readonly kind: "ttl";
+  /** In milliseconds; 0 if the key is missing or does not expire. */
+  readonly remainingMs: number;
 }
 
 /** The number of keys. */
@@ -131,6 +148,29 @@ const range: Definition<RangeAnswer> = {
   }),
 };
 
+const entryWithTtl = record<Required<SnapshotEntry>>((io, it) => ({
+  key: io.text(it.key, key),
+  version: io.integer(it.version, version),
+  value: io.value(it.value, value),
+  ttlMs: io.integer(it.ttlMs, counter("ttlMs")),
+}));
+const rangeWithTtls: Definition<RangeWithTtlsAnswer> = {
+  kind: "rangeWithTtls",
+  code: 10,
+  fields: (io, it) => ({
+    kind: "rangeWithTtls",
+    entries: io.list(it.entries, entryWithTtl, entries),
+    cursor: io.textOrNull(it.cursor, anyKey),
+    index: io.integer(it.index, index),
+  }),
+};
+
+const ttl: Definition<TtlAnswer> = {
+  kind: "ttl",
+  code: 9,
+  fields: (io, it) => ({ kind: "ttl", remainingMs: io.integer(it.remainingMs, counter("remainingMs")) }),
+};
+
 const count: Definition<CountAnswer> = {
   kind: "count",
   code: 2,
@@ -201,7 +241,7 @@ const compacted: Definition<CompactedAnswer> = {
   fields: (io, it) => ({ kind: "compacted", firstIndex: io.integer(it.firstIndex, index) }),
 };
 
-const all = { range, count, sizes, lock, leases, changes, compacted, connect: connectAnswer };
+const all = { range, rangeWithTtls, ttl, count, sizes, lock, leases, changes, compacted, connect: connectAnswer };
 
 /** Every answer except the answer to a `get` query, which has no `kind`. */
 type TaggedAnswer = ItemOf<typeof all>;
@@ -236,6 +276,8 @@ export const answerShape: Shape<KvAnswer> = {
     switch (answer.kind) {
       case "range":
         return sizeOf(answer.entries, 4, charactersOf);
+      case "rangeWithTtls":
+        return sizeOf(answer.entries, 5, charactersOf);
       case "changes":
         return sizeOf(answer.changes, 5, charactersOf);
       case "connect":

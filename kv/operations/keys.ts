@@ -4,8 +4,8 @@
  * @module
  */
 import { largestNumber, maxDeletedKeys } from "../limits.ts";
-import type { NumericOutcome } from "../state/store.ts";
-import { key, type KvState, lease, type OperationDefinition, prefix, value, version } from "./operation.ts";
+import { bytesToSet, lifetimeOf, permanent, setLifetime, withLifetime } from "./lifetime.ts";
+import { key, lease, type OperationDefinition, prefix, value, version } from "./operation.ts";
 import type { Value } from "../values.ts";
 import type { IntegerLimits, TextLimits } from "../../raft/encoding/fields.ts";
 
@@ -31,7 +31,7 @@ export const put: OperationDefinition<Put> = {
   scope: "keys",
   maxResultBytes: 0,
   fields: (io, it) => ({ kind: "put", key: io.text(it.key, key), value: io.value(it.value, value) }),
-  apply: (state, it) => withLease(state, it.key, 0, state.store.put(it.key, it.value)),
+  apply: (state, it) => withLifetime(state, it.key, permanent, state.store.put(it.key, it.value)),
 };
 
 /** Appends to a key's value. A missing key counts as empty. Returns the key's new version. */
@@ -80,7 +80,7 @@ export const putIfVersion: OperationDefinition<PutIfVersion> = {
     value: io.value(it.value, value),
     version: io.integer(it.version, version),
   }),
-  apply: (state, it) => withLease(state, it.key, 0, state.store.putIfVersion(it.key, it.value, it.version)),
+  apply: (state, it) => withLifetime(state, it.key, permanent, state.store.putIfVersion(it.key, it.value, it.version)),
 };
 
 /** Deletes a key. Returns 1 if it existed, otherwise 0. */
@@ -99,7 +99,7 @@ export const deleteKey: OperationDefinition<Delete> = {
   scope: "keys",
   maxResultBytes: 0,
   fields: (io, it) => ({ kind: "delete", key: io.text(it.key, key) }),
-  apply: (state, it) => withLease(state, it.key, 0, state.store.delete(it.key)),
+  apply: (state, it) => withLifetime(state, it.key, permanent, state.store.delete(it.key)),
 };
 
 /** Deletes the first `limit` keys that start with a prefix. Returns the number of deleted keys. */
@@ -124,7 +124,8 @@ export const deletePrefix: OperationDefinition<DeletePrefix> = {
     prefix: io.text(it.prefix, prefix),
     limit: io.integer(it.limit, limit),
   }),
-  apply: ({ store, leases }, it) => store.deletePrefix(it.prefix, it.limit, (deleted) => leases.attach(deleted, 0)),
+  apply: (state, it) =>
+    state.store.deletePrefix(it.prefix, it.limit, (deleted) => setLifetime(state, deleted, permanent)),
 };
 
 /** Adds `by` to the decimal integer that a key holds; a missing key counts as 0. Returns the sum. */
@@ -180,7 +181,9 @@ export const putWithLease: OperationDefinition<PutWithLease> = {
   apply(state, it, { clusterTimeMs }) {
     const check = state.leases.checkAttach(it.lease, it.key, clusterTimeMs);
     if (check !== "ok") return { kind: "failed", reason: check };
-    return withLease(state, it.key, it.lease, state.store.put(it.key, it.value, state.leases.bytesToAttach(it.key)));
+    const lifetime = { lease: it.lease, expiresAtMs: 0 };
+    const outcome = state.store.put(it.key, it.value, bytesToSet(state, it.key, lifetime));
+    return withLifetime(state, it.key, lifetime, outcome);
   },
 };
 
@@ -202,22 +205,16 @@ export const rename: OperationDefinition<Rename> = {
   maxResultBytes: 0,
   fields: (io, it) => ({ kind: "rename", key: io.text(it.key, key), to: io.text(it.to, newKey) }),
   apply(state, it) {
-    const { store, leases } = state;
+    const { store } = state;
     const entry = store.entry(it.key);
     if (entry === undefined) return { kind: "noKey" };
     if (it.to === it.key) return entry.version;
-    const leaseId = leases.leaseOf(it.key);
-    const outcome = store.put(it.to, entry.value, leaseId === 0 ? 0 : leases.bytesToAttach(it.to));
+    const lifetime = lifetimeOf(state, it.key);
+    const outcome = store.put(it.to, entry.value, bytesToSet(state, it.to, lifetime));
     if (typeof outcome !== "number") return outcome;
     store.delete(it.key);
-    leases.attach(it.key, 0);
-    leases.attach(it.to, leaseId);
+    setLifetime(state, it.key, permanent);
+    setLifetime(state, it.to, lifetime);
     return outcome;
   },
 };
-
-/** If the write succeeded, attaches the key to a lease, or detaches it if `leaseId` is 0. Returns `outcome`. */
-function withLease({ leases }: KvState, written: string, leaseId: number, outcome: NumericOutcome): NumericOutcome {
-  if (typeof outcome === "number" && (leaseId !== 0 || leases.keyCount > 0)) leases.attach(written, leaseId);
-  return outcome;
-}

@@ -14,6 +14,7 @@ import { acquireLock, dequeueLock, enqueueLock, grantLock, releaseLock, renewLoc
 import { describe, type KvState, type OperationDefinition } from "./operation.ts";
 import { countMemory, keepVersions, setQuota } from "./settings.ts";
 import { transaction } from "./transaction.ts";
+import { expireKeys, putIfVersionWithTtl, putWithTtl } from "./ttl.ts";
 import { type ItemOf, OneOf } from "../../raft/encoding/shape.ts";
 import type { CommandContext } from "../../raft/service/served_machine.ts";
 import type { ServiceRequest } from "../../raft/service/protocol.ts";
@@ -27,6 +28,9 @@ const all = {
   deletePrefix,
   increment,
   putWithLease,
+  putWithTtl,
+  putIfVersionWithTtl,
+  expireKeys,
   rename,
   acquireLock,
   renewLock,

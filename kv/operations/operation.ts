@@ -7,6 +7,7 @@
  */
 import type { ConnectTable } from "../state/open_kv/table.ts";
 import { maxKeyBytes, maxValueBytes } from "../limits.ts";
+import type { ExpiryTable } from "../state/expiries.ts";
 import type { LeaseTable } from "../state/leases.ts";
 import type { LockTable } from "../state/locks.ts";
 import type { NumericOutcome, Outcome, Store, ValueResult } from "../state/store.ts";
@@ -20,6 +21,8 @@ export interface KvState {
   readonly store: Store;
   /** The leases and their keys. */
   readonly leases: LeaseTable;
+  /** The keys that have a TTL. */
+  readonly expiries: ExpiryTable;
   /** The locks. */
   readonly locks: LockTable;
   /** The table of `Deno.openKv`. */
@@ -78,8 +81,8 @@ export interface OperationDefinition<Item extends { readonly kind: string }, Res
   readonly hasFallback?: true;
   /**
    * Executes the operation and returns its outcome. This method must be deterministic, must not throw, and must change
-   * nothing if the operation fails. After deleting a key, it must detach the key from its lease with
-   * `leases.attach(key, 0)`.
+   * nothing if the operation fails. After deleting a key, it must remove the key's lease or TTL with
+   * `setLifetime(state, key, permanent)`.
    */
   apply(state: KvState, item: Item, context: CommandContext): Result;
 }

@@ -6,10 +6,11 @@
  * @module
  */
 import { keyOverheadBytes, maxPageBytes, maxPageKeys, maxPageLeases, maxSizedKeys } from "../limits.ts";
+import { remainingMsOf } from "../state/expiries.ts";
 import type { Lease } from "../state/leases.ts";
 import type { LockEntry } from "../state/locks.ts";
 import type { WatchHistory, WatchPosition, WatchSelection } from "../state/watches.ts";
-import type { KvAnswer, LeaseState, RangeEntry } from "./answers.ts";
+import type { KvAnswer, LeaseState, RangeAnswer, RangeEntry } from "./answers.ts";
 import { type ConnectQuery, connectQuery } from "./connect.ts";
 import {
   describe,
@@ -66,6 +67,23 @@ const get: QueryDefinition<GetQuery> = {
   answer: ({ store }, it) => store.read(it.key),
 };
 
+/** Reads the time until a key expires, through its TTL or its lease. */
+interface TtlQuery {
+  readonly kind: "ttl";
+  readonly key: string;
+}
+
+const ttl: QueryDefinition<TtlQuery> = {
+  kind: "ttl",
+  code: 11,
+  verb: "get the TTL of",
+  fields: (io, it) => ({ kind: "ttl", key: io.text(it.key, key) }),
+  answer({ expiries, leases, nowMs }, it) {
+    const expiresAtMs = leases.holderOf(it.key)?.expiresAtMs ?? expiries.expiryOf(it.key);
+    return { kind: "ttl", remainingMs: expiresAtMs === 0 ? 0 : remainingMsOf(expiresAtMs, nowMs) };
+  },
+};
+
 /** A selection of keys, ordered by their UTF-16 code units. */
 export interface KeySelection {
   /** The prefix that all keys must have. */
@@ -112,6 +130,30 @@ const range: QueryDefinition<RangeQuery> = {
   }),
   answer: pageOf,
 };
+
+/** Like a {@link RangeQuery}, with the TTL that an export gives each key. */
+interface RangeWithTtlsQuery extends Omit<RangeQuery, "kind"> {
+  readonly kind: "rangeWithTtls";
+}
+
+const rangeWithTtls: QueryDefinition<RangeWithTtlsQuery> = {
+  kind: "rangeWithTtls",
+  code: 12,
+  verb: "read the range",
+  fields: (io, it) => ({ ...range.fields(io, { ...it, kind: "range" }), kind: "rangeWithTtls" }),
+  answer(state, it) {
+    const page = pageOf(state, { ...it, kind: "range" });
+    const { nowMs } = state;
+    const entries = page.entries.map((entry) => ({ ...entry, ttlMs: exportedTtlMs(state, entry.key, nowMs) }));
+    return { ...page, kind: "rangeWithTtls", entries };
+  },
+};
+
+/** Returns the `ttlMs` of a `SnapshotEntry` at this cluster time, or 0 if the key does not expire. */
+export function exportedTtlMs({ expiries, leases }: KvState, key: string, nowMs: number): number {
+  const expiresAtMs = expiries.expiryOf(key);
+  return expiresAtMs === 0 ? leases.holderOf(key)?.ttlMs ?? 0 : remainingMsOf(expiresAtMs, nowMs);
+}
 
 /** Counts keys. */
 interface CountQuery extends KeySelection {
@@ -274,7 +316,7 @@ const connect: QueryDefinition<ConnectQuery> = {
   answer: ({ table }, it) => ({ kind: "connect", ...table.read(it) }),
 };
 
-const all = { get, range, count, sizes, lock, lockGrant, lease, leases, watch, connect };
+const all = { get, ttl, range, rangeWithTtls, count, sizes, lock, lockGrant, lease, leases, watch, connect };
 
 /** A query with its arguments. */
 export type KvQuery = ItemOf<typeof all>;
@@ -305,7 +347,7 @@ export function queryText(query: KvQuery): string {
 /** Bytes that an entry adds to a page in addition to its key and value. */
 const entryOverheadBytes = 16;
 
-function pageOf({ store, history }: ReadableState, query: RangeQuery): KvAnswer {
+function pageOf({ store, history }: ReadableState, query: RangeQuery): RangeAnswer {
   const { limit, keysOnly, reverse, cursor } = query;
   const { index } = history;
   let [from, until] = boundsOf(query);

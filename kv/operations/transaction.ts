@@ -17,16 +17,25 @@ import {
   type PutWithLease,
   putWithLease,
 } from "./keys.ts";
+import { type Lifetime, lifetimeOf, setLifetime } from "./lifetime.ts";
 import { key, type KvState, lockName, type OperationDefinition, token, value, version } from "./operation.ts";
+import { type PutWithTtl, putWithTtl } from "./ttl.ts";
 import { type Value, valuesEqual } from "../values.ts";
 import { type Definition, type ListLimits, OneOf } from "../../raft/encoding/shape.ts";
 import { ShapeError } from "../../raft/encoding/fields.ts";
 import type { CommandContext } from "../../raft/service/served_machine.ts";
 
 /** An unconditional write to one key, as used in transactions. */
-export type KeyWrite = Put | Append | Delete | Increment | PutWithLease;
+export type KeyWrite = Put | Append | Delete | Increment | PutWithLease | PutWithTtl;
 
-const keyWrites: readonly OperationDefinition<KeyWrite>[] = [put, append, deleteKey, increment, putWithLease];
+const keyWrites: readonly OperationDefinition<KeyWrite>[] = [
+  put,
+  append,
+  deleteKey,
+  increment,
+  putWithLease,
+  putWithTtl,
+];
 const keyWriteShape: OneOf<KeyWrite> = new OneOf<KeyWrite>("operation of a transaction", keyWrites);
 const byKind = new Map(keyWrites.map((definition) => [definition.kind, definition]));
 
@@ -120,25 +129,25 @@ export const transaction: OperationDefinition<Transaction> = {
  * nothing.
  */
 function transact(state: KvState, it: Transaction, context: CommandContext): NumericOutcome {
-  const { store, leases } = state;
+  const { store } = state;
   const { deletedVersion } = store;
   const holds = it.comparisons.every((comparison) => isTrue(state, comparison, context));
   const changesBefore = store.changes?.count ?? 0;
-  const undo: { readonly key: string; readonly entry: StoreEntry | undefined; readonly lease: number }[] = [];
+  const undo: { readonly key: string; readonly entry: StoreEntry | undefined; readonly lifetime: Lifetime }[] = [];
   for (const write of holds ? it.then : it.else) {
     const entry = store.entry(write.key);
-    const lease = leases.leaseOf(write.key);
+    const lifetime = lifetimeOf(state, write.key);
     const outcome = byKind.get(write.kind)?.apply(state, write, context);
     if (typeof outcome === "object" && outcome.kind === "failed") {
       for (const step of undo.reverse()) {
         store.undo(step.key, step.entry);
-        leases.attach(step.key, step.lease);
+        setLifetime(state, step.key, step.lifetime);
       }
       store.deletedVersion = deletedVersion;
       store.changes?.rollBack(changesBefore);
       return { kind: "operationFailed", position: undo.length, reason: outcome.reason };
     }
-    undo.push({ key: write.key, entry, lease });
+    undo.push({ key: write.key, entry, lifetime });
   }
   if (store.changes !== null) mergeChanges(store, store.changes, changesBefore, undo);
   return holds ? 1 : 0;

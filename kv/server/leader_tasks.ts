@@ -1,5 +1,5 @@
 /**
- * The leader's background task that expires leases and locks.
+ * The leader's background task that expires leases, locks and keys.
  *
  * @module
  */
@@ -9,6 +9,8 @@ import type { Clock, Timer } from "../../raft/ports/clock.ts";
 const maxCheckIntervalMs = 1000;
 /** Interval between two checks, in milliseconds, while an expired lease has not been removed yet. */
 const overdueIntervalMs = 50;
+/** Pause between two batches of a backlog, in milliseconds. */
+const backlogIntervalMs = 1;
 /**
  * Maximum time without an entry while anything can expire, in milliseconds. A restarted node cannot tell how much time
  * has passed since the last entry, so a restart extends a lease by at most this much plus the downtime.
@@ -32,10 +34,10 @@ interface LeaseExpirerOptions {
 }
 
 /**
- * Ends leases and locks promptly, even if no client writes: when the earliest one expires, the leader proposes
- * `expireLeases`, and `grantLock` for each expired lock that has waiters. The
- * cluster time at execution determines what has expired, so a proposal is harmless even if it is early, is
- * duplicated or comes from a former leader.
+ * Ends leases, locks and keys with a TTL promptly, even if no client writes: when the earliest one expires, the leader
+ * proposes `expireLeases` or `expireKeys`, and `grantLock` for each expired lock that has waiters. The cluster time at
+ * execution determines what has expired, so a proposal is harmless even if it is early, is duplicated or comes from a
+ * former leader. Only one batch is in flight, so a client's write waits for at most one.
  *
  * The timer runs on every member, since any member may be the leader when the timer fires. The timer is stopped while
  * nothing can expire.
@@ -98,7 +100,19 @@ export class LeaseExpirer {
     this.#isProposing = true;
     this.#options.propose(nowMs, () => {
       this.#isProposing = false;
+      this.#continueBacklog(nowMs);
     });
+  }
+
+  /** If the batch that was proposed at `proposedAtMs` has left something that was already due, starts the next one. */
+  #continueBacklog(proposedAtMs: number): void {
+    const { machine, service, clock } = this.#options;
+    // If the log has not advanced, the proposal has failed, and must not be repeated at this rate.
+    if (this.#isClosed || service.clusterTimeMs < proposedAtMs) return;
+    if (machine.nextExpiryMs(proposedAtMs) > proposedAtMs) return;
+    this.#checkAtMs = -Infinity;
+    this.#timer?.cancel();
+    this.#timer = clock.after(backlogIntervalMs, () => this.#check());
   }
 }
 

@@ -101,11 +101,6 @@ export class LeaseTable {
     return this.#memoryBytes;
   }
 
-  /** Returns by how much {@link memoryBytes} grows if the key is attached to a lease. */
-  bytesToAttach(key: string): number {
-    return this.leaseOf(key) === 0 ? indexMemory(key) : 0;
-  }
-
   /** Returns the lease if it is alive at this cluster time. */
   alive(id: number, nowMs: number): Lease | null {
     return this.#alive(id, nowMs);
@@ -146,6 +141,11 @@ export class LeaseTable {
   /** Returns the id of the lease that a key is attached to, or 0 if the key has no lease. */
   leaseOf(key: string): number {
     return this.#byKey.size === 0 ? 0 : this.#byKey.get(key) ?? 0;
+  }
+
+  /** Returns the lease that a key is attached to, even if it has expired. */
+  holderOf(key: string): Lease | undefined {
+    return this.#leases.get(this.leaseOf(key));
   }
 
   /** Attaches a key to a lease, and detaches the key from its previous lease. If `id` is 0, only detaches the key. */

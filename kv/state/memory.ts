@@ -56,3 +56,8 @@ export function keyMemory(key: string, bytes: number = utf8Bytes(key)): number {
 export function indexMemory(key: string): number {
   return stringMemory(key) + indexOverheadBytes;
 }
+
+/** Returns the charge for the TTL of a key, which is listed by key and by expiry time. */
+export function expiryMemory(key: string): number {
+  return 2 * indexMemory(key);
+}

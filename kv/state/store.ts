@@ -281,8 +281,13 @@ export class Store {
 
   /** Replaces the value of a key if the key's version is `version`. Version 0 means that the key must be missing. */
   putIfVersion(key: string, value: Value, version: number): NumericOutcome {
+    return this.checkVersion(key, version) ?? this.put(key, value);
+  }
+
+  /** Returns null if the key's version is `version`, and otherwise the failure of a write that expects that version. */
+  checkVersion(key: string, version: number): NumericOutcome | null {
     const current = this.read(key).version;
-    if (current === version) return this.put(key, value);
+    if (current === version) return null;
     return current === 0 ? noKey : { kind: "versionMismatch", version: current };
   }
 

@@ -3,7 +3,7 @@
  *
  * | format | keys and values |
  * |---|---|
- * | Balsa | `{"key":…,"value":…}`, with hexadecimal `"bytes"` instead of `"value"` for binary data, and `"ttlMs"` if the key has a lease; lines from `scan --json` also have a version |
+ * | Balsa | `{"key":…,"value":…}`, with hexadecimal `"bytes"` instead of `"value"` for binary data, and `"ttlMs"` if the key expires; lines from `scan --json` also have a version |
  * | `Deno.openKv` | `{"openKv":…}` with the key as Deno encodes it (one character per byte); see `transfer.ts` |
  * | etcd | `etcdctl get -w json`: the whole response, or its entries; keys and values in base64 |
  * | Consul | `consul kv export`, or the response of `/v1/kv/?recurse`; values in base64 |
@@ -18,7 +18,7 @@
 import { decodeBase64 } from "jsr:@std/encoding@^1.0.0/base64";
 import { decodeHex, encodeHex } from "jsr:@std/encoding@^1.0.0/hex";
 import type { SnapshotEntry } from "../../mod.ts";
-import { maxTtlMs, minTtlMs, type OpenKvEntry } from "../../kv/internal.ts";
+import { maxKeyTtlMs, type OpenKvEntry } from "../../kv/internal.ts";
 import { truncate } from "../../raft/internal.ts";
 import { CommandFailed, didYouMean } from "../common/failure.ts";
 
@@ -49,7 +49,7 @@ export async function* textBytes(stream: ReadableStream<Uint8Array>): AsyncGener
   else yield* all();
 }
 
-/** A key to import. It has `ttlMs` if it was attached to a lease. */
+/** A key to import. It has `ttlMs` if it expires. */
 export type ImportedKey = Pick<SnapshotEntry, "key" | "value" | "ttlMs">;
 
 /** An entry to import. */
@@ -345,7 +345,7 @@ function checkMembers(members: Members, known: readonly string[], line: number):
   const unknown = Object.keys(members).find((name) => !known.includes(name));
   if (unknown === undefined) return;
   const hint = /ttl|expir/i.test(unknown)
-    ? ' expiring keys need a lease: give its TTL in milliseconds as "ttlMs"'
+    ? ' give the TTL of an expiring key in milliseconds as "ttlMs"'
     : didYouMean(unknown, known) || ` the allowed fields are ${known.join(", ")}`;
   throw lineError(line, `the field "${unknown}" is unknown, and its data would be lost;${hint}`);
 }
@@ -355,10 +355,10 @@ function ownEntry(members: Members, found: RawValue): ImportedKey {
   const entry = keyAndValue(members, found);
   const { ttlMs } = members;
   if (ttlMs === undefined) return entry;
-  if (typeof ttlMs === "number" && Number.isInteger(ttlMs) && ttlMs >= minTtlMs && ttlMs <= maxTtlMs) {
+  if (typeof ttlMs === "number" && Number.isInteger(ttlMs) && ttlMs >= 1 && ttlMs <= maxKeyTtlMs) {
     return { ...entry, ttlMs };
   }
-  throw lineError(found.line, `"ttlMs" is ${JSON.stringify(ttlMs)}; use an integer from ${minTtlMs} to ${maxTtlMs}`);
+  throw lineError(found.line, `"ttlMs" is ${JSON.stringify(ttlMs)}; use an integer from 1 to ${maxKeyTtlMs}`);
 }
 
 function keyAndValue(members: Members, { text, line }: RawValue): ImportedKey {

@@ -1,16 +1,17 @@
 /**
- * get, put, append, cas, del, incr, scan and sizes.
+ * get, put, append, cas, ttl, del, incr, scan and sizes.
  *
  * @module
  */
 import type { Consistency, RangeEntry, RangeOptions, Value } from "../../mod.ts";
-import { maxValueBytes, type Page } from "../../kv/internal.ts";
-import { type Flags, inputWord, jsonOption, wideOption } from "../common/command.ts";
+import { maxKeyTtlMs, maxValueBytes, type Page } from "../../kv/internal.ts";
+import { type Flags, inputWord, jsonOption, milliseconds, wideOption } from "../common/command.ts";
 import { CommandFailed, exitUnknown, UsageError } from "../common/failure.ts";
 import {
   cut,
   palette,
   renderBytes,
+  renderDuration,
   renderField,
   renderForTerminal,
   renderPair,
@@ -29,6 +30,8 @@ import {
 
 /** The values of `--consistency`; the first is the default. */
 const consistencies = ["linearizable", "lease", "stale"] as const satisfies readonly Consistency[];
+
+const ttlOption = ["--ttl <time:string>", "Delete the key after this time, such as 10s or 7d"] as const;
 
 /** The commands that act on a single key, plus `scan` and `sizes`. */
 export const singleKeyCommands: readonly ShellCommand[] = [
@@ -53,7 +56,11 @@ export const singleKeyCommands: readonly ShellCommand[] = [
     arguments: "<key> [value]",
     usage: "<key> <value>",
     description: 'Replace the value of a key; if the value is "-" or omitted, read standard input',
-    options: [["--lease <id:integer>", "Delete the key when this lease expires; see: lease grant"], jsonOption],
+    options: [
+      ttlOption,
+      ["--lease <id:integer>", "Delete the key when this lease expires; see: lease grant"],
+      jsonOption,
+    ],
     literalWords: 2,
     readsInput: true,
     run(context, flags, [key = "", word]) {
@@ -61,7 +68,8 @@ export const singleKeyCommands: readonly ShellCommand[] = [
       if (lease !== null && context.isSharded) {
         throw new UsageError("Cannot use --lease: a sharded store does not support this option");
       }
-      const more = lease === null ? {} : { lease };
+      if (lease !== null && flags.has("ttl")) throw new UsageError("Cannot use --ttl and --lease together: choose one");
+      const more = lease === null ? ttlOf(flags) : { lease };
       return write(
         context,
         flags,
@@ -91,9 +99,19 @@ export const singleKeyCommands: readonly ShellCommand[] = [
     options: [
       ["--absent", "Expect a missing key: cas --absent KEY VALUE"],
       ["--version <version:integer>", "Expect this version, 0 for a missing key: cas --version N KEY VALUE"],
+      ttlOption,
       jsonOption,
     ],
     run: compareAndSet,
+  },
+  {
+    name: "ttl",
+    arguments: "<key>",
+    usage: "<key>",
+    description: "Print the time until a key expires; fail if it is missing or does not expire",
+    options: [jsonOption],
+    literalWords: 1,
+    run: printTtl,
   },
   {
     name: "del",
@@ -163,6 +181,23 @@ async function printKey(context: ShellContext, flags: Flags, [key = ""]: readonl
   printTime(context);
 }
 
+/** Returns the call option for `--ttl`. */
+function ttlOf(flags: Flags): { readonly ttlMs?: number } {
+  const ttlMs = flags.amount("ttl", milliseconds, 1, maxKeyTtlMs);
+  return ttlMs === null ? {} : { ttlMs };
+}
+
+/** `ttl KEY`: prints a duration on a terminal, and milliseconds otherwise. */
+async function printTtl(context: ShellContext, flags: Flags, [key = ""]: readonly string[]): Promise<void> {
+  const { output } = context;
+  const remainingMs = await call(context, "read", key, (options) => context.clerk.ttl(key, options));
+  if (flags.isSet("json")) output.result(JSON.stringify({ key, remainingMs }));
+  else if (remainingMs !== null) output.result(output.isTerminal ? renderDuration(remainingMs) : String(remainingMs));
+  if (remainingMs === null) {
+    throw new CommandFailed(`${JSON.stringify(key)} is missing or does not expire; see: put --ttl`);
+  }
+}
+
 async function write(
   context: ShellContext,
   flags: Flags,
@@ -226,7 +261,9 @@ async function compareAndSet(context: ShellContext, flags: Flags, words: readonl
   }
   const value = rest.at(-1) ?? "";
   const expected = count === 2 ? rest[0] ?? "" : null;
-  const isDone = await call(context, "cas", key, async (options) => {
+  const ttl = ttlOf(flags);
+  const isDone = await call(context, "cas", key, async (limits) => {
+    const options = { ...limits, ...ttl };
     if (version === null) return await context.clerk.compareAndSet(key, expected, value, options);
     const result = await context.clerk.putIfVersion(key, value, version, options);
     if (result.kind === "maybe") {

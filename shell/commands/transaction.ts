@@ -32,7 +32,7 @@ const known = {
   transaction: ["compare", "then", "else"],
   comparison: ["key", "value", "version", "absent"],
   lockComparison: ["lock", "token"],
-  put: ["kind", "key", "value", "lease"],
+  put: ["kind", "key", "value", "lease", "ttlMs"],
   append: ["kind", "key", "value"],
   delete: ["kind", "key"],
   increment: ["kind", "key", "by"],
@@ -89,6 +89,10 @@ function readWrite(given: unknown): KeyWrite {
   switch (kind) {
     case "put": {
       const value = members.text("value", kind);
+      if (members.has("ttlMs")) {
+        if (members.has("lease")) throw parseError('a put cannot have both "ttlMs" and "lease"');
+        return { kind: "putWithTtl", key, value, ttlMs: members.number("ttlMs") };
+      }
       return members.has("lease")
         ? { kind: "putWithLease", key, value, lease: members.number("lease") }
         : { kind, key, value };

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { Clerk, ClerkError, type RangeEntry, type SnapshotEntry } from "../../mod.ts";
+import { Clerk, ClerkError, type RangeEntry, type ShardClerk, type SnapshotEntry } from "../../mod.ts";
 import type { OpenKvEntry, Page } from "../../kv/internal.ts";
 import { eachLine, TextError } from "../../raft/internal.ts";
 import {
@@ -16,7 +16,7 @@ import {
   readerFor,
   textBytes,
 } from "./import_formats.ts";
-import { ImportLeases } from "./import_leases.ts";
+import { ImportTtls } from "./import_ttls.ts";
 import { CommandFailed, UsageError } from "../common/failure.ts";
 import { type Flags, inputWord } from "../common/command.ts";
 import { clip, renderBar } from "../common/render.ts";
@@ -75,16 +75,16 @@ async function exportKeys(context: ShellContext, flags: Flags): Promise<void> {
       output.result(openKvLine(entry));
       openKvKeys++;
     });
-  } else await exportPages(context, prefix, print);
+  } else await exportPages(context, clerk, prefix, print);
   if (isShown) output.control(clearLine);
   const others = openKvKeys === 0 ? "" : `, and ${openKvKeys} Deno.openKv keys`;
   if (output.isAttended) output.note(`${exported} keys exported${others}`);
-  // A single cluster may have its leased keys outside the prefix.
-  const mayLackTtls = !hasTtls && (prefix === "" || !(clerk instanceof Clerk));
+  // With a prefix, the leased keys may all be outside it.
+  const mayLackTtls = !hasTtls && prefix === "";
   if (mayLackTtls && exported > 0 && !output.isClosed) await warnAboutLeases(context);
 }
 
-/** Warns if the store has keys with a lease. Sharded stores and servers of release 0.1 do not say which keys these are. */
+/** Warns if the store has keys with a lease. Servers of release 0.1 do not say which keys these are. */
 async function warnAboutLeases(context: ShellContext): Promise<void> {
   const count = await call(context, "export", "", (options) =>
     context.clerk.countLeased(options).catch((error) => {
@@ -134,6 +134,7 @@ async function exportSnapshot(
 
 async function exportPages(
   context: ShellContext,
+  clerk: ShardClerk,
   prefix: string,
   print: (entries: readonly RangeEntry[]) => void,
 ): Promise<void> {
@@ -141,7 +142,7 @@ async function exportPages(
   do {
     const from: string | null = cursor;
     const read = (options: CallOptions): Promise<Page<RangeEntry>> =>
-      context.clerk.range({ prefix, cursor: from, ...options });
+      clerk.rangeWithTtls({ prefix, cursor: from, ...options });
     const page: Page<RangeEntry> = await call(context, "export", prefix, read);
     print(page.entries);
     cursor = page.cursor;
@@ -177,7 +178,7 @@ async function importKeys(context: ShellContext, _flags: Flags, words: readonly 
     progress.clear();
     const form = reader === null || reader.form === "" ? "" : `${reader.form}: `;
     context.output.note(`${form}${puts.done} ${puts.done === 1 ? "key" : "keys"} imported`);
-    for (const remark of [...reader?.remarks ?? [], ...puts.leases.remarks]) context.output.note(remark);
+    for (const remark of [...reader?.remarks ?? [], ...puts.ttls.remarks]) context.output.note(remark);
   }
   if (puts.failures.length > 0) throw puts.failures[0];
 }
@@ -191,8 +192,8 @@ class Puts {
   done = 0;
   /** Errors of failed batches. */
   readonly failures: unknown[] = [];
-  /** Puts the keys, and counts those that had a lease. */
-  readonly leases: ImportLeases;
+  /** Puts the keys, and counts those that expire. */
+  readonly ttls: ImportTtls;
   readonly #context: ShellContext;
   #batch: ImportedKey[] = [];
   #openKvEntries: OpenKvEntry[] = [];
@@ -203,7 +204,7 @@ class Puts {
   readonly #inFlight = new Map<Promise<void>, ReadonlySet<string>>();
 
   constructor(context: ShellContext) {
-    this.leases = new ImportLeases(context.clerk);
+    this.ttls = new ImportTtls(context.clerk);
     this.#context = context;
   }
 
@@ -248,7 +249,7 @@ class Puts {
     if (names.size === 0) return;
     [this.#names, this.#batch, this.#openKvEntries, this.#batchLength] = [new Set(), [], [], 0];
     const put = async (options: CallOptions): Promise<void> => {
-      const puts = this.leases.putAll(batch, options).map((put) => put.then(() => void this.done++));
+      const puts = this.ttls.putAll(batch, options).map((put) => put.then(() => void this.done++));
       if (openKvEntries.length > 0) {
         puts.push(
           putOpenKvEntries(context, openKvEntries, options).then(() => void (this.done += openKvEntries.length)),

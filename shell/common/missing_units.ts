@@ -14,6 +14,7 @@ const doubts = {
   upgradeAfter: ["ms", "s", Infinity],
   backupEvery: ["ms", "s", Infinity],
   lease: ["ms", "s", 1_000],
+  ttl: ["ms", "s", Infinity],
   timeout: ["ms", "s", 100],
   maxRaftState: ["B", "MiB", 1_000],
 } as const satisfies Record<string, Doubt>;

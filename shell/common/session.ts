@@ -35,7 +35,11 @@ export interface Store {
   /** Returns the value and the version of `key`. A missing key has the value "" and the version 0. */
   get(key: string, options?: CallOptions & { readonly consistency?: Consistency }): Promise<ReadResult>;
   /** Sets the value of `key`. */
-  put(key: string, value: Value, options?: CallOptions & { readonly lease?: number }): Promise<unknown>;
+  put(
+    key: string,
+    value: Value,
+    options?: CallOptions & { readonly lease?: number; readonly ttlMs?: number },
+  ): Promise<unknown>;
   /** Appends to the value of `key`. */
   append(key: string, value: Value, options?: CallOptions): Promise<unknown>;
 }

@@ -34,7 +34,7 @@ const equivalents: Readonly<Record<string, readonly string[]>> = {
   "del --prefix": ["flushall", "flushdb"],
   "incr": ["incrby", "decrby", "inc"],
   "incr KEY -1": ["decr"],
-  "lease ttl": ["ttl", "pttl"],
+  "ttl": ["pttl"],
   "lock": ["elect"],
   "watch": ["subscribe", "psubscribe", "monitor", "tail"],
   "txn": ["multi", "exec", "begin", "eval", "transaction"],
@@ -52,7 +52,7 @@ const equivalents: Readonly<Record<string, readonly string[]>> = {
 const explanations: readonly (readonly [words: RegExp, explanation: string])[] = [
   [
     /^p?expire(?:at)?$|^p?setex$/,
-    'keys expire through leases: "lease grant 60s" prints an id; pass that id to put with --lease',
+    "to make a key expire, type: put KEY VALUE --ttl 60s",
   ],
   [
     /^(?:h|l|r|s|z|x)(?:set|get|getall|mset|push|pop|add|del|rem|range|card|len)$/,

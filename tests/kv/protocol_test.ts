@@ -69,6 +69,9 @@ const operationTable: Table<Operation> = [
   [{ kind: "setQuota", bytes: 9 }, [19, 9]],
   [{ kind: "keepVersions", above: 0 }, [20, 0]],
   [{ kind: "countMemory" }, [25]],
+  [{ kind: "putWithTtl", key: "k", value: "v", ttlMs: 1 }, [26, "k", "v", 1]],
+  [{ kind: "putIfVersionWithTtl", key: "k", value: "v", version: 0, ttlMs: 9 }, [27, "k", "v", 0, 9]],
+  [{ kind: "expireKeys", limit: 10_000 }, [28, 10_000]],
 ];
 
 const failureTable: Table<OperationFailure> = [
@@ -121,6 +124,11 @@ const queryTable: Table<KvQuery> = [
     },
     [2, "a", "b", "c", "d", 10_000, true, true],
   ],
+  [
+    { kind: "rangeWithTtls", prefix: "a", from: "b", to: "c", cursor: "d", limit: 9, reverse: true, keysOnly: false },
+    [12, "a", "b", "c", "d", 9, true, false],
+  ],
+  [{ kind: "ttl", key: "k" }, [11, "k"]],
   [{ kind: "count", prefix: "a", from: "", to: "" }, [3, "a", "", ""]],
   [{ kind: "sizes", prefix: "a/", separators: "/", cursor: null }, [9, "a/", "/", null]],
   [{ kind: "lock", name: "l" }, [4, "l"]],
@@ -143,6 +151,11 @@ const answerTable: Table<KvAnswer> = [
     [1, [["k", 2, bytes]], "k", 9],
   ],
   [{ kind: "range", entries: [], cursor: null, index: 0 }, [1, [], null, 0]],
+  [
+    { kind: "rangeWithTtls", entries: [{ key: "k", version: 2, value: "v", ttlMs: 5 }], cursor: null, index: 9 },
+    [10, [["k", 2, "v", 5]], null, 9],
+  ],
+  [{ kind: "ttl", remainingMs: 5 }, [9, 5]],
   [{ kind: "count", count: 0 }, [2, 0]],
   [{ kind: "sizes", sizes: [{ prefix: "a/", keys: 2, bytes: 300 }], cursor: "a/b" }, [8, [["a/", 2, 300]], "a/b"]],
   [{ kind: "lock", token: 5, remainingMs: 10 }, [3, 5, 10]],
@@ -446,6 +459,8 @@ Deno.test("protocol: the keys of an operation select its shard; a transaction ha
     "k",
     "",
     "",
+    "",
+    "k",
     "",
     "",
     "l",

@@ -107,6 +107,7 @@ export const rareNames = [
   "key deleted with its lease",
   "call refused for its token",
   "backup compared with the model",
+  "key expired",
   "watch resumed",
   "watch received a snapshot",
   "watch from a compacted index",

@@ -7,7 +7,10 @@ import type { Operation } from "../../kv/operations/mod.ts";
 import { setMutationOf } from "../../kv/state/open_kv/table.ts";
 
 /** A write that fills a store. */
-export type FillingWrite = Extract<Operation, { readonly kind: "put" | "append" | "putWithLease" | "connectWrite" }>;
+export type FillingWrite = Extract<
+  Operation,
+  { readonly kind: "put" | "append" | "putWithLease" | "putWithTtl" | "connectWrite" }
+>;
 
 /** Returns write number `serial`. `leases` has {@link leaseCount} ids. */
 export type DataKind = (serial: number, leases: readonly number[]) => FillingWrite;
@@ -37,6 +40,10 @@ function leased(prefix: string): DataKind {
   });
 }
 
+function expiring(prefix: string): DataKind {
+  return (serial) => ({ kind: "putWithTtl", key: prefix + keyOf(serial), value: "up", ttlMs: 2 ** 32 + serial });
+}
+
 function openKv(bytes: number, expiresAtMs: number, prefix = ""): DataKind {
   const entry = { data: new Uint8Array(bytes), encoding: "bytes", expiresAtMs } as const;
   return (serial) => ({
@@ -64,6 +71,8 @@ export const dataKinds = {
   "appended bytes": append(new Uint8Array(1_000), 33),
   "leased keys": leased(""),
   "long leased keys": leased(text.slice(0, 2_000)),
+  "expiring keys": expiring("session/"),
+  "long expiring keys": expiring(text.slice(0, 2_000)),
   "Deno KV": openKv(100, 0),
   "expiring Deno KV": openKv(8, farFutureMs),
   "long expiring Deno KV keys": openKv(8, farFutureMs, text.slice(0, 1_000)),

@@ -23,6 +23,7 @@ import { Clerk } from "../../client/clerk.ts";
 import type { CallOptions, ClerkOptions, SnapshotOptions } from "../../client/options.ts";
 import type { SnapshotEntry } from "../../operations/answers.ts";
 import type { BackupContents } from "../../machine/machine.ts";
+import { exportedTtlMs } from "../../operations/queries.ts";
 import { endOfPrefix } from "../../values.ts";
 import { ShardController } from "./controller.ts";
 import { writeOf } from "../controller/configurations.ts";
@@ -239,10 +240,10 @@ export async function* entriesOfShards(
   { prefix = "", ttls = false }: Pick<SnapshotOptions, "prefix" | "ttls"> = {},
 ): AsyncGenerator<SnapshotEntry> {
   for (const offset of offsets.values()) {
-    const { store, leases } = (await shardFromSnapshot(chunks(offset))).store.state;
-    for (const [key, { value, version }] of store.view().range(prefix, endOfPrefix(prefix))) {
-      const lease = ttls ? leases.alive(leases.leaseOf(key), 0) : null;
-      yield lease === null ? { key, value, version } : { key, value, version, ttlMs: lease.ttlMs };
+    const { state } = (await shardFromSnapshot(chunks(offset))).store;
+    for (const [key, { value, version }] of state.store.view().range(prefix, endOfPrefix(prefix))) {
+      const ttlMs = ttls ? exportedTtlMs(state, key, state.clusterTimeMs) : 0;
+      yield ttlMs === 0 ? { key, value, version } : { key, value, version, ttlMs };
     }
   }
 }

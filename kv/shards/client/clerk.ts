@@ -8,10 +8,10 @@
  */
 import { Clerk, StoreCalls, type StoreCallsOptions } from "../../client/clerk.ts";
 import { Election } from "../../client/election.ts";
-import { ClerkError, operationError } from "../../client/errors.ts";
+import { ClerkError, isUnknownKind, operationError } from "../../client/errors.ts";
 import { KeyCalls } from "../../client/key_calls.ts";
 import { type AcquireOptions, type HeldLock, lock, type LockOptions } from "../../client/lock.ts";
-import type { ToResult } from "../../client/results.ts";
+import { expectAnswer, type ToResult } from "../../client/results.ts";
 import {
   type CallOptions,
   type ClerkOptions,
@@ -24,6 +24,7 @@ import {
   type LeaseOptions,
   type Page,
   type RangeOptions,
+  selectionOf,
   type SizesOptions,
 } from "../../client/options.ts";
 import type { HeldLease } from "../../client/renewed_lease.ts";
@@ -31,7 +32,13 @@ import { sharedDeadline } from "../../client/shared_time.ts";
 import type { Watch, WatchOptions, WatchSource, WatchTarget } from "../../client/watch.ts";
 import { defaultPageKeys, maxTtlMs, minTtlMs } from "../../limits.ts";
 import type { WatchSelection } from "../../state/watches.ts";
-import { type KvAnswer, mergedSizes, type PrefixSize, type RangeEntry } from "../../operations/answers.ts";
+import {
+  type KvAnswer,
+  mergedSizes,
+  type PrefixSize,
+  type RangeEntry,
+  type SnapshotEntry,
+} from "../../operations/answers.ts";
 import { type Operation, operations, operationText } from "../../operations/mod.ts";
 import { isQuery, type KvQuery, queries, queryText } from "../../operations/queries.ts";
 import type { KeyWrite } from "../../operations/transaction.ts";
@@ -135,6 +142,15 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
    */
   override range(options: RangeOptions = {}): Promise<Page<RangeEntry>> {
     return this.#page(options, (shard, rest) => shard.range(rest));
+  }
+
+  /**
+   * Like {@link range}, with the `ttlMs` that an export gives each expiring key.
+   *
+   * @internal
+   */
+  rangeWithTtls(options: RangeOptions = {}): Promise<Page<SnapshotEntry>> {
+    return this.#page(options, (shard, rest) => shard.rangeWithTtls(rest));
   }
 
   /** See {@link KeyCalls.keys}; the class comment describes its consistency. */
@@ -435,6 +451,23 @@ class SingleShardClient extends StoreCalls {
       ask: (from, waitMs, signal) => source.ask(from, waitMs, signal).catch(orReplaced),
       readAll: (signal) => source.readAll(signal).catch(orReplaced),
     };
+  }
+
+  /** See {@link ShardClerk.rangeWithTtls}. A server of an earlier release reports no TTLs. */
+  rangeWithTtls(options: RangeOptions): Promise<Page<SnapshotEntry>> {
+    const { limit = defaultPageKeys, reverse = false, cursor = null } = options;
+    const query = { kind: "rangeWithTtls", ...selectionOf(options), cursor, limit, reverse, keysOnly: false } as const;
+    return this.ask(query, options, (answer) => {
+      const { entries, cursor, index } = expectAnswer("rangeWithTtls", answer);
+      return {
+        entries: entries.map(({ ttlMs, ...entry }) => ttlMs === 0 ? entry : { ...entry, ttlMs }),
+        cursor,
+        index,
+      };
+    }).catch((error) => {
+      if (error instanceof ClerkError && isUnknownKind(error.message)) return this.range(options);
+      throw error;
+    });
   }
 
   /** Cancels all calls because the store was replaced. */

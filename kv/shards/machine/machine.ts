@@ -66,7 +66,7 @@
  *
  * @module
  */
-import { lockQueuesSince } from "../../limits.ts";
+import { keyTtlsSince, lockQueuesSince } from "../../limits.ts";
 import type { Outcome } from "../../state/store.ts";
 import type { KvAnswer } from "../../operations/answers.ts";
 import { type KvQuery } from "../../operations/queries.ts";
@@ -298,7 +298,7 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     this.#clusterVersion = clusterVersion;
   }
 
-  /** Returns the cluster time before which no lease or lock of a served shard expires; Infinity if there is none. */
+  /** Returns the cluster time before which no lease, lock or key of a served shard expires; Infinity if there is none. */
   nextExpiryMs(nowMs: number): number {
     let firstMs = Infinity;
     for (const { store } of this.#state.serving.values()) firstMs = Math.min(firstMs, store.nextExpiryMs(nowMs));
@@ -530,7 +530,7 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     if (incoming === undefined || frozenAt !== incoming.source.frozenAt) {
       return { kind: "refused", reason: "notExpected" };
     }
-    const outcome = incoming.take(chunk);
+    const outcome = incoming.take(chunk, this.#clusterVersion >= keyTtlsSince);
     switch (outcome.kind) {
       case "more":
         return accepted;

@@ -126,6 +126,8 @@ export class GainingShard {
   readonly source: CopySource;
   /** Changes of ownership by later configurations; applied when the shard is complete. */
   readonly later: OwnerChange[];
+  /** Whether a chunk was refused because the copy has keys with a TTL. Not part of the replicated state. */
+  needsTtls = false;
   readonly #options: KvMachineOptions;
   #hosted: HostedShard;
   #restoring: Restoring;
@@ -156,24 +158,33 @@ export class GainingShard {
     return [...this.#chunks];
   }
 
-  /** Adds the next chunk. Keeps its bytes without copying them. */
-  take({ offset, bytes, isLast }: CopyChunk): ChunkOutcome {
+  /**
+   * Adds the next chunk. Keeps its bytes without copying them. Unless the group's cluster version `allowsTtls`, a key with
+   * a TTL counts as damage, as it does on members that run an older release.
+   */
+  take({ offset, bytes, isLast }: CopyChunk, allowsTtls: boolean): ChunkOutcome {
     // Two successive leaders may install the same chunk. If the chunk were added twice, the snapshot's checks would
     // detect the duplicate after the last chunk, but the whole shard would then have to be fetched again.
     if (offset !== this.#bytes) return { kind: "misplaced" };
     try {
       this.load(bytes);
+      this.needsTtls = !allowsTtls && this.#hosted.store.hasRestoredTtls;
+      if (this.needsTtls) return this.#startOver();
       if (!isLast) return { kind: "more" };
       this.#restoring.end();
       return { kind: "complete", hosted: this.#hosted };
     } catch {
       // This failure is deterministic, because all replicas have the same bytes.
-      this.#hosted = new HostedShard(this.#options);
-      this.#restoring = this.#hosted.restoring();
-      this.#chunks = [];
-      this.#bytes = 0;
-      return { kind: "damaged" };
+      return this.#startOver();
     }
+  }
+
+  #startOver(): ChunkOutcome {
+    this.#hosted = new HostedShard(this.#options);
+    this.#restoring = this.#hosted.restoring();
+    this.#chunks = [];
+    this.#bytes = 0;
+    return { kind: "damaged" };
   }
 
   /** Adds an element of {@link chunks}, from a snapshot. Throws if it is invalid. */

@@ -9,7 +9,7 @@
  * @module
  */
 import { ClerkError } from "../../client/errors.ts";
-import { keepVersionsSince } from "../../limits.ts";
+import { keepVersionsSince, keyTtlsSince } from "../../limits.ts";
 import type { Connections, RequestFor } from "../connections.ts";
 import type { ConfigurationReader } from "../controller/configurations.ts";
 import { type CopyChunk, type GroupCommand, isReplacement } from "../commands.ts";
@@ -82,8 +82,15 @@ export class Mover {
   /** Why shards cannot arrive, or an empty string if they can. */
   get problem(): string {
     const { machine } = this.#options;
+    if ([...machine.state.gaining.values()].some((incoming) => this.#awaitsUpgrade(incoming))) {
+      return `an arriving shard has keys with a TTL, which need cluster version ${keyTtlsSince}: upgrade and start all its servers`;
+    }
     if (!machine.isOverfull || machine.state.gaining.size === 0) return "";
     return "the arriving shards do not fit in its memory: delete keys, add a group, or give its servers more memory";
+  }
+
+  #awaitsUpgrade({ needsTtls }: GainingShard): boolean {
+    return needsTtls && this.#options.leader.clusterVersion < keyTtlsSince;
   }
 
   /** Call this when the group's state has changed. */
@@ -142,6 +149,7 @@ export class Mover {
     const isWanted = (): boolean => leader.leads && machine.state.gaining.get(shard) === incoming;
     while (isWanted()) {
       if (machine.isOverfull) return "later";
+      if (this.#awaitsUpgrade(incoming) && await leader.raiseVersion(keyTtlsSince) !== null) return "later";
       const wanted = { shard, source, offset: incoming.bytes, by: machine.group };
       const answer = await this.#askAll(source.group, (version) => fetchToCbor(wanted, version), (reply) => {
         const found = chunkFromReply(shard, reply);

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { ExpiryBudget } from "../../machine/machine.ts";
 import { type KvStatus, kvStatusOf } from "../../protocol.ts";
 import { LeaseExpirer, proposeAll } from "../../server/leader_tasks.ts";
 import { AccountingUpgrader, quotaFor } from "../../server/quota.ts";
@@ -249,7 +250,7 @@ function validateShardOptions(
   if (!(pieceBytes >= 1 && pieceBytes <= 1024 * 1024)) fail(`pieceBytes is ${pieceBytes}; use 1 to 1048576`);
 }
 
-/** Starts a single {@link LeaseExpirer} for the leases and locks of all shards that a group serves. */
+/** Starts a single {@link LeaseExpirer} for the leases, locks and keys of all shards that a group serves. */
 function startLeaseExpirer(machine: ShardGroupMachine, replica: GroupReplica, clock: Clock): LeaseExpirer {
   const submit = (command: GroupCommand, onSettled: () => void): void =>
     replica.submitDecoded(command, machine.commandCodec.encode(command), onSettled);
@@ -257,11 +258,14 @@ function startLeaseExpirer(machine: ShardGroupMachine, replica: GroupReplica, cl
     // The group would not execute the command until it is open in this term.
     const isOpen = machine.isOpenIn(replica.node.readableState.currentTerm);
     const serving = isOpen ? [...machine.state.serving] : [];
-    const expired = serving.filter(([, { store }]) => store.nextExpiryMs(nowMs) <= nowMs);
+    // The most overdue shard comes first, so that no shard starves when the budget runs out.
+    const expired = serving.filter(([, { store }]) => store.nextExpiryMs(nowMs) <= nowMs)
+      .sort(([, left], [, right]) => left.store.nextExpiryMs(0) - right.store.nextExpiryMs(0));
+    const budget = new ExpiryBudget();
     // If nothing has expired, the expirer only wants to record the time, and any shard will do.
     const due = expired.length > 0 ? expired : serving.slice(0, 1);
     const commands = due.flatMap(([shard, { store }]) =>
-      store.expiryOperations(nowMs).map((operation): GroupCommand => (
+      store.expiryOperations(nowMs, budget).map((operation): GroupCommand => (
         { kind: "shard", shard, command: { kind: "plain", commands: [operation] } }
       ))
     );

@@ -48,6 +48,7 @@ Deno.test("quota: the charges of both cluster versions never change, because the
     [put("abc€", ""), 150, 152],
     [put("k", new Uint8Array(4)), 149, 469],
     [leasedPut("k"), 145, 242],
+    [{ kind: "putWithTtl", key: "k", value: "", ttlMs: 1 }, 145, 339],
     [tableWrite(0, []), 0, 567],
     [dataKinds["expiring Deno KV"](0, []), 0, 577],
   ];

@@ -86,7 +86,7 @@ Deno.test("operations: the ShardClerk can route every operation that it offers",
 });
 
 /**
- * Executes a random operation. First it sets each of the operation's keys to `value` and attaches the key to a lease.
+ * Executes a random operation. First it sets each of the operation's keys to `value` and gives the key a lease or a TTL.
  */
 function executeRandom(
   definition: Definition,
@@ -99,7 +99,10 @@ function executeRandom(
   const apply = (one: Operation): Outcome => machine.apply(one, { sequence: ++sequence, clusterTimeMs: 1 });
   const lease = Number(apply({ kind: "grantLease", ttlMs: 1_000 }));
   for (const key of kvProtocol.scopeOf?.(operation) ?? []) {
-    if (key !== "") apply({ kind: "putWithLease", key, value, lease });
+    if (key === "") continue;
+    apply(
+      random.chance(0.5) ? { kind: "putWithLease", key, value, lease } : { kind: "putWithTtl", key, value, ttlMs: 9 },
+    );
   }
   const hash = machine.state.store.hash();
   const outcome = apply(operation);
@@ -122,9 +125,12 @@ Deno.test("operations: outcomes fit their declared size, failures change nothing
       } else if (typeof outcome === "object") {
         assert(!isChanged, `${kind} changed keys and then failed; check its conditions before the first write`);
       }
-      const { store, leases } = machine.state;
+      const { store, leases, expiries } = machine.state;
+      for (const key of expiries.expired(Infinity, Infinity)) {
+        assert(store.entry(key) !== undefined, `${kind} left the TTL of a deleted key; call setLifetime`);
+      }
       for (const [key] of leases.freeze().byKey.range()) {
-        assert(store.entry(key) !== undefined, `${kind} left a deleted key in its lease; call leases.attach(key, 0)`);
+        assert(store.entry(key) !== undefined, `${kind} left a deleted key in its lease; call setLifetime`);
       }
       const restoring = new KvMachine().restoring();
       for (const slice of machine.snapshot()) restoring.push(slice);

@@ -1,5 +1,6 @@
 import { assert, assertEquals } from "@std/assert";
 import { ConnectTable } from "../../../kv/state/open_kv/table.ts";
+import { ExpiryTable } from "../../../kv/state/expiries.ts";
 import { LeaseTable } from "../../../kv/state/leases.ts";
 import { LockTable } from "../../../kv/state/locks.ts";
 import { type Outcome, Store, type WriteFailure } from "../../../kv/state/store.ts";
@@ -10,7 +11,13 @@ import { seededRandom } from "../../support/seeded_random.ts";
 
 /** Runs a transaction without leases. */
 function transactOn(store: Store, transaction: Transaction): Outcome {
-  const state = { store, leases: new LeaseTable(), locks: new LockTable(), table: new ConnectTable() };
+  const state = {
+    store,
+    leases: new LeaseTable(),
+    expiries: new ExpiryTable(),
+    locks: new LockTable(),
+    table: new ConnectTable(),
+  };
   return execute(state, transaction, { sequence: 1, clusterTimeMs: 0 });
 }
 

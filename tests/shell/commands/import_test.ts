@@ -108,7 +108,7 @@ const first = '{"key":"a","value":"1"}';
 const refused: readonly (readonly [text: string | Uint8Array, problem: string])[] = [
   [
     `${first}\n{"key":"b","value":"1","ttl":60}`,
-    'line 2: the field "ttl" is unknown, and its data would be lost; expiring keys need a lease',
+    'line 2: the field "ttl" is unknown, and its data would be lost; give the TTL of an expiring key',
   ],
   [
     `${first}\n{"key":"b","vaule":"1"}`,
@@ -208,7 +208,7 @@ Deno.test("import decodes a large value from hex and from base64", async () => {
   }
 });
 
-Deno.test("import: keys that had a lease get a new one with the same TTL, from an export and from a backup", async () => {
+Deno.test("import: keys that had a lease expire after its TTL, from an export and from a backup", async () => {
   const directory = await Deno.makeTempDir();
   const path = `${directory}/keys`;
   try {
@@ -234,17 +234,19 @@ Deno.test("import: keys that had a lease get a new one with the same TTL, from a
     await using other = target.clerk();
     const { context, output } = fakeContext({ clerk: other });
     assertEquals(await new LineRunner(context).run(`import ${path}`), 0);
-    assertEquals(output.notes, ["3300 keys imported", "Keys that had a lease and expire after its TTL: 1650"]);
-    assertEquals((await Array.fromAsync(other.snapshot({ ttls: true }))).map(({ ttlMs }) => ttlMs), ttlsMs);
+    assertEquals(output.notes, ["3300 keys imported", "Keys that expire: 1650"]);
+    const toHours = (ttlMs = 0): number => Math.ceil(ttlMs / 3_600_000);
+    const copied = await Array.fromAsync(other.snapshot({ ttls: true }));
+    assertEquals(copied.map(({ ttlMs }) => toHours(ttlMs)), ttlsMs.map(toHours));
   } finally {
     await Deno.remove(directory, { recursive: true });
   }
 });
 
-Deno.test("import: rejects a TTL that no lease can have", async () => {
-  for (const ttlMs of ["5", "100.5", '"1000"', "null"]) {
+Deno.test("import: rejects a TTL that no key can have", async () => {
+  for (const ttlMs of ["0", "100.5", '"1000"', "null"]) {
     const { code, notes, keys } = await imported(`{"key":"a","value":"1","ttlMs":${ttlMs}}`);
     assertEquals([code, keys], [1, []]);
-    assertStringIncludes(notes, `"ttlMs" is ${ttlMs}; use an integer from 100`);
+    assertStringIncludes(notes, `"ttlMs" is ${ttlMs}; use an integer from 1 to`);
   }
 });

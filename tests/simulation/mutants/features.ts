@@ -15,8 +15,8 @@ export const featureMutants: readonly Mutant[] = [
     name: "version-not-compared",
     origin: "MIT 6.5840 lab 2: a put succeeds only if the versions match",
     file: store,
-    find: "if (current === version) return this.put(key, value);",
-    replace: "if (current >= version) return this.put(key, value);",
+    find: "if (current === version) return null;",
+    replace: "if (current >= version) return null;",
     whyItMatters: "a put overwrites a value that its client never saw",
   },
   {

@@ -48,7 +48,7 @@ export const leaseMutants: readonly Mutant[] = [
     name: "put-leaves-the-lease",
     origin: "etcd: a put without a lease detaches the key from its previous lease",
     file: "kv/operations/keys.ts",
-    find: "apply: (state, it) => withLease(state, it.key, 0, state.store.put(it.key, it.value)),",
+    find: "apply: (state, it) => withLifetime(state, it.key, permanent, state.store.put(it.key, it.value)),",
     replace: "apply: ({ store }, it) => store.put(it.key, it.value),",
     whyItMatters: "a key that was made permanent is deleted with its former lease",
   },

@@ -8,6 +8,7 @@ import { Clerk } from "../../../kv/client/clerk.ts";
 import type { OpenKvEntry } from "../../../kv/state/open_kv/table.ts";
 import type { RangeEntry } from "../../../kv/operations/answers.ts";
 import type { Operation } from "../../../kv/operations/mod.ts";
+import { exportedTtlMs } from "../../../kv/operations/queries.ts";
 import { kvProtocol } from "../../../kv/protocol.ts";
 import { KvMachine } from "../../../kv/machine/machine.ts";
 import { entriesIn } from "../../../kv/machine/snapshot.ts";
@@ -45,9 +46,11 @@ export function snapshot(client: Client): Promise<void> {
   const { args, model, random } = client;
   const prefix = !client.isRestricted && random.chance(0.5) ? "" : args.prefix();
   const table: OpenKvEntry[] = [];
-  const entries = client.clerk.snapshot({ prefix, onOpenKvEntry: (entry) => table.push(entry) });
+  const entries = client.clerk.snapshot({ prefix, ttls: true, onOpenKvEntry: (entry) => table.push(entry) });
   return client.call(() => Array.fromAsync(entries), (found) => {
-    model.observe(found.filter(({ key }) => key.startsWith(client.prefix)), model.keys({ prefix }));
+    const own = found.filter(({ key }) => key.startsWith(client.prefix));
+    model.observe(own, model.keys({ prefix }));
+    for (const { key, ttlMs = 0 } of own) model.observeTtl(key, ttlMs);
     if (prefix === "") checkTable(client, table);
     else expectSame(table, [], "the table in an export of a prefix", "access");
   }, ["timeout"]);
@@ -82,12 +85,13 @@ export function backup(client: Client): Promise<void> {
   };
   client.args.needsAllKeys();
   return client.call(restore, (machine) => {
-    const { store, leases, table } = machine.state;
+    const { store, leases, table, clusterTimeMs } = machine.state;
     const entries = [...store.entries.range()].map(([key, { value, version }]) => ({ key, value, version }));
     const own = entries.filter(({ key }) => key.startsWith(client.prefix));
     model.observe(own, model.keys({ prefix: "" }), false, "acknowledged-writes");
     const ties = own.map(({ key }) => model.entry(key)?.lease);
     expectSame(own.map(({ key }) => leases.leaseOf(key)), ties, "the list of the keys' leases", "acknowledged-writes");
+    for (const { key } of own) model.observeTtl(key, exportedTtlMs(machine.state, key, clusterTimeMs));
     checkTable(client, [...table.view().range()].map(([key, { data }]) => ({ key, data })));
     world.impatient.check(entries, acknowledged);
     world.counters.add("backup compared with the model");

@@ -9,6 +9,7 @@ import type { KvQuery } from "../../../kv/operations/queries.ts";
 import { backup, excerpt, leadersOnly, snapshot, status, tokens } from "./administration.ts";
 import type { Generator } from "./client.ts";
 import * as coordination from "./coordination.ts";
+import { expiringKeys } from "./expiring_keys.ts";
 import { connectQuery, connectWrite, putOpenKvEntries } from "./open_kv.ts";
 import { clerkReads, protocolReads } from "./reads.ts";
 import { follow, watch, watchQuery } from "./watches.ts";
@@ -66,6 +67,7 @@ export const operationGenerators: Readonly<Record<Operation["kind"], Generator>>
   keepLeaseAlive: coordination.keepLeaseAlive,
   revokeLease: coordination.revokeLease,
   expireLeases: expiry,
+  expireKeys: expiringKeys,
   connectWrite,
   setQuota: leadersOnly({ kind: "setQuota", bytes: 1 }),
   keepVersions: leadersOnly({ kind: "keepVersions", above: 0 }),

@@ -13,6 +13,9 @@ import type { Value } from "../../../kv/values.ts";
 import { truncate } from "../../../raft/encoding/truncate.ts";
 import { Violation } from "../violation.ts";
 
+/** The TTLs of the model's keys are multiples of this. */
+export const dayMs = 86_400_000;
+
 /** The operations that write keys. */
 export type KeyOperation = Extract<
   Operation,
@@ -26,6 +29,8 @@ interface Entry {
   readonly value: Value;
   /** The id of the key's lease, or 0 if it has no lease. */
   readonly lease: number;
+  /** The key's TTL in milliseconds, or 0 if it has none. It is longer than any run. */
+  readonly ttlMs: number;
   /**
    * The key's version. Until it has been read, this is only a lower bound, because a new key's version depends on what
    * other clients have deleted.
@@ -112,6 +117,14 @@ export class Model {
     entry.isExact = true;
   }
 
+  /** Checks the time that a key has left, which is 0 if it does not expire. Leases are checked elsewhere. */
+  observeTtl(key: string, remainingMs: number): void {
+    const { lease = 0, ttlMs = 0 } = this.entry(key) ?? {};
+    const what = `the TTL of ${JSON.stringify(truncate(key, 20))}`;
+    if (lease !== 0) return expectSame(remainingMs > 0, true, `whether there is ${what}`, "lease");
+    expectSame(Math.ceil(remainingMs / dayMs), ttlMs / dayMs, `${what} in days`, "lease");
+  }
+
   /** Checks that `entries` are exactly these keys, with their values and versions. */
   observe(entries: readonly RangeEntry[], keys: readonly string[], keysOnly = false, check?: string): void {
     const expected = keys.map((key) => [key, keysOnly ? "" : this.entry(key)?.value ?? ""]);
@@ -141,9 +154,13 @@ export class Model {
         return this.leases.has(operation.lease)
           ? this.#set(operation.key, operation.value, operation.lease)
           : "unknownLease";
-      case "putIfVersion": {
+      case "putWithTtl":
+        return this.#set(operation.key, operation.value, 0, operation.ttlMs);
+      case "putIfVersion":
+      case "putIfVersionWithTtl": {
+        const ttlMs = "ttlMs" in operation ? operation.ttlMs : 0;
         const version = this.entry(operation.key)?.version ?? 0;
-        if (version === operation.version) return this.#set(operation.key, operation.value, 0);
+        if (version === operation.version) return this.#set(operation.key, operation.value, 0, ttlMs);
         return version === 0 ? "noKey" : "versionMismatch";
       }
       case "append":
@@ -163,7 +180,7 @@ export class Model {
         const entry = this.entry(operation.key);
         if (entry === undefined) return "noKey";
         if (operation.to === operation.key) return entry.version;
-        const version = this.#set(operation.to, entry.value, entry.lease);
+        const version = this.#set(operation.to, entry.value, entry.lease, entry.ttlMs);
         this.#delete([operation.key]);
         return version;
       }
@@ -191,25 +208,25 @@ export class Model {
   }
 
   #append(key: string, suffix: Value): Result {
-    const { value, lease } = this.entry(key) ?? { value: suffix.slice(0, 0), lease: 0 };
+    const { value, lease, ttlMs } = this.entry(key) ?? { value: suffix.slice(0, 0), lease: 0, ttlMs: 0 };
     if (typeof value !== typeof suffix) return "wrongType";
     const joined = Buffer.concat([Buffer.from(value), Buffer.from(suffix)]);
     if (joined.length > maxValueBytes) return "valueTooLarge";
-    return this.#set(key, typeof value === "string" ? value + suffix : new Uint8Array(joined), lease);
+    return this.#set(key, typeof value === "string" ? value + suffix : new Uint8Array(joined), lease, ttlMs);
   }
 
   #increment(key: string, by: number): Result {
-    const { value, lease } = this.entry(key) ?? { value: "", lease: 0 };
+    const { value, lease, ttlMs } = this.entry(key) ?? { value: "", lease: 0, ttlMs: 0 };
     if (typeof value !== "string" || !/^(-?\d{1,40})?$/.test(value)) return "notANumber";
     const sum = Number(value) + by;
     if (Math.abs(sum) > largestNumber) return "outOfRange";
-    this.#set(key, String(sum), lease);
+    this.#set(key, String(sum), lease, ttlMs);
     return sum;
   }
 
-  #set(key: string, value: Value, lease: number): number {
+  #set(key: string, value: Value, lease: number, ttlMs = 0): number {
     const before = this.entry(key) ?? { version: this.#deletedVersions.get(key) ?? 0, isExact: false };
-    this.#entries.set(key, { value, lease, version: before.version + 1, isExact: before.isExact });
+    this.#entries.set(key, { value, lease, ttlMs, version: before.version + 1, isExact: before.isExact });
     return before.version + 1;
   }
 

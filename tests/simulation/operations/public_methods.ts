@@ -8,8 +8,8 @@ import { TokensClient } from "../../../raft/mod.ts";
 
 const classes = [Clerk, Watch, HeldLease, Lock, HeldLock, Election, Leadership, Barrier, TokensClient];
 
-/** Methods that are not public. They are listed because reflection cannot tell that a method is protected. */
-const hidden = new Set(["constructor", "execute", "ask", "longPoll", "watchSource"]);
+/** Methods that are not public. They are listed because reflection cannot tell that a method is protected or internal. */
+const hidden = new Set(["constructor", "execute", "ask", "longPoll", "watchSource", "countLeased"]);
 
 /** A method that `prototype` has or inherits. */
 export interface PublicMethod {

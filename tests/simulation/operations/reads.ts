@@ -89,6 +89,10 @@ export const clerkReads = {
       (key) => client.clerk.getBytes(key),
       (value = new Uint8Array()) => typeof value === "string" ? undefined : value,
     ),
+  ttl(client) {
+    const key = client.args.key();
+    return client.call(() => client.clerk.ttl(key), (remainingMs) => client.model.observeTtl(key, remainingMs ?? 0));
+  },
   getJson: (client) => getAs(client, (key) => client.clerk.getJson(key), parseJson),
   range(client) {
     const query = { ...drawRange(client), keysOnly: false };
@@ -127,6 +131,15 @@ export const protocolReads = {
     const query = drawRange(client);
     return client.call(() => client.service.read(query, client.readOptions()), (answer) => {
       checkPage(client, query, expectAnswer("range", answer));
+    });
+  },
+  ttl: clerkReads.ttl,
+  rangeWithTtls(client) {
+    const query = drawRange(client);
+    return client.call(() => client.service.read({ ...query, kind: "rangeWithTtls" }), (answer) => {
+      const page = expectAnswer("rangeWithTtls", answer);
+      checkPage(client, query, page);
+      for (const { key, ttlMs } of page.entries) client.model.observeTtl(key, ttlMs);
     });
   },
   count(client) {

@@ -4,11 +4,17 @@
  * @module
  */
 import { ClerkError } from "../../../kv/client/errors.ts";
-import { deletedKeysPerCommand, largestNumber, maxDeletedKeys, maxTransactionOperations } from "../../../kv/limits.ts";
+import {
+  deletedKeysPerCommand,
+  largestNumber,
+  maxDeletedKeys,
+  maxKeyTtlMs,
+  maxTransactionOperations,
+} from "../../../kv/limits.ts";
 import type { Outcome } from "../../../kv/state/store.ts";
 import type { Comparison, KeyWrite, Transaction } from "../../../kv/operations/transaction.ts";
 import type { Client, Generator } from "./client.ts";
-import type { KeyOperation, Result } from "./model.ts";
+import { dayMs, type KeyOperation, type Result } from "./model.ts";
 
 /** Returns the number or value that an outcome carries, or the name of its failure. */
 export function resultOf(outcome: Outcome): Result {
@@ -26,6 +32,10 @@ export function drawLease({ model, random }: Client): number {
   return random.pick([...model.leases, largestNumber]);
 }
 
+function drawTtl({ args }: Client): number {
+  return args.integer([dayMs, 2 * dayMs, maxKeyTtlMs]);
+}
+
 const draw = {
   put: ({ args }: Client) => ({ kind: "put", key: args.key(), value: args.value() } as const),
   append: ({ args }: Client) => ({ kind: "append", key: args.key(), value: args.value() } as const),
@@ -33,6 +43,7 @@ const draw = {
   increment: ({ args }: Client) =>
     ({ kind: "increment", key: args.key(), by: args.integer([1, 0, -3, largestNumber, -largestNumber]) }) as const,
   putWithLease: (client: Client) => ({ ...draw.put(client), kind: "putWithLease", lease: drawLease(client) } as const),
+  putWithTtl: (client: Client) => ({ ...draw.put(client), kind: "putWithTtl", ttlMs: drawTtl(client) } as const),
 };
 
 async function drawVersion(client: Client, key: string): Promise<number> {
@@ -43,6 +54,17 @@ async function drawVersion(client: Client, key: string): Promise<number> {
 async function drawPutIfVersion(client: Client): Promise<Extract<KeyOperation, { kind: "putIfVersion" }>> {
   const put = draw.put(client);
   return { ...put, kind: "putIfVersion", version: await drawVersion(client, put.key) };
+}
+
+async function drawPutIfVersionWithTtl(
+  client: Client,
+): Promise<Extract<KeyOperation, { kind: "putIfVersionWithTtl" }>> {
+  return { ...await drawPutIfVersion(client), kind: "putIfVersionWithTtl", ttlMs: drawTtl(client) };
+}
+
+/** Returns the options with which a Clerk sends a put. */
+function optionsOf(put: KeyOperation): { lease?: number; ttlMs?: number } {
+  return "lease" in put ? { lease: put.lease } : "ttlMs" in put ? { ttlMs: put.ttlMs } : {};
 }
 
 async function drawTransaction(client: Client): Promise<Transaction> {
@@ -72,8 +94,8 @@ async function drawTransaction(client: Client): Promise<Transaction> {
 /** The write generators, by Clerk method. */
 export const clerkWrites = {
   put(client) {
-    const put = client.random.chance(0.3) ? draw.putWithLease(client) : draw.put(client);
-    return client.write(put, () => client.clerk.put(put.key, put.value, "lease" in put ? { lease: put.lease } : {}));
+    const put = client.random.pick([draw.put, draw.putWithLease, draw.putWithTtl])(client);
+    return client.write(put, () => client.clerk.put(put.key, put.value, optionsOf(put)));
   },
   putJson(client) {
     const key = client.args.key();
@@ -87,9 +109,9 @@ export const clerkWrites = {
     return client.write(append, () => client.clerk.append(append.key, append.value));
   },
   async putIfVersion(client) {
-    const put = await drawPutIfVersion(client);
+    const put = await client.random.pick([drawPutIfVersion, drawPutIfVersionWithTtl])(client);
     await client.write(put, async () => {
-      const result = await client.clerk.putIfVersion(put.key, put.value, put.version);
+      const result = await client.clerk.putIfVersion(put.key, put.value, put.version, optionsOf(put));
       if (result.kind === "maybe") throw new ClerkError("unknown", "the result is maybe");
       return result.kind === "ok" ? result.version : result.kind;
     });
@@ -115,7 +137,7 @@ export const clerkWrites = {
     return client.write(increment, () => client.clerk.increment(increment.key, increment.by));
   },
   compareAndSet(client) {
-    const put = draw.put(client);
+    const put = client.random.pick([draw.put, draw.putWithTtl])(client);
     const { key, value } = put;
     const current = client.model.entry(key)?.value ?? "";
     const expected = client.random.pick([null, "other", current.length > 10_000 ? "" : current]);
@@ -123,7 +145,7 @@ export const clerkWrites = {
       ? { kind: "version", key, version: 0 }
       : { kind: "value", key, value: expected };
     const operation = { kind: "transaction", comparisons: [comparison], then: [put], else: [] } as const;
-    return client.write(operation, () => client.clerk.compareAndSet(key, expected, value).then(Number));
+    return client.write(operation, () => client.clerk.compareAndSet(key, expected, value, optionsOf(put)).then(Number));
   },
   async transaction(client) {
     const operation = await drawTransaction(client);
@@ -141,6 +163,8 @@ export const protocolWrites = {
   delete: (client) => execute(client, draw.delete(client)),
   increment: (client) => execute(client, draw.increment(client)),
   putWithLease: (client) => execute(client, draw.putWithLease(client)),
+  putWithTtl: (client) => execute(client, draw.putWithTtl(client)),
+  putIfVersionWithTtl: async (client) => await execute(client, await drawPutIfVersionWithTtl(client)),
   putIfVersion: async (client) => await execute(client, await drawPutIfVersion(client)),
   transaction: async (client) => await execute(client, await drawTransaction(client)),
   rename: (client) => execute(client, { kind: "rename", key: client.args.key(), to: client.args.key() }),

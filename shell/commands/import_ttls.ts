@@ -1,16 +1,18 @@
 /**
- * Leases for imported keys that had a lease when they were exported. No program renews these leases, so the keys expire
- * unless their owners write them again.
+ * Imports keys that expire. A cluster that cannot use cluster version 7 has no TTLs for keys, so there they get leases
+ * that no program renews.
  *
  * @module
  */
 import { Clerk, ClerkError, type ShardClerk } from "../../mod.ts";
+import { maxTtlMs, minTtlMs } from "../../kv/internal.ts";
 import type { CallOptions } from "../common/session.ts";
 import type { ImportedKey } from "./import_formats.ts";
 
-/** Puts the keys of one import, and attaches those with a TTL to new leases. */
-export class ImportLeases {
+/** Puts the keys of one import, with their TTLs. */
+export class ImportTtls {
   readonly #clerk: Clerk | ShardClerk;
+  #needsLeases = false;
   #expiring = 0;
   #permanent = 0;
 
@@ -18,32 +20,38 @@ export class ImportLeases {
     this.#clerk = clerk;
   }
 
-  /** Notes for the user about the keys that had a lease. */
+  /** Notes for the user about the keys that expire. */
   get remarks(): readonly string[] {
-    const reason = this.#clerk instanceof Clerk ? "the token cannot grant leases" : "the store is sharded";
     return [
-      ...this.#expiring > 0 ? [`Keys that had a lease and expire after its TTL: ${this.#expiring}`] : [],
+      ...this.#expiring > 0 ? [`Keys that expire: ${this.#expiring}`] : [],
       ...this.#permanent > 0
-        ? [`Keys that lost their lease and no longer expire, as ${reason}: ${this.#permanent}`]
+        ? [`Keys that no longer expire, because the cluster needs an upgrade for their TTLs: ${this.#permanent}`]
         : [],
     ];
   }
 
-  /** Starts the puts of a batch, which must fit into one lease. Keys with the same TTL share a lease. */
+  /** Starts the puts of a batch, which must fit into one lease. */
   putAll(batch: readonly ImportedKey[], options: CallOptions): Promise<unknown>[] {
     const leases = new Map<number, Promise<number | null>>();
-    return batch.map(({ key, value, ttlMs }) => {
-      if (ttlMs === undefined) return this.#clerk.put(key, value, options);
+    return batch.map(async ({ key, value, ttlMs }) => {
+      if (ttlMs === undefined) return await this.#clerk.put(key, value, options);
+      if (
+        !this.#needsLeases && await this.#clerk.put(key, value, { ...options, ttlMs }).catch(nullIf("invalid")) !== null
+      ) {
+        return void this.#expiring++;
+      }
+      // If the key itself is invalid, the next put fails too, and ends the import.
+      this.#needsLeases = true;
       const granting = leases.get(ttlMs) ?? this.#grant(ttlMs, options);
       leases.set(ttlMs, granting);
-      return granting.then((lease) => this.#put({ key, value }, lease, options));
+      await this.#put({ key, value }, await granting, options);
     });
   }
 
-  /** Returns null if this client cannot have a lease that outlasts it. */
+  /** Returns null if this client cannot have such a lease, or none that outlasts it. */
   async #grant(ttlMs: number, options: CallOptions): Promise<number | null> {
-    if (!(this.#clerk instanceof Clerk)) return null;
-    return await this.#clerk.grantLease(ttlMs, options).catch(nullIf("forbidden"));
+    if (!(this.#clerk instanceof Clerk) || ttlMs > maxTtlMs) return null;
+    return await this.#clerk.grantLease(Math.max(minTtlMs, ttlMs), options).catch(nullIf("forbidden"));
   }
 
   async #put({ key, value }: ImportedKey, lease: number | null, options: CallOptions): Promise<void> {

@@ -1,0 +1,45 @@
+/**
+ * What ends a key: a lease, a TTL, or neither. A key never has both.
+ *
+ * @module
+ */
+import { expiryMemory, indexMemory } from "../state/memory.ts";
+import type { NumericOutcome } from "../state/store.ts";
+import type { KvState } from "./operation.ts";
+
+/** The lifetime of a key. At least one field is 0. */
+export interface Lifetime {
+  /** The id of the key's lease, or 0. */
+  readonly lease: number;
+  /** The cluster time at which the key's TTL ends, or 0. */
+  readonly expiresAtMs: number;
+}
+
+/** The lifetime of a key that never expires, and of a missing key. */
+export const permanent: Lifetime = { lease: 0, expiresAtMs: 0 };
+
+/** Returns the lifetime of a key. */
+export function lifetimeOf({ leases, expiries }: KvState, key: string): Lifetime {
+  return { lease: leases.leaseOf(key), expiresAtMs: expiries.expiryOf(key) };
+}
+
+/** Replaces the lifetime of a key. */
+export function setLifetime({ leases, expiries }: KvState, key: string, { lease, expiresAtMs }: Lifetime): void {
+  if (lease !== 0 || leases.keyCount > 0) leases.attach(key, lease);
+  if (expiresAtMs !== 0 || expiries.size > 0) expiries.set(key, expiresAtMs);
+}
+
+/** Replaces the lifetime of a key if the write succeeded. Returns `outcome`. */
+export function withLifetime(state: KvState, key: string, lifetime: Lifetime, outcome: NumericOutcome): NumericOutcome {
+  if (typeof outcome === "number") setLifetime(state, key, lifetime);
+  return outcome;
+}
+
+/** Returns by how much the memory of the lease and expiry tables grows if a key gets this lifetime; may be negative. */
+export function bytesToSet(state: KvState, key: string, lifetime: Lifetime): number {
+  return memoryOf(key, lifetime) - memoryOf(key, lifetimeOf(state, key));
+}
+
+function memoryOf(key: string, { lease, expiresAtMs }: Lifetime): number {
+  return lease !== 0 ? indexMemory(key) : expiresAtMs !== 0 ? expiryMemory(key) : 0;
+}

@@ -1,0 +1,100 @@
+/**
+ * Operations on keys that have a TTL. `kv/state/expiries.ts` has the invariants.
+ *
+ * @module
+ */
+import { keyTtlsSince, maxDeletedKeys, maxKeyTtlMs } from "../limits.ts";
+import { bytesToSet, withLifetime } from "./lifetime.ts";
+import { key, type OperationDefinition, value, version } from "./operation.ts";
+import type { Value } from "../values.ts";
+import type { IntegerLimits } from "../../raft/encoding/fields.ts";
+
+const ttlMs: IntegerLimits = { name: "ttlMs", least: 1, most: maxKeyTtlMs };
+const limit: IntegerLimits = { name: "limit", least: 1, most: maxDeletedKeys };
+
+/** Replaces the value of a key, and deletes the key after a time. Returns the key's new version. */
+export interface PutWithTtl {
+  /** The kind of operation. */
+  readonly kind: "putWithTtl";
+  /** The key. */
+  readonly key: string;
+  /** The new value. */
+  readonly value: Value;
+  /** The time to live, in milliseconds: at least 1, and at most 10 years. */
+  readonly ttlMs: number;
+}
+
+/** See {@link PutWithTtl}. */
+export const putWithTtl: OperationDefinition<PutWithTtl> = {
+  kind: "putWithTtl",
+  code: 26,
+  since: keyTtlsSince,
+  scope: "keys",
+  maxResultBytes: 0,
+  verb: "put",
+  fields: (io, it) => ({
+    kind: "putWithTtl",
+    key: io.text(it.key, key),
+    value: io.value(it.value, value),
+    ttlMs: io.integer(it.ttlMs, ttlMs),
+  }),
+  apply(state, it, { clusterTimeMs }) {
+    const lifetime = { lease: 0, expiresAtMs: clusterTimeMs + it.ttlMs };
+    const outcome = state.store.put(it.key, it.value, bytesToSet(state, it.key, lifetime));
+    return withLifetime(state, it.key, lifetime, outcome);
+  },
+};
+
+/** Like {@link PutWithTtl}, if the key has the expected version. Version 0 expects a missing key. */
+interface PutIfVersionWithTtl extends Omit<PutWithTtl, "kind"> {
+  readonly kind: "putIfVersionWithTtl";
+  readonly version: number;
+}
+
+/** See {@link PutIfVersionWithTtl}. */
+export const putIfVersionWithTtl: OperationDefinition<PutIfVersionWithTtl> = {
+  kind: "putIfVersionWithTtl",
+  code: 27,
+  since: keyTtlsSince,
+  scope: "keys",
+  maxResultBytes: 0,
+  verb: "putIfVersion",
+  fields: (io, it) => ({
+    kind: "putIfVersionWithTtl",
+    key: io.text(it.key, key),
+    value: io.value(it.value, value),
+    version: io.integer(it.version, version),
+    ttlMs: io.integer(it.ttlMs, ttlMs),
+  }),
+  apply: (state, it, context) =>
+    state.store.checkVersion(it.key, it.version) ?? putWithTtl.apply(state, { ...it, kind: "putWithTtl" }, context),
+};
+
+/**
+ * Deletes the first `limit` keys whose TTL has ended, and returns their number. The command names no keys, so it is
+ * harmless if it is early or duplicated, or if a key was written again after the leader proposed it.
+ */
+interface ExpireKeys {
+  readonly kind: "expireKeys";
+  readonly limit: number;
+}
+
+/** See {@link ExpireKeys}. */
+export const expireKeys: OperationDefinition<ExpireKeys> = {
+  kind: "expireKeys",
+  code: 28,
+  since: keyTtlsSince,
+  scope: "store",
+  maxResultBytes: 0,
+  leaderOnly: true,
+  verb: "expire keys",
+  fields: (io, it) => ({ kind: "expireKeys", limit: io.integer(it.limit, limit) }),
+  apply({ store, expiries }, it, { clusterTimeMs }) {
+    const keys = expiries.expired(clusterTimeMs, it.limit);
+    for (const expired of keys) {
+      store.delete(expired);
+      expiries.set(expired, 0);
+    }
+    return keys.length;
+  },
+};

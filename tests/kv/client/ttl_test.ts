@@ -1,0 +1,85 @@
+/** Keys with a TTL, through a Clerk on a simulated cluster. */
+import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
+import { ClerkError } from "../../../kv/client/errors.ts";
+import { maxKeyTtlMs } from "../../../kv/limits.ts";
+import { Simulation } from "../../../raft/testing/mod.ts";
+import { KvCluster } from "../../support/simulated_cluster.ts";
+
+async function inCluster(test: (cluster: KvCluster, simulation: Simulation) => Promise<void>): Promise<void> {
+  using simulation = new Simulation({ seed: 1 });
+  await simulation.run(() => test(new KvCluster(simulation), simulation), { timeoutMs: 300_000 });
+}
+
+Deno.test("Clerk: every kind of put takes a TTL, and a watch sees the keys expire after a failover", () =>
+  inCluster(async (cluster, simulation) => {
+    await cluster.startAll();
+    await using clerk = cluster.client();
+    await using withoutSessions = cluster.client("other", { sessions: false });
+    await clerk.put("a", "", { ttlMs: 10_000 });
+    await clerk.putJson("b", {}, { ttlMs: 11_000 });
+    await clerk.compareAndSet("c", null, "", { ttlMs: 12_000 });
+    await withoutSessions.putIfVersion("d", "", 0, { ttlMs: 13_000 });
+    await clerk.transaction({ then: [{ kind: "put", key: "e", value: "", ttlMs: 14_000 }] });
+    await clerk.put("leased", "", { lease: await clerk.grantLease(60_000) });
+    await clerk.put("stays", "", { ttlMs: undefined });
+    await using watch = clerk.watch({ prefix: "" });
+    await watch.started;
+    await simulation.sleep(4_000);
+    const remaining = await Promise.all(["a", "leased", "stays", "missing"].map((key) => clerk.ttl(key)));
+    assertEquals(remaining.map((ms) => ms && Math.round(ms / 1_000)), [6, 56, null, null]);
+    cluster.kill(cluster.leader() ?? "");
+    await simulation.sleep(5_000);
+    assertEquals(await clerk.count(), 7);
+    const startMs = simulation.nowMs;
+    const events: string[] = [];
+    for await (const event of watch) if (events.push(`${event.kind} ${"key" in event && event.key}`) === 5) break;
+    assertEquals(events, ["a", "b", "c", "d", "e"].map((key) => `delete ${key}`));
+    assertEquals(Math.round((simulation.nowMs - startMs) / 1_000), 5);
+  }));
+
+Deno.test("Clerk: a TTL that is invalid, or that would be ignored, is refused", () =>
+  inCluster(async (cluster) => {
+    await cluster.startAll();
+    await using clerk = cluster.client();
+    const append = { kind: "append", key: "k", value: "", ttlMs: 5 } as const;
+    const calls = [
+      ...[0, -1, 0.5, NaN, Infinity, maxKeyTtlMs + 1].map((ttlMs) => () => clerk.put("k", "", { ttlMs })),
+      () => clerk.put("k", "", { ttlMs: 5, lease: 1 }),
+      () => clerk.transaction({ then: [append] }),
+    ];
+    for (const call of calls) assertEquals((await assertRejects(call, ClerkError, "ttlMs")).code, "invalid");
+    assertEquals(await clerk.count(), 0);
+  }));
+
+Deno.test("Clerk: a backlog of expired keys is deleted in consecutive batches", () =>
+  inCluster(async (cluster, simulation) => {
+    await cluster.startAll();
+    await using clerk = cluster.client();
+    const then = (batch: number) =>
+      Array.from(
+        { length: 100 },
+        (_, at) => ({ kind: "put", key: `${batch}/${at}`, value: "", ttlMs: 5_000 } as const),
+      );
+    await Promise.all(Array.from({ length: 120 }, (_, batch) => clerk.transaction({ then: then(batch) })));
+    const store = cluster.server(cluster.leader() ?? "");
+    const timesMs = new Map<number, number>();
+    for (; !timesMs.has(0); await simulation.sleep(1)) timesMs.set(store.status().keys, simulation.nowMs);
+    const counts = [...timesMs.keys()];
+    assert(counts.every((count, at) => (counts[at - 1] ?? 12_000) - count <= 2_000), counts.join());
+    const durationMs = (timesMs.get(0) ?? 0) - (timesMs.get(12_000) ?? 0);
+    assert(durationMs < 200, `six batches took ${durationMs} ms of virtual time`);
+  }));
+
+Deno.test("Clerk: a TTL is refused while a member runs an older release, and works after its upgrade", () =>
+  inCluster(async (cluster) => {
+    await Promise.all([cluster.start("n1"), cluster.start("n2"), cluster.start("n3", { version: 6 })]);
+    await using clerk = cluster.client();
+    await clerk.put("other", "");
+    const { code, message } = await assertRejects(() => clerk.put("k", "", { ttlMs: 100 }), ClerkError);
+    assertEquals(code, "invalid");
+    assertStringIncludes(message, "n3");
+    await cluster.stop("n3");
+    await cluster.start("n3");
+    await cluster.until("the put to succeed", () => clerk.put("k", "", { ttlMs: 100 }).then(() => true, () => false));
+    await cluster.until("the key to expire", async () => await clerk.count() === 1);
+  }));

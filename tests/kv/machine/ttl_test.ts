@@ -1,0 +1,157 @@
+/** Keys with a TTL in the state machine; see the invariants in `kv/state/expiries.ts`. */
+import { assert, assertEquals, assertThrows } from "@std/assert";
+import { ExpiryBudget, KvMachine } from "../../../kv/machine/machine.ts";
+import { entriesIn } from "../../../kv/machine/snapshot.ts";
+import type { Operation } from "../../../kv/operations/mod.ts";
+import type { KeyWrite } from "../../../kv/operations/transaction.ts";
+import type { Outcome } from "../../../kv/state/store.ts";
+import { ShapeError } from "../../../raft/encoding/fields.ts";
+import { SeededRandom } from "../../../raft/testing/mod.ts";
+
+/** A machine that has lease 1, and whose quota counts memory. */
+class Replica {
+  machine = new KvMachine();
+  nowMs = 1_800_000_000_000;
+  #sequence = 0;
+
+  constructor(...operations: Operation[]) {
+    for (
+      const one of [
+        { kind: "grantLease", ttlMs: 2_000_000_000 } as const,
+        { kind: "countMemory" } as const,
+        ...operations,
+      ]
+    ) {
+      assertEquals(typeof this.run(one), "number");
+    }
+  }
+
+  get keys(): string[] {
+    return [...this.machine.state.store.entries.range()].map(([key]) => key);
+  }
+
+  run(operation: Operation): Outcome {
+    return this.machine.apply(operation, { sequence: ++this.#sequence, clusterTimeMs: this.nowMs });
+  }
+
+  /** Lets time pass, and returns the number of keys that one command expires. */
+  expireAfter(elapsedMs: number, limit = 10_000): Outcome {
+    this.nowMs += elapsedMs;
+    return this.run({ kind: "expireKeys", limit });
+  }
+
+  step(byMs: number): void {
+    this.nowMs += byMs;
+    this.machine.postpone(byMs);
+  }
+
+  restart(slices: Iterable<Uint8Array> = this.machine.snapshot()): void {
+    this.machine = new KvMachine();
+    const restoring = this.machine.restoring();
+    for (const slice of slices) restoring.push(slice);
+    restoring.end();
+  }
+}
+
+const put = (key: string, ttlMs: number): KeyWrite => ({ kind: "putWithTtl", key, value: "1", ttlMs });
+
+Deno.test("TTL: keys are deleted at their time, earliest first, and no more than the command allows", () => {
+  const replica = new Replica(put("c", 100), put("b", 100), put("d", 50), put("a", 2 ** 33));
+  assertEquals([replica.expireAfter(49), replica.expireAfter(51, 2), replica.keys], [0, 2, ["a", "c"]]);
+  assertEquals([replica.expireAfter(0), replica.expireAfter(2 ** 33 - 101), replica.expireAfter(1)], [1, 0, 1]);
+  assertEquals([replica.machine.figures().storeBytes, replica.machine.state.expiries.nextExpiryMs(Infinity)], [
+    0,
+    Infinity,
+  ]);
+});
+
+Deno.test("TTL: a write that replaces or deletes the value removes the TTL, and any other write keeps it", () => {
+  const create: Operation = { kind: "append", key: "k", value: "" };
+  const failing: KeyWrite = { kind: "append", key: "k", value: new Uint8Array(1) };
+  const cases: readonly (readonly [Operation[], survivors: string[]])[] = [
+    [[{ kind: "put", key: "k", value: "" }], ["k"]],
+    [[{ kind: "putIfVersion", key: "k", value: "", version: 1 }], ["k"]],
+    [[{ kind: "putWithLease", key: "k", value: "", lease: 1 }], ["k"]],
+    [[{ kind: "putIfVersionWithTtl", key: "k", value: "", version: 1, ttlMs: 101 }], ["k"]],
+    [[{ kind: "delete", key: "k" }, create], ["k"]],
+    [[{ kind: "deletePrefix", prefix: "", limit: 9 }, create], ["k"]],
+    [[{ kind: "put", key: "j", value: "" }, { kind: "rename", key: "j", to: "k" }], ["k"]],
+    [[{ kind: "rename", key: "k", to: "l" }, create], ["k"]],
+    [[{ kind: "putWithLease", key: "k", value: "", lease: 1 }, put("k", 101), { kind: "revokeLease", lease: 1 }], [
+      "k",
+    ]],
+    [[create, { kind: "increment", key: "k", by: 1 }], []],
+    [[{ kind: "putIfVersionWithTtl", key: "k", value: "", version: 2, ttlMs: 101 }], []],
+    [[{ kind: "transaction", comparisons: [], then: [put("new", 500), put("k", 500), failing], else: [] }], []],
+  ];
+  for (const [operations, survivors] of cases) {
+    const replica = new Replica(put("k", 100));
+    for (const operation of operations) replica.run(operation);
+    replica.expireAfter(100);
+    assertEquals(replica.keys, survivors, JSON.stringify(operations));
+    assert(replica.machine.state.expiries.size <= survivors.length, JSON.stringify(operations));
+  }
+});
+
+Deno.test("TTL: a step of the clock postpones old keys, but not those that are put after it", () => {
+  const replica = new Replica(put("old", 100));
+  replica.step(1_000_000);
+  replica.run(put("new", 50));
+  assertEquals([replica.expireAfter(49), replica.expireAfter(1), replica.keys], [0, 1, ["old"]]);
+  assertEquals([replica.expireAfter(49), replica.expireAfter(1)], [0, 1]);
+});
+
+Deno.test("TTL: a full store refuses a new TTL, but lets one be changed", () => {
+  const replica = new Replica(put("a", 100), { kind: "put", key: "b", value: "1" });
+  replica.run({ kind: "setQuota", bytes: replica.machine.figures().storeBytes });
+  assertEquals([replica.run(put("b", 100)), replica.run(put("a", 200))], [{ kind: "failed", reason: "storeFull" }, 2]);
+  assertEquals([replica.expireAfter(199), replica.expireAfter(1), replica.keys], [0, 1, ["b"]]);
+});
+
+Deno.test("TTL: a replica that restarts from snapshots does the same as one that does not", () => {
+  const random = new SeededRandom("ttl");
+  const replicas = [new Replica(), new Replica()] as const;
+  const key = (): string => random.pick(["k", "é", "€", "\0"]) + random.integer(40);
+  for (let round = 0; round < 2_000; round++) {
+    const operation = random.pick<Operation>([
+      put(key(), random.pick([1, 300, 70_000, 2 ** 24])),
+      put(key(), 1 + random.integer(600)),
+      { kind: "putWithLease", key: key(), value: "", lease: 1 },
+      { kind: "rename", key: key(), to: key() },
+      { kind: "expireKeys", limit: 1 + random.integer(3) },
+    ]);
+    const [elapsedMs, stepMs] = [random.pick([0, 0, 0, 40]), random.chance(0.02) ? random.integer(2 ** 20) : 0];
+    const [kept, restarted] = replicas.map((replica) => {
+      replica.step(stepMs);
+      replica.nowMs += elapsedMs;
+      return [replica.run(operation), replica.machine.figures()];
+    });
+    assertEquals(restarted, kept, `round ${round}`);
+    if (round % 50 !== 0) continue;
+    assertEquals([...replicas[1].machine.snapshot()], [...replicas[0].machine.snapshot()]);
+    replicas[1].restart();
+  }
+});
+
+Deno.test("TTL: a snapshot has the times at which it was taken, and is refused if they do not match its keys", async () => {
+  const replica = new Replica(put("a", 10), put("c", 500), { kind: "put", key: "b", value: "" });
+  replica.nowMs += 100;
+  replica.run({ kind: "delete", key: "missing" });
+  const lazy = replica.machine.snapshot();
+  replica.step(7);
+  replica.run(put("c", 9));
+  const slices = [...lazy];
+  const entries = await Array.fromAsync(entriesIn(ReadableStream.from(slices), undefined, true));
+  assertEquals(entries.map(({ ttlMs }) => ttlMs), [1, undefined, 400]);
+  assertThrows(() => replica.restart(slices.toSpliced(2, 1)), ShapeError, "expiries does not match");
+});
+
+Deno.test("TTL: the leader proposes no more deletions than its budget has left", () => {
+  const { machine, nowMs } = new Replica(put("a", 10), put("b", 10), put("c", 20));
+  const budget = Object.assign(new ExpiryBudget(), { keys: 3 });
+  const propose = (): Operation[] => machine.expiryOperations(nowMs + 10, budget);
+  assertEquals([propose(), propose(), propose()], [[{ kind: "expireKeys", limit: 2 }], [{
+    kind: "expireKeys",
+    limit: 1,
+  }], []]);
+});
