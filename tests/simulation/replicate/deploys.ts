@@ -54,6 +54,7 @@ class DeploysScenario implements Scenario {
   readonly #cluster: SimulatedCluster<App, NodeSettings, Connected<App>, ConnectOptions>;
   /** The edition that is being deployed. */
   #edition = 0;
+  #isUpgrade = false;
   #isCalm = false;
   #serial = 0;
   /** The first answer to each request: a position, or the message of its error. */
@@ -90,7 +91,7 @@ class DeploysScenario implements Scenario {
 
   async live(): Promise<void> {
     const [cluster, random] = [this.#cluster, this.#random];
-    const isUpgrade = random.chance(0.25);
+    const isUpgrade = this.#isUpgrade = random.chance(0.25);
     // A new cluster may be founded by different editions.
     const start = (id: string): Promise<void> =>
       isUpgrade ? this.#start(id, 0, { release: 6 }) : this.#start(id, random.pick([0, 0, 1, 2]));
@@ -139,7 +140,12 @@ class DeploysScenario implements Scenario {
       sending.add(context.id);
       await this.#mail(await started, edition, position, name, context).finally(() => sending.delete(context.id));
     };
-    const program = programOf(edition, { unique: () => `error ${++this.#serial}`, mail, isMigrationBroken });
+    const program = programOf(edition, {
+      unique: () => `error ${++this.#serial}`,
+      mail,
+      isMigrationBroken,
+      isUpgrade: this.#isUpgrade,
+    });
     const started: Promise<App> = this.#cluster.start(id, { program, version: release });
     await started;
   }

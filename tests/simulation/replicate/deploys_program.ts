@@ -74,6 +74,8 @@ export interface Variation {
   /** Receives the position and the name of an order. */
   readonly mail: ReplicatedEffect;
   readonly isMigrationBroken: boolean;
+  /** Whether the cluster has started below version 7, where a program without a version gains no fields. */
+  readonly isUpgrade: boolean;
 }
 
 /** Returns the version of an edition. */
@@ -86,10 +88,13 @@ function update({ orders }: State, position: number, change: (execution: Executi
   if (execution !== undefined) orders.set(position, { ...execution, ...change(execution) });
 }
 
-function commandsOf(edition: number, unique: () => string): Commands {
+function commandsOf(edition: number, { unique, isUpgrade }: Variation): Commands {
+  const needsField = !isUpgrade || versionOf(edition) > 0;
   const check = (state: State): void => {
     if (state.form !== versionOf(edition)) state.problems.push(`edition ${edition} ran on form ${state.form}`);
-    if (state[`since${edition}`] !== edition) state.problems.push(`edition ${edition} ran without its field`);
+    if (needsField && state[`since${edition}`] !== edition) {
+      state.problems.push(`edition ${edition} ran without its field`);
+    }
     if (state.isDropped && state.doomed) state.problems.push("a deleted field has come back");
   };
   return {
@@ -134,8 +139,9 @@ function commandsOf(edition: number, unique: () => string): Commands {
 /** Returns an edition. Edition 0 has no recurring work, so it can run before cluster version 7. */
 export function programOf(
   edition: number,
-  { unique, mail, isMigrationBroken }: Variation,
+  variation: Variation,
 ): ProgramOptions<State> & { readonly state: () => State; readonly commands: Commands } {
+  const { mail, isMigrationBroken } = variation;
   const version = versionOf(edition);
   const migrate = (state: State, from: number): void => {
     if (state.form !== from) state.problems.push(`form ${state.form} was migrated from version ${from}`);
@@ -157,7 +163,7 @@ export function programOf(
       isDropped: false,
       problems: [],
     }),
-    commands: commandsOf(edition, unique),
+    commands: commandsOf(edition, variation),
     effects: { mail },
     effectTimeoutMs: 500,
     every: edition === 0 ? {} : { tick: tickMs },
