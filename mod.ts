@@ -42,6 +42,7 @@ export {
   type EventLevel,
   type EventName,
   type Follow,
+  type FollowOptions,
   type KeptToken,
   type LogFormat,
   type MachineOptions,

@@ -73,6 +73,7 @@ export {
   type CopiedAnswer,
   type EffectContext,
   type Follow,
+  type FollowOptions,
   type IsUntyped,
   type LargeCollection,
   type NotAPromise,

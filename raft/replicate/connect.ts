@@ -30,6 +30,7 @@ import { objectProtocol } from "./object_protocol.ts";
 import { callsOf } from "./calls.ts";
 import type { Replicated } from "./replicate.ts";
 import { StateCopy } from "./state_copy.ts";
+import { Viewers } from "./viewers.ts";
 import { realPlatform } from "../embed/open.ts";
 import { ServiceClient } from "../service/client/client.ts";
 import { type ServiceClientOptions, settingsOf } from "../service/client/options.ts";
@@ -56,22 +57,20 @@ export function connect<App extends { readonly call: unknown }>(
   const settings = settingsOf({ ...options, network, clock, random });
   const client = new ServiceClient(addresses, objectProtocol, settings);
   const copy = new StateCopy(client, settings);
+  const viewers = new Viewers({
+    clock,
+    closed: copy.closed,
+    catchUp: (signal) => copy.update({ signal }),
+    read: (selector) => copy.read(selector),
+    nextChange: (signal) => copy.nextChange(signal),
+  });
   const connected: Connected<Replicated<unknown, unknown>> = {
     call: callsOf((call, callOptions) => client.execute(call, callOptions)),
     read: async (selector, readOptions) => {
       if (readOptions?.consistency !== "stale" || !copy.hasState) await copy.update(readOptions);
       return copy.read(selector) as never;
     },
-    follow: (selector, { signal } = {}) =>
-      new Follow(
-        {
-          catchUp: (signal) => copy.update({ signal }),
-          read: () => copy.read(selector) as never,
-          nextChange: (signal) => copy.nextChange(signal),
-        },
-        copy.closed,
-        signal,
-      ),
+    follow: (selector, followOptions) => new Follow(viewers, selector, followOptions),
     async [Symbol.asyncDispose]() {
       copy.close();
       await client[Symbol.asyncDispose]();

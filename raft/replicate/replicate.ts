@@ -34,8 +34,9 @@
  */
 import { assignedVariable } from "./assigned_variable.ts";
 import { callsOf, type ReplicatedCalls } from "./calls.ts";
+import { ContactMonitor } from "./contact_monitor.ts";
 import { StateError, withPrototypes } from "./copy.ts";
-import { ContactMonitor, Follow } from "./follow.ts";
+import { Follow, type FollowOptions } from "./follow.ts";
 import { claimProcess, closeWithServer } from "./host_process.ts";
 import { ObjectMachine } from "./object_machine.ts";
 import { MemberPrograms } from "./old_commands.ts";
@@ -43,6 +44,7 @@ import type { ProgramOptions, ReplicatedCommand } from "./program.ts";
 import { Readiness } from "./readiness.ts";
 import { Scheduler } from "./scheduler.ts";
 import type { CommandState, CopiedAnswer, ReadFunction, StorableState } from "./state_types.ts";
+import { Viewers } from "./viewers.ts";
 import { EventLog, type NodeEvent } from "../monitoring/events.ts";
 import { defaultUpgradeAfterMs } from "../node/members_port.ts";
 import { realPlatform } from "../embed/open.ts";
@@ -80,7 +82,7 @@ export type {
 } from "./program.ts";
 export { ReplicatedMap, type ReplicatedRange } from "./replicated_map.ts";
 export { type LargeCollection, StateError } from "./copy.ts";
-export type { Follow } from "./follow.ts";
+export type { Follow, FollowOptions } from "./follow.ts";
 export { CallError, type CallErrorReason } from "../service/client/call_error.ts";
 
 /** Options of {@link replicate}: the node, the state and its commands. */
@@ -121,13 +123,10 @@ export interface Replicated<State, Commands> extends AsyncDisposable {
   /**
    * Yields the current answer, as {@link read} returns it, and a new answer after each change that affects the answer.
    * Several changes in quick succession may produce only one answer. Rejects with a {@link CallError} when the node has
-   * been partitioned for longer than the call timeout, because the last answer may then be out of date. Finishes when
-   * the node is closed or `signal` is aborted.
+   * been partitioned for longer than the call timeout, unless `onStale` is given. Finishes when the node is closed or
+   * `signal` is aborted. Iterators that are given the same function share its evaluation.
    */
-  follow<Answer>(
-    look: ReadFunction<State, Answer>,
-    options?: { readonly signal?: AbortSignal | undefined },
-  ): Follow<CopiedAnswer<Answer>>;
+  follow<Answer>(look: ReadFunction<State, Answer>, options?: FollowOptions): Follow<CopiedAnswer<Answer>>;
   /** The node's status. */
   status(): ServiceStatus;
 }
@@ -217,6 +216,13 @@ export async function serveObject<State extends object, Commands>(
   const readiness = new Readiness(machine, service, client, timeoutMs);
   const read = <Answer>(selector: ReadFunction<State, Answer>): never =>
     machine.read(selector as (state: State) => never, service.node.clusterVersion);
+  const viewers = new Viewers({
+    clock,
+    closed: closing.signal,
+    catchUp: (signal) => readiness.upToDate({ signal }),
+    read: (selector) => read(selector as ReadFunction<State, unknown>),
+    nextChange: (signal) => contact.during(machine.waiting.changed, signal),
+  });
 
   // Initialize eagerly, because `connect()` clients cannot set the initial state.
   void readiness.initialize({ timeoutMs: Infinity, signal: closing.signal }).catch(() => {});
@@ -231,16 +237,7 @@ export async function serveObject<State extends object, Commands>(
       await readiness.upToDate(readOptions);
       return withPrototypes(read(selector));
     },
-    follow: (selector, { signal } = {}) =>
-      new Follow(
-        {
-          catchUp: (signal) => readiness.upToDate({ signal }),
-          read: () => read(selector),
-          nextChange: (signal) => contact.during(machine.waiting.changed, signal),
-        },
-        closing.signal,
-        signal,
-      ),
+    follow: (selector, followOptions) => new Follow(viewers, selector, followOptions),
     status: () => service.status(),
     async [Symbol.asyncDispose]() {
       closing.abort(new Error("the node was closed"));

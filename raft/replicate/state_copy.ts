@@ -22,9 +22,9 @@ import { defineThresholds } from "../ports/thresholds.ts";
 import { CallError } from "../service/client/call_error.ts";
 import type { ServiceClient } from "../service/client/client.ts";
 import { type ClientSettings, type ServiceCallOptions, timeoutProblem } from "../service/client/options.ts";
+import { ContactMonitor } from "./contact_monitor.ts";
 import { withPrototypes } from "./copy.ts";
 import type { FeedAnswer, FeedQuery, StateChunk } from "./feed_protocol.ts";
-import { ContactMonitor } from "./follow.ts";
 import { PlainState, StateReader } from "./state.ts";
 
 const thresholds = defineThresholds("stateCopy", {
@@ -120,6 +120,7 @@ export class StateCopy {
   /** Stops `follow()` iterators and wakes paused callers. Closing the client then fails those callers. */
   close(): void {
     this.#closing.abort(new Error("the client was closed"));
+    this.#following?.abort();
     this.#wake();
   }
 
@@ -298,7 +299,7 @@ export class StateCopy {
    */
   async #follow(following: AbortController): Promise<void> {
     const { clock, random, timeoutMs } = this.#settings;
-    const signal = AbortSignal.any([following.signal, this.closed]);
+    const { signal } = following;
     const waitMs = Math.min(thresholds.waitMs, Math.ceil(timeoutMs / 4));
     const pauses = new Backoff(minPauseMs, maxPauseMs, random);
     try {

@@ -68,3 +68,35 @@ Deno.test("follow: rejects on a partitioned node, and finishes when the node is 
     assertEquals(await last, { done: true, value: undefined });
   });
 });
+
+Deno.test("follow: with onStale, reports each outage once and resumes, on a node and in a client", async () => {
+  using simulation = new Simulation({ seed: 2 });
+  await simulation.run(async () => {
+    const cluster = new AppCluster(simulation, { ...program, timeoutMs: 1000 });
+    const node = await cluster.start("n1");
+    await using client = cluster.client("client", { timeoutMs: 1000 });
+    const logs = [node, client].map(() => [] as (number | string)[]);
+    const loops = [node, client].map(async (app, at) => {
+      const onStale = (): void => void logs[at]?.push("stale");
+      for await (const visits of app.follow(({ visits }) => visits, { onStale })) logs[at]?.push(visits);
+    });
+    const expect = async (...log: (number | string)[]): Promise<void> => {
+      await simulation.sleep(15_000);
+      assertEquals(logs, [log, log]);
+    };
+    await expect("stale");
+    await Promise.all([cluster.start("n2"), cluster.start("n3")]);
+    await expect("stale", 0);
+    simulation.network.partition([["n1"], ["n2", "n3"], ["client"]]);
+    await expect("stale", 0, "stale");
+    simulation.network.heal();
+    await expect("stale", 0, "stale", 0);
+    await node.call.visit();
+    await expect("stale", 0, "stale", 0, 1);
+    await assertRejects(() => node.follow(() => JSON.parse("{"), { onStale() {} }).next(), SyntaxError);
+
+    simulation.network.partition([["n1"], ["n2", "n3"], ["client"]]);
+    await expect("stale", 0, "stale", 0, 1, "stale");
+    await Promise.all([node[Symbol.asyncDispose](), client[Symbol.asyncDispose](), ...loops]);
+  });
+});
