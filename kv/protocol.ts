@@ -162,6 +162,9 @@ export interface KvStatus extends Omit<ServiceStatus, "figures"> {
     /** The pending timers and effects, and how many of them wait for a retry. */
     readonly scheduled: number;
     readonly retrying: number;
+    /** The properties, items and members in the state, and their limit; both 0 if the node does not report them. */
+    readonly entries: number;
+    readonly maxEntries: number;
     /** Why the node cannot run commands; empty if it can. */
     readonly problem: string;
   };
@@ -187,6 +190,8 @@ function programOf(figures: ServiceStatus["figures"]): NonNullable<KvStatus["pro
     stateVersion: Number(stateVersion),
     scheduled: Number(timers) + Number(effects),
     retrying: Number(retrying),
+    entries: Number(figures.entries ?? 0),
+    maxEntries: Number(figures.maxEntries ?? 0),
     problem: String(programProblem),
   };
 }

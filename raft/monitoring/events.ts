@@ -45,6 +45,8 @@ export const nodeEvents = {
   clusterTimeAhead: ["warn", "Cluster time is ahead because of a wrong clock; the message says by how much."],
   commandDiffers: ["warn", "A replicate() command has different source code on another member; the message names it."],
   fieldMissing: ["warn", "A replicate() state from an earlier release lacks a field that is not filled in."],
+  valueAltered: ["warn", "A replicate() state keeps a value differently than JavaScript; the message has its path."],
+  stateNearlyFull: ["warn", "A replicate() state has reached 80 % of its limit on entries."],
   timerFailed: ["warn", "A scheduled replicate() command threw, or the leader's program lacks it."],
   effectFailed: ["warn", "An attempt of a replicate() effect failed or timed out, and will be retried."],
   requestFailed: [

@@ -3,9 +3,10 @@
  *
  * @module
  */
-import { StateError, withPrototypes } from "./copy.ts";
+import { AlterationFinder, warnOnce } from "./alterations.ts";
+import { decodeOrdinary, encodeArgument } from "./codec.ts";
+import { StateError } from "./copy.ts";
 import { keyProblem, needsUpgrade, type ObjectCall, type ObjectResult } from "./object_protocol.ts";
-import { decodePlain, encodePlain } from "./state.ts";
 import { systemVersion } from "./system_area.ts";
 import { CallError } from "../service/client/call_error.ts";
 import type { ServiceCallOptions } from "../service/client/options.ts";
@@ -77,8 +78,10 @@ async function executeWithKey(
 
 /** Returns the commands as callers see them. */
 export function callsOf<Commands>(execute: Execute): ReplicatedCalls<Commands> {
+  // Arguments are copied in the caller's process, which may have no node and therefore no event log.
+  const observer = new AlterationFinder(warnOnce((_, message) => console.warn(message)), false);
   const call = async (name: string, argument: unknown, given: unknown): Promise<unknown> => {
-    const command = { kind: "call", name, argument: encodePlain(argument, "argument") as Uint8Array } as const;
+    const command = { kind: "call", name, argument: encodeArgument(argument, observer) } as const;
     // Ignore the options unless they are an object, because `numbers.map(app.call.add)` passes an index as the second
     // argument.
     const options: ReplicatedCallOptions = typeof given === "object" && given !== null ? given : {};
@@ -89,7 +92,7 @@ export function callsOf<Commands>(execute: Execute): ReplicatedCalls<Commands> {
     if (result.kind === "wrong" && result.code === needsUpgrade.code) {
       result = await executeWithKey(execute, command, key ?? "", options);
     }
-    if (result.kind === "done") return withPrototypes(decodePlain(result.value));
+    if (result.kind === "done") return decodeOrdinary(result.value);
     const { message, code } = result;
     throw result.kind === "threw" ? new CommandError(message, { code }) : new StateError(message);
   };

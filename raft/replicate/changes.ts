@@ -16,6 +16,7 @@
  * | 4 splice | `[index, number of removed items]`, inserted items |
  * | 5 order | the former index of each item of an array |
  * | 6 assign | the new content of a Date or a Uint8Array, or the changes to a ReplicatedMap |
+ * | 11 patch | the changed ranges of a Uint8Array (`byte_patch.ts`) |
  *
  * These codes have no path:
  *
@@ -24,12 +25,17 @@
  * | 7 maps | a list of new ReplicatedMaps, as a snapshot (`state.ts`); later writes consume them in order |
  * | 8 initial | the initial state, as a snapshot |
  * | 9 check | the digest that the state must have at this point; 0 if the state has no digest yet |
+ * | 10 moved | digest and size of a ReplicatedMap in the state, and changes to it; the result counts as a new map |
+ *
+ * Codes 10 and 11 require cluster version 7. A `connect()` client of release 13b5482 rejects them, and then loads the
+ * state again.
  *
  * @module
  */
 import { CborReader } from "../encoding/cbor_reader.ts";
 import type { CborWriter } from "../encoding/cbor_writer.ts";
 import { defineThresholds } from "../ports/thresholds.ts";
+import { applyPatch, patchOf } from "./byte_patch.ts";
 import { PlainReader, PlainWriter } from "./codec.ts";
 import { type Container, entriesOf, hasKey, putKey, readKey, removeKey, restore } from "./container.ts";
 import {
@@ -44,10 +50,31 @@ import {
 } from "./copy.ts";
 
 /** The kinds of writes. */
-export const changeCodes = { set: 0, add: 1, delete: 2, clear: 3, splice: 4, order: 5, assign: 6 } as const;
+export const changeCodes = { set: 0, add: 1, delete: 2, clear: 3, splice: 4, order: 5, assign: 6, patch: 11 } as const;
 const mapsCode = 7;
 const initialCode = 8;
 const checkCode = 9;
+const movedCode = 10;
+
+/** The first cluster version that has patches and moved maps. */
+export const compactVersion = 7;
+
+/** Describes a ReplicatedMap by a map that the state had before the command. */
+export interface Move {
+  /** Every map of that state with the same digest and size has the same entries. */
+  readonly from: LargeCollection;
+  /** See {@link LargeCollection.recorded}. */
+  readonly recorded: readonly unknown[];
+}
+
+/** How {@link writeChanges} encodes large values. */
+export interface ChangeFormat extends Pick<StateCodec, "encode"> {
+  /**
+   * Present from {@link compactVersion} on, and then also enables patches. The function that it returns yields null for
+   * a map that must be written whole.
+   */
+  readonly movesOf?: (() => (map: LargeCollection) => Move | null) | undefined;
+}
 
 /** One write. */
 export interface Change {
@@ -96,7 +123,7 @@ export function writeChanges(
   changeWriter: ChangeWriter,
   changes: readonly Change[],
   maxBytes: number,
-  { encode }: Pick<StateCodec, "encode">,
+  format: ChangeFormat,
 ): void {
   const { to } = changeWriter;
   const begin = to.length;
@@ -105,7 +132,7 @@ export function writeChanges(
   const writer = new PlainWriter(to, maps);
   const write = (change: Change): void => {
     const { container, code, keys, first, second } = change;
-    const smaller = code === changeCodes.set ? diff(change) : null;
+    const smaller = (format.movesOf && patch(change)) ?? (code === changeCodes.set ? diff(change) : null);
     if (smaller !== null) return smaller.forEach(write);
     to.integer(code);
     if (container !== null && container === last) to.null();
@@ -121,8 +148,7 @@ export function writeChanges(
   if (maps.length > 0) {
     const writes = to.view().slice(begin);
     to.reset(begin);
-    to.integer(mapsCode);
-    to.bytes(encode(maps));
+    writeMaps(to, maps, format);
     to.raw(writes);
   }
   const bytes = to.length - begin;
@@ -130,6 +156,46 @@ export function writeChanges(
   throw new StateError(
     `The command changes ${bytes} bytes at once, and ${maxBytes} is the limit: divide the work between several calls`,
   );
+}
+
+/** Appends the maps that the following writes consume. */
+function writeMaps(to: CborWriter, maps: readonly LargeCollection[], { encode, movesOf }: ChangeFormat): void {
+  const moveOf = movesOf?.();
+  const whole: LargeCollection[] = [];
+  const flush = (): void => {
+    if (whole.length === 0) return;
+    to.integer(mapsCode);
+    to.bytes(encode(whole.splice(0)));
+  };
+  for (const map of maps) {
+    const move = moveOf?.(map) ?? null;
+    if (move === null) {
+      whole.push(map);
+      continue;
+    }
+    flush();
+    for (const number of [movedCode, move.from.digest >>> 0, move.from.size]) to.integer(number);
+    new PlainWriter(to, undefined).write(move.recorded);
+  }
+  flush();
+}
+
+/** Returns the large collections in a value of the state. */
+export function largeCollectionsIn(value: unknown, found: LargeCollection[] = []): LargeCollection[] {
+  if (value instanceof LargeCollection) found.push(value);
+  else if (isContainer(value) && !(value instanceof Set)) {
+    for (const inner of value instanceof Map ? value.values() : Object.values(value)) largeCollectionsIn(inner, found);
+  }
+  return found;
+}
+
+/** Reads a moved map, and returns it with its changes. `stored` are the maps of the state. */
+function readMoved(reader: CborReader, plain: PlainReader, stored: readonly LargeCollection[]): LargeCollection {
+  const [digest, size] = [reader.unsigned(), reader.unsigned()];
+  const map = stored.find((one) => one.digest >>> 0 === digest && one.size === size)?.copy();
+  if (map === undefined) throw mismatch(movedCode, undefined);
+  map.repeat(plain.read(1) as unknown[]);
+  return map;
 }
 
 /** Appends the whole initial state. */
@@ -163,10 +229,14 @@ export function replayChanges(bytes: Uint8Array, state: ReplayTarget): void {
   const { root } = state;
   const inverses: (() => void)[] = [];
   let target: unknown = null;
+  /** The maps of the state; null if a write may have changed them. */
+  let stored: LargeCollection[] | null = null;
   try {
     while (reader.offset < bytes.length) {
       const code = reader.unsigned();
-      if (code === mapsCode) maps.push(...state.decode(reader.bytes()) as LargeCollection[]);
+      if (code !== movedCode && code !== mapsCode) stored = null;
+      if (code === movedCode) maps.push(readMoved(reader, plain, stored ??= largeCollectionsIn(state.root)));
+      else if (code === mapsCode) maps.push(...state.decode(reader.bytes()) as LargeCollection[]);
       else if (code === initialCode) state.root = state.decode(reader.bytes());
       else if (code === checkCode) state.check(reader.unsigned());
       else {
@@ -203,6 +273,8 @@ function hasSecond(code: number): boolean {
 function replay(code: number, target: unknown, first: unknown, second: unknown): () => void {
   if (Array.isArray(target)) return replayOnArray(code, target, first, second);
   if (isOpaque(target)) {
+    const inverse = code === changeCodes.patch && target instanceof Uint8Array ? applyPatch(target, first) : null;
+    if (inverse !== null) return inverse;
     if (code !== changeCodes.assign) throw mismatch(code, target);
     const before = copyOpaque(target);
     if (target instanceof LargeCollection) target.repeat(first as unknown[]);
@@ -262,6 +334,16 @@ const thresholds = defineThresholds("changes", {
   /** Minimum number of entries that an object must have to be diffed. Smaller objects are written as a whole. */
   minCompared: { normal: 8, tiny: 1 },
 });
+
+/** Returns a patch that has the same effect as changing or replacing a Uint8Array; null for any other write. */
+function patch({ container, code, keys, first, second, old }: Change): Change[] | null {
+  const isAssign = code === changeCodes.assign;
+  const before = isAssign ? container : old;
+  const after = isAssign ? first : second;
+  const ranges = before instanceof Uint8Array && after instanceof Uint8Array ? patchOf(before, after) : null;
+  if (ranges === null) return null;
+  return [{ container: null, code: changeCodes.patch, keys: isAssign ? keys : [...keys, first], first: ranges }];
+}
 
 /** Returns writes that have the same effect as replacing an object; null if the replacement itself is simpler. */
 function diff({ keys, first: key, second: value, old }: Change): Change[] | null {

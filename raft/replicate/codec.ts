@@ -23,7 +23,7 @@ import { CborError, type CborValue } from "../encoding/cbor.ts";
 import { CborReader } from "../encoding/cbor_reader.ts";
 import { CborWriter } from "../encoding/cbor_writer.ts";
 import { type Container, hasKey, type Properties, putKey } from "./container.ts";
-import { copyPlain, isScalar, LargeCollection, maxDepth, StateError } from "./copy.ts";
+import { type CopyOptions, copyPlain, isScalar, LargeCollection, maxDepth, StateError } from "./copy.ts";
 
 const kinds = {
   object: 0,
@@ -45,8 +45,13 @@ const scratch = new CborWriter();
  * Encodes a value as a byte string. Inside a byte string, the value's nesting does not add to that of the enclosing
  * CBOR message, so the value can be nested as deeply as the state. Throws the same errors as {@link copyPlain}.
  */
-export function encodePlain(value: unknown, what: string): CborValue {
-  return encodeCopy(copyPlain(value, what));
+export function encodePlain(value: unknown, what: string, options?: CopyOptions): CborValue {
+  return encodeCopy(copyPlain(value, what, options));
+}
+
+/** Encodes the argument of a command or an effect. It keeps undefined properties, with which a patch clears fields. */
+export function encodeArgument(argument: unknown, observer: CopyOptions["observer"]): Uint8Array {
+  return encodeCopy(copyPlain(argument, "argument", { keepsUndefined: true, observer }));
 }
 
 /**
@@ -54,9 +59,18 @@ export function encodePlain(value: unknown, what: string): CborValue {
  * the value is taken from the front of the array `large`, and removed from that array.
  */
 export function decodePlain(value: CborValue, large: LargeCollection[] = []): unknown {
+  return decode(value, large, false);
+}
+
+/** Like {@link decodePlain}, for a value that the program receives: its objects have the standard prototype. */
+export function decodeOrdinary(value: CborValue): unknown {
+  return decode(value, [], true);
+}
+
+function decode(value: CborValue, large: LargeCollection[], hasPrototypes: boolean): unknown {
   if (!(value instanceof Uint8Array)) throw cannotDecode("it must be a byte string");
   const reader = new CborReader(value, 0, { copyBytes: true });
-  const plain = new PlainReader(reader, large).read(1);
+  const plain = new PlainReader(reader, large, hasPrototypes).read(1);
   reader.end();
   return plain;
 }
@@ -155,9 +169,11 @@ function unitsOf(text: string): Uint8Array {
 export class PlainReader {
   readonly #reader: CborReader;
   readonly #large: LargeCollection[];
+  readonly #hasPrototypes: boolean;
 
   /** Whenever a value contains a large collection, the reader takes the next collection from `large`. */
-  constructor(reader: CborReader, large: LargeCollection[]) {
+  constructor(reader: CborReader, large: LargeCollection[], hasPrototypes = false) {
+    this.#hasPrototypes = hasPrototypes;
     this.#reader = reader;
     this.#large = large;
   }
@@ -183,6 +199,7 @@ export class PlainReader {
   }
 
   #readKeys(kind: number, count: number, depth: number): Container {
+    if (kind === kinds.object && this.#hasPrototypes) return this.#readOrdinary(count, depth);
     const container = kind === kinds.object ? Object.create(null) : kind === kinds.map ? new Map() : new Set();
     const itemsEach = kind === kinds.set ? 1 : 2;
     if (count % itemsEach !== 0) throw cannotDecode("a key has no value");
@@ -193,6 +210,21 @@ export class PlainReader {
       putKey(container, key, itemsEach === 1 ? key : this.read(depth + 1));
     }
     return container;
+  }
+
+  #readOrdinary(count: number, depth: number): Properties {
+    if (count % 2 !== 0) throw cannotDecode("a key has no value");
+    const object: Properties = {};
+    for (let at = 0; at < count; at += 2) {
+      const key = this.read(depth + 1);
+      if (typeof key !== "string") throw cannotDecode("an object is a key");
+      const value = this.read(depth + 1);
+      if (!(key in object)) object[key] = value;
+      else if (Object.hasOwn(object, key)) throw cannotDecode("a key occurs twice");
+      // Assigning to `__proto__` would replace the prototype.
+      else Object.defineProperty(object, key, { value, writable: true, enumerable: true, configurable: true });
+    }
+    return object;
   }
 
   #nextLarge(): LargeCollection {

@@ -7,6 +7,8 @@
  *
  * @module
  */
+import { Buffer } from "node:buffer";
+import { types } from "node:util";
 import { entriesOf, type Properties } from "./container.ts";
 
 /** An invalid command, argument or result. Every replica rejects it in the same way, and the state is unchanged. */
@@ -27,6 +29,8 @@ export class StateBrokenError extends Error {
 export abstract class LargeCollection {
   /** A 32-bit digest of the contents. Different contents collide with a probability of 2^-32. */
   abstract readonly digest: number;
+  /** Number of entries. */
+  abstract readonly size: number;
   /** Returns a collection with the same entries, in constant time. */
   abstract copy(): LargeCollection;
   /** Replaces all entries with those of another collection, in constant time. */
@@ -72,7 +76,7 @@ export function isSameOpaque(left: Opaque, right: object): boolean {
   if (left instanceof Date) return Object.is(left.getTime(), (right as Date).getTime());
   if (left instanceof LargeCollection) return left.digest === (right as LargeCollection).digest;
   const bytes = right as Uint8Array;
-  return left.length === bytes.length && left.every((byte, at) => byte === bytes[at]);
+  return left.length === bytes.length && Buffer.compare(left, bytes) === 0;
 }
 
 /**
@@ -90,11 +94,43 @@ export const maxCopied = 30_000;
 /** Describes how the state that a command or read sees differs from the stored objects. */
 export interface View {
   /** Throws if the command or read has finished. */
-  assertOpen(): void;
+  assertOpen(place?: Place): void;
   /** Keys and members that are marked as deleted but still in `container`. */
   deletedFrom(container: object): ReadonlySet<unknown> | undefined;
   /** The command's own object that stands in for `original`; undefined if there is none. */
   standInFor(original: object): object | undefined;
+}
+
+/** A value that the state accepts but does not keep as JavaScript would; see `alterations.ts`. */
+export interface Alteration {
+  readonly kind: "alias" | "overlap" | "subclass" | "properties" | "reordered" | "reset";
+  readonly place: Place;
+  /** The other position of the same object. */
+  readonly other?: Place;
+}
+
+/** Is notified of each object that is copied. */
+export interface CopyObserver {
+  /** `copy` may still be empty. `isStored` is true if `source` is the object behind a proxy, or a part of that object. */
+  visit(source: object, copy: object, place: Place, isStored: boolean): void;
+}
+
+/** A command or read, as seen by code that has no reference to it, such as the methods of a ReplicatedMap. */
+export interface Run {
+  /** See `TransactionKind`. */
+  readonly kind: "read" | "command" | "oldCommand";
+  /** Observes the copies of values that are stored whole; undefined if nobody wants to be warned. */
+  readonly valueObserver: CopyObserver | undefined;
+  /** Calls `settle` when the command has returned, and `close` when it has ended, with or without success. */
+  onEnd(settle: () => void, close: () => void): void;
+}
+
+/** Holds the command or read that is running now. */
+export const current: { run: Run | null } = { run: null };
+
+/** Whether a command from an old log entry is running, whose behaviour must never change. */
+export function isOldRun(): boolean {
+  return current.run?.kind === "oldCommand";
 }
 
 /** What a proxy returns for the property {@link proxyKey}. */
@@ -103,6 +139,8 @@ export interface ProxyInfo {
   readonly view: View;
   /** The state object behind the proxy. */
   readonly target: object;
+  /** Where the command or read found it. */
+  readonly place: Place;
 }
 
 /** The property that identifies a proxy; no other object has it. */
@@ -150,7 +188,7 @@ export function scalarKey(key: unknown, place: Place): unknown {
 function proxyInfoOf(value: unknown): ProxyInfo | undefined {
   if (typeof value !== "object" || value === null) return undefined;
   const proxy = Reflect.get(value, proxyKey) as ProxyInfo | undefined;
-  proxy?.view.assertOpen();
+  proxy?.view.assertOpen(proxy.place);
   return proxy;
 }
 
@@ -168,9 +206,23 @@ export function emptyLike(value: unknown, place: Place): object {
   if (prototype === Date.prototype && value instanceof Date) return new Date(NaN);
   if (value instanceof Uint8Array) return new Uint8Array(value.length);
   if (value instanceof LargeCollection) return value.copy();
+  const base = Object.getPrototypeOf(prototype);
+  // Views of the state and closed copies have prototypes of their own, but no constructor.
+  if (base !== null && !Object.hasOwn(prototype, "constructor") && !isOldRun()) {
+    if (types.isMap(value)) return new Map();
+    if (types.isSet(value)) return new Set();
+    if (types.isDate(value)) return new Date(NaN);
+  }
   const empty = emptyLikeForeign(value, prototype);
   if (empty !== null) return empty;
-  throw cannotStore(place, value instanceof Promise ? "a promise" : `an instance of ${prototype.constructor?.name}`);
+  if (value instanceof Promise) throw cannotStore(place, "a promise");
+  const isIterator = Symbol.iterator in value && "next" in value && !isOldRun();
+  throw cannotStore(
+    place,
+    isIterator
+      ? "an iterator, which [...iterator] turns into an array"
+      : `an instance of ${prototype.constructor?.name}`,
+  );
 }
 
 /**
@@ -185,23 +237,31 @@ function emptyLikeForeign(value: object, prototype: object): object | null {
   if (Array.isArray(value) && Array.isArray(prototype)) return [];
   if (tag === "Map") return new Map();
   if (tag === "Set") return new Set();
-  if (owns("getTime")) return new Date(NaN);
+  if (owns("getTime") && (types.isDate(value) || isOldRun())) return new Date(NaN);
   const isBytes = ArrayBuffer.isView(value) && Reflect.get(value, Symbol.toStringTag) === "Uint8Array";
   return isBytes ? new Uint8Array(value.byteLength) : null;
 }
 
+/** Options of a copy. */
+export interface CopyOptions {
+  /** Whether a getter is an error. By default it is replaced by its current value. */
+  readonly rejectsGetters?: boolean;
+  /** Whether properties that are undefined are kept. By default they are omitted. */
+  readonly keepsUndefined?: boolean;
+  readonly observer?: CopyObserver | undefined;
+}
+
 /**
  * Returns a copy of `value` and the number of its properties, items and members. If `value` is an object, it is copied
- * into `empty`, which comes from {@link emptyLike}. If `allowsGetters` is true, a getter is replaced by its current
- * value. Otherwise a getter is an error.
+ * into `empty`, which comes from {@link emptyLike}.
  */
 export function copyAt(
   value: unknown,
   place: Place,
   empty?: object,
-  allowsGetters = true,
+  options: CopyOptions = {},
 ): { readonly copy: unknown; readonly entries: number } {
-  const copier = new Copier(allowsGetters);
+  const copier = new Copier(options);
   const copy = copier.copy(value, place, null, empty);
   return { copy, entries: copier.entries };
 }
@@ -210,8 +270,8 @@ export function copyAt(
  * Returns a plain copy of an argument or a result. If a part of the value is invalid, throws a {@link StateError} with
  * the path of that part. The path starts with `what`.
  */
-export function copyPlain<Value>(value: Value, what: string): Value {
-  return (isScalar(value) ? value : copyAt(value, { parent: what, depth: 1 }).copy) as Value;
+export function copyPlain<Value>(value: Value, what: string, options?: CopyOptions): Value {
+  return (isScalar(value) ? value : copyAt(value, { parent: what, depth: 1 }, undefined, options).copy) as Value;
 }
 
 /** Gives the objects in a copy the standard prototype. The caller must own `copy` exclusively. */
@@ -223,11 +283,11 @@ export function withPrototypes<Value>(copy: Value): Value {
 }
 
 class Copier {
-  readonly #allowsGetters: boolean;
+  readonly #options: CopyOptions;
   entries = 0;
 
-  constructor(allowsGetters: boolean) {
-    this.#allowsGetters = allowsGetters;
+  constructor(options: CopyOptions) {
+    this.#options = options;
   }
 
   copy(value: unknown, place: Place, view: View | null, empty?: object): unknown {
@@ -244,6 +304,7 @@ class Copier {
 
   #object(value: object, place: Place, view: View | null, copy: object): object {
     if (place.depth > maxDepth) throw tooDeep(value, place);
+    this.#options.observer?.visit(value, copy, place, view !== null);
     if (isOpaque(copy)) assignOpaque(copy, value);
     else if (copy instanceof Map) this.#map(value as ReadonlyMap<unknown, unknown>, place, view, copy);
     else if (copy instanceof Set) this.#set(value as ReadonlySet<unknown>, place, view, copy);
@@ -257,15 +318,17 @@ class Copier {
     const keys = Object.keys(value);
     this.#count(keys.length, place);
     const deleted = view?.deletedFrom(value);
+    const { rejectsGetters, keepsUndefined } = this.#options;
     for (const key of keys) {
-      if (!this.#allowsGetters && view === null && Object.getOwnPropertyDescriptor(value, key)?.get !== undefined) {
+      // Read first, because that removes the getter of a property that was reset; see `own_objects.ts`.
+      const property = (value as Properties)[key];
+      if (rejectsGetters && view === null && Object.getOwnPropertyDescriptor(value, key)?.get !== undefined) {
         throw new StateError(
           `${pathOf({ parent: place, key, depth: 0 })} is a getter, and the state would keep only its present value: ` +
             "keep the data that it needs, and compute it in a function",
         );
       }
-      const property = (value as Properties)[key];
-      if (property === undefined || deleted?.has(key)) this.entries--;
+      if ((property === undefined && !keepsUndefined) || deleted?.has(key)) this.entries--;
       else copy[key] = this.#inner(property, place, key, view);
     }
   }

@@ -14,7 +14,7 @@ import { ShapeError } from "../encoding/fields.ts";
 import { digestOf } from "../node/value_digest.ts";
 import { type Clock, type Random, realClock, realRandom } from "../ports/clock.ts";
 import type { CommandContext, Protocol, RepeatContext, Restoring, ServedMachine } from "../service/served_machine.ts";
-import { StateBrokenError, StateError } from "./copy.ts";
+import { type Alteration, StateBrokenError, StateError } from "./copy.ts";
 import { Feed } from "./feed.ts";
 import type { FeedAnswer, FeedQuery } from "./feed_protocol.ts";
 import {
@@ -30,7 +30,7 @@ import { type CommandSources, deterministic, randomFrom, sourcesOf } from "./old
 import { Program, type ProgramOptions, type ReplicatedCommand, versionCounter } from "./program.ts";
 import { failingCounter, hasRecurring } from "./schedule.ts";
 import { SpeculativeObject } from "./speculative_object.ts";
-import { decodePlain, PlainState, StateReader } from "./state.ts";
+import { decodePlain, maxEntries, PlainState, StateReader } from "./state.ts";
 import { hasSystemWrites, splitChanges, SystemArea, SystemAreaReader, systemVersion, tables } from "./system_area.ts";
 
 /** A state with its commands. */
@@ -46,6 +46,8 @@ export class ObjectMachine<State extends object>
   readonly waiting: Feed;
   /** The program of this node. */
   readonly program: Program<State>;
+  /** What the state has altered in the program's initial state. */
+  readonly initialAlterations: Alteration[] = [];
   /** Called after an entry has changed the system area. */
   onSystemChange: () => void = () => {};
   readonly #random: Random;
@@ -60,7 +62,7 @@ export class ObjectMachine<State extends object>
     random: Random = realRandom,
     options: ProgramOptions<State> = {},
   ) {
-    this.state = new PlainState(initial);
+    this.state = new PlainState(initial, (alteration) => this.initialAlterations.push(alteration));
     this.program = new Program(this.state.copy(), commands, options);
     this.#random = random;
     this.waiting = new Feed(clock, random, () => this.#isInitialized ? this.state.freeze() : null);
@@ -173,6 +175,8 @@ export class ObjectMachine<State extends object>
     const programProblem = this.unavailableReason(systemVersion);
     return {
       commands: JSON.stringify(this.sources),
+      entries: this.state.entries,
+      maxEntries,
       ...Object.fromEntries(Object.entries(counts).filter(([, count]) => count > 0)),
       ...programProblem !== null && { programProblem },
     };

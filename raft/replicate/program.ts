@@ -16,7 +16,8 @@
  */
 import { describeNumber } from "../encoding/fields.ts";
 import type { Tell } from "../monitoring/events.ts";
-import { StateError } from "./copy.ts";
+import { warnOnce } from "./alterations.ts";
+import { type Alteration, StateError } from "./copy.ts";
 import type { PlainState } from "./state.ts";
 import { type SystemArea, systemVersion, tables } from "./system_area.ts";
 
@@ -120,6 +121,8 @@ export class Program<State extends object> {
   readonly maxResultsBytes: number;
   /** Reports events. */
   emit: Tell = () => {};
+  /** Warns about a value that the state does not keep as JavaScript would, unless it has warned about a similar one. */
+  readonly warn: (alteration: Alteration) => void = warnOnce((event, message) => this.emit(event, message));
   /** Why this node's last attempt to prepare the state failed; null if it did not. */
   failure: string | null = null;
   readonly #migrate: ProgramOptions<State>["migrate"];

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { createView, viewPrototypes } from "./collection_views.ts";
 import { type Container, hasKey, type Properties, putKey, readKey, removeKey } from "./container.ts";
 import {
   copyPlain,
@@ -17,6 +18,7 @@ import {
   StateError,
   withPrototypes,
 } from "./copy.ts";
+import { InheritedNames } from "./inherited.ts";
 import type { Transaction } from "./transaction.ts";
 
 /** The base of all proxy handlers. It rejects the operations that no part of the state supports. */
@@ -49,12 +51,17 @@ export abstract class StateHandler<Target extends object> implements ProxyInfo {
 
   /** Handles `Object.getPrototypeOf` and `instanceof`. */
   getPrototypeOf(): object | null {
-    return Reflect.getPrototypeOf(this.target);
+    return Reflect.getPrototypeOf(this.target) ?? (this.isOld ? null : Object.prototype);
+  }
+
+  /** Whether the bugs of an earlier release must be preserved; see `TransactionKind`. */
+  protected get isOld(): boolean {
+    return this.view.kind === "oldCommand";
   }
 
   /** Handles `Object.setPrototypeOf`. */
   setPrototypeOf(): never {
-    throw this.cannot("set the prototype", "objects of the state have no prototype");
+    throw this.cannot("set the prototype", "the state holds only plain objects");
   }
 
   /** Returns an error that names this part of the state. */
@@ -66,27 +73,40 @@ export abstract class StateHandler<Target extends object> implements ProxyInfo {
 // Arrays in the state. Read-only methods run on the proxy, item by item. Mutating methods are implemented here, so that
 // a single undo step reverts the whole call, and so that items keep their identity when they move.
 
+type Method = (...values: never[]) => unknown;
+
+/** Returns `method` for calls on `proxy`. A call on another array, as in `a.push.call(b, 1)`, goes to `builtIn`. */
+function boundTo(proxy: unknown, method: Method, builtIn: Method): Method {
+  return function (this: unknown, ...values) {
+    return this === proxy || this === undefined ? method(...values) : builtIn.apply(this, values);
+  };
+}
+
 type Compare = (left: unknown, right: unknown) => number;
 
 /** The proxy handler of an array. */
 export class ArrayHandler extends StateHandler<unknown[]> implements ProxyHandler<unknown[]> {
   get(_target: unknown[], key: string | symbol, proxy: unknown): unknown {
     if (key === proxyKey) return this;
-    this.view.assertOpen();
+    this.view.assertOpen(this.place);
     const found: unknown = Reflect.get(this.target, key);
-    if (typeof found === "function") return this.#method(key, proxy) ?? found;
+    if (typeof found === "function") {
+      const method = this.#method(key, proxy);
+      return method === undefined ? found : this.isOld ? method : boundTo(proxy, method, found as Method);
+    }
+    if (key === "__proto__" && !this.isOld) return undefined;
     return typeof found === "object" && typeof key === "string"
       ? this.view.wrap(found, this.place, Number(key))
       : found;
   }
 
   has(_target: unknown[], key: string | symbol): boolean {
-    this.view.assertOpen();
+    this.view.assertOpen(this.place);
     return key in this.target;
   }
 
   ownKeys(): (string | symbol)[] {
-    this.view.assertOpen();
+    this.view.assertOpen(this.place);
     return Reflect.ownKeys(this.target);
   }
 
@@ -97,7 +117,7 @@ export class ArrayHandler extends StateHandler<unknown[]> implements ProxyHandle
 
   set(_target: unknown[], key: string | symbol, value: unknown): boolean {
     const { view, target } = this;
-    view.assertWritable();
+    view.assertWritable(this.place);
     if (key === "length") this.#setLength(Number(value));
     else if (Object.hasOwn(target, key)) this.#replace(Number(key), value);
     else if (key === String(target.length)) this.#splice(target.length, 0, [value]);
@@ -113,7 +133,7 @@ export class ArrayHandler extends StateHandler<unknown[]> implements ProxyHandle
     const { view, target } = this;
     if (!this.#canHaveHoleAt(key)) throw this.cannot(`delete [${String(key)}]`, "it would leave a hole. Use splice");
     if (!Object.hasOwn(target, key)) return true;
-    view.assertWritable();
+    view.assertWritable(this.place);
     const at = Number(key);
     const old = target[at];
     view.record(target, this.place, "set", at, undefined);
@@ -130,7 +150,7 @@ export class ArrayHandler extends StateHandler<unknown[]> implements ProxyHandle
    * `Array.prototype.splice.call(list, …)`.
    */
   #canHaveHoleAt(key: string | symbol): boolean {
-    return this.view.kind === "command" && typeof key === "string" && /^\d{1,9}$/.test(key) &&
+    return this.view.kind === "command" && typeof key === "string" && /^(?:0|[1-9]\d{0,8})$/.test(key) &&
       Number(key) <= this.target.length + maxCopied;
   }
 
@@ -155,6 +175,9 @@ export class ArrayHandler extends StateHandler<unknown[]> implements ProxyHandle
   #setLength(length: number): void {
     const more = length - this.target.length;
     if (!(more <= 0)) throw this.cannot(`set the length to ${length}`, "it would leave holes. Use push");
+    if (!this.isOld && !(Number.isInteger(length) && length >= 0)) {
+      throw this.cannot(`set the length to ${length}`, "it must be an integer of 0 or more");
+    }
     this.#splice(length, -more, []);
   }
 
@@ -171,7 +194,7 @@ export class ArrayHandler extends StateHandler<unknown[]> implements ProxyHandle
   /** Removes `count` items at an index and inserts copies of `items`. Returns the removed items. */
   #splice(at: number, count: number, items: readonly unknown[]): unknown[] {
     const { view, target } = this;
-    view.assertWritable();
+    view.assertWritable(this.place);
     const copies = items.map((item, offset) => view.prepareValue(item, target, this.place, at + offset));
     const removedCount = Math.min(count, target.length - at);
     view.record(target, this.place, "splice", [at, removedCount], copies);
@@ -182,7 +205,7 @@ export class ArrayHandler extends StateHandler<unknown[]> implements ProxyHandle
     return removed.map((item, offset) => view.wrap(item, this.place, at + offset));
   }
 
-  #method(key: string | symbol, proxy: unknown): unknown {
+  #method(key: string | symbol, proxy: unknown): Method | undefined {
     const { target } = this;
     switch (key) {
       case "push":
@@ -228,7 +251,7 @@ export class ArrayHandler extends StateHandler<unknown[]> implements ProxyHandle
   }
 
   #sort(compare: Compare | undefined): void {
-    this.view.assertWritable();
+    this.view.assertWritable(this.place);
     const { target, view } = this;
     const before = [...target];
     // The comparator receives the items as the command sees them, and the stored objects are reordered to match. A
@@ -250,7 +273,8 @@ export class ArrayHandler extends StateHandler<unknown[]> implements ProxyHandle
 
   #reorder(items: readonly unknown[]): void {
     const { target, view } = this;
-    view.assertWritable();
+    view.assertWritable(this.place);
+    if (view.hasHoles(target)) throw this.cannot("reorder the items", "the array has a hole. Use splice, not delete");
     const before = [...target];
     view.record(target, this.place, "order", formerIndexes(before, items));
     view.onUndo(() => overwrite(target, before));
@@ -295,7 +319,7 @@ function fastSplice(target: unknown[], at: number, count: number, items: readonl
 export abstract class KeyedHandler<Target extends Container> extends StateHandler<Target> {
   /** Whether the command sees this key. */
   hasKey(key: unknown): boolean {
-    this.view.assertOpen();
+    this.view.assertOpen(this.place);
     return hasKey(this.target, key) && !this.view.deletedFrom(this.target)?.has(key);
   }
 
@@ -307,7 +331,7 @@ export abstract class KeyedHandler<Target extends Container> extends StateHandle
   /** Puts a copy of `value` into the state. */
   writeKey(key: unknown, value: unknown): void {
     const { view, target } = this;
-    view.assertWritable();
+    view.assertWritable(this.place);
     const copy = view.prepareValue(value, target, this.place, key);
     const exists = this.hasKey(key);
     const old = exists ? readKey(target, key) : undefined;
@@ -327,7 +351,7 @@ export abstract class KeyedHandler<Target extends Container> extends StateHandle
   /** Deletes a key. Returns whether it existed. */
   deleteKey(key: unknown): boolean {
     const { view, target } = this;
-    view.assertWritable();
+    view.assertWritable(this.place);
     if (!this.hasKey(key)) return false;
     view.record(target, this.place, "delete", key);
     view.release(readKey(target, key), target);
@@ -352,7 +376,7 @@ abstract class CollectionHandler<Target extends AnyMap | AnySet> extends KeyedHa
 
   get(_target: Target, key: string | symbol, proxy: unknown): unknown {
     if (key === proxyKey) return this;
-    this.view.assertOpen();
+    this.view.assertOpen(this.place);
     const { target } = this;
     if (key === "size") return target.size - (this.view.deletedFrom(target)?.size ?? 0);
     this.#methods ??= this.methods(proxy);
@@ -374,7 +398,7 @@ abstract class CollectionHandler<Target extends AnyMap | AnySet> extends KeyedHa
 
   protected clear(): void {
     const { view, target } = this;
-    view.assertWritable();
+    view.assertWritable(this.place);
     view.record(target, this.place, "clear");
     view.save(target);
     for (const value of target.values()) view.release(value, target);
@@ -387,7 +411,12 @@ abstract class CollectionHandler<Target extends AnyMap | AnySet> extends KeyedHa
     for (const key of this.target.keys()) {
       if (this.hasKey(key)) yield key;
     }
-    this.view.assertOpen();
+    this.view.assertOpen(this.place);
+  }
+
+  /** Unlike a generator, a built-in iterator continues after a `break` or a destructuring assignment. */
+  protected resumable<Item>(items: Generator<Item>): Iterator<Item> {
+    return this.isOld ? items : Object.assign(items, { return: undefined });
   }
 
   protected *entries(): Generator<[unknown, unknown]> {
@@ -414,13 +443,13 @@ export class MapHandler extends CollectionHandler<AnyMap> {
       getOrInsertComputed,
       delete: (key: unknown) => this.deleteKey(key),
       clear: () => this.clear(),
-      keys: () => this.keys(),
-      values: () => this.#values(),
-      entries: () => this.entries(),
+      keys: () => this.resumable(this.keys()),
+      values: () => this.resumable(this.#values()),
+      entries: () => this.resumable(this.entries()),
       forEach: (visit: (value: unknown, key: unknown, map: unknown) => void, self?: unknown) => {
         for (const [key, value] of this.entries()) visit.call(self, value, key, proxy);
       },
-      [Symbol.iterator]: () => this.entries(),
+      [Symbol.iterator]: () => this.resumable(this.entries()),
       [Symbol.toStringTag]: "Map",
     };
   }
@@ -447,7 +476,7 @@ export class SetHandler extends CollectionHandler<AnySet> {
   }
 
   protected methods(proxy: unknown): object {
-    const keys = () => this.keys();
+    const keys = () => this.resumable(this.keys());
     return {
       constructor: Set,
       has: (member: unknown) => this.hasKey(member),
@@ -459,7 +488,7 @@ export class SetHandler extends CollectionHandler<AnySet> {
       clear: () => this.clear(),
       keys,
       values: keys,
-      entries: () => this.entries(),
+      entries: () => this.resumable(this.entries()),
       forEach: (visit: (member: unknown, same: unknown, set: unknown) => void, self?: unknown) => {
         for (const member of this.keys()) visit.call(self, member, member, proxy);
       },
@@ -480,6 +509,9 @@ const inspectable = {
     }
   },
 };
+for (const prototype of viewPrototypes) {
+  Object.defineProperties(prototype, Object.getOwnPropertyDescriptors(inspectable));
+}
 const objectPlaceholder: object = Object.create(inspectable);
 const arrayPlaceholder: unknown[] = Object.setPrototypeOf(
   [],
@@ -489,19 +521,33 @@ const arrayPlaceholder: unknown[] = Object.setPrototypeOf(
 /** Returns a proxy for a part of the state that is not {@link Opaque}. */
 export function createProxy(transaction: Transaction, target: object, place: Place): object {
   if (Array.isArray(target)) return new Proxy(arrayPlaceholder, new ArrayHandler(transaction, target, place));
-  if (target instanceof Map) {
-    return new Proxy(objectPlaceholder as typeof target, new MapHandler(transaction, target, place));
-  }
-  if (target instanceof Set) {
-    return new Proxy(objectPlaceholder as typeof target, new SetHandler(transaction, target, place));
+  if (target instanceof Map || target instanceof Set) {
+    const isMap = target instanceof Map;
+    const handler = isMap ? new MapHandler(transaction, target, place) : new SetHandler(transaction, target, place);
+    return transaction.kind === "oldCommand"
+      ? new Proxy(objectPlaceholder, handler as ProxyHandler<object>)
+      : createView(isMap, handler);
   }
   return new Proxy(objectPlaceholder as Properties, new ObjectHandler(transaction, target as Properties, place));
 }
 
+const plainString = (): string => "[object Object]";
+
 class ObjectHandler extends KeyedHandler<Properties> implements ProxyHandler<Properties> {
+  /** The names for which this object has yielded an inherited member. */
+  #inherited: Set<string> | null = null;
+  /** The keys that were deleted by assigning undefined. */
+  #cleared: Set<string> | null = null;
+
   get(_target: object, key: string | symbol): unknown {
-    if (typeof key === "symbol") return key === proxyKey ? this : undefined;
-    return this.readKey(key);
+    if (typeof key === "symbol") {
+      return key === proxyKey ? this : key === Symbol.toPrimitive && !this.isOld ? plainString : undefined;
+    }
+    const value = this.readKey(key);
+    if (value !== undefined || !InheritedNames.has(key)) return value;
+    const member = this.view.names?.lookUp(key);
+    if (member !== undefined) (this.#inherited ??= new Set()).add(key);
+    return member;
   }
 
   has(_target: object, key: string | symbol): boolean {
@@ -511,8 +557,16 @@ class ObjectHandler extends KeyedHandler<Properties> implements ProxyHandler<Pro
   /** A property that is set to undefined is deleted, because copies omit such properties. */
   set(_target: object, key: string | symbol, value: unknown): boolean {
     if (typeof key === "symbol") throw this.cannot("set a symbol", "keys are texts");
-    if (value === undefined) this.deleteKey(key);
-    else this.writeKey(key, value);
+    const { view, place } = this;
+    if (this.#inherited?.has(key)) view.names?.onAssigned(key);
+    if (value === undefined) {
+      if (this.deleteKey(key)) (this.#cleared ??= new Set()).add(key);
+      return true;
+    }
+    this.writeKey(key, value);
+    if (this.#cleared?.delete(key)) {
+      view.report?.({ kind: "reordered", place: { parent: place, key, depth: place.depth + 1 } });
+    }
     return true;
   }
 
@@ -522,7 +576,7 @@ class ObjectHandler extends KeyedHandler<Properties> implements ProxyHandler<Pro
   }
 
   ownKeys(): string[] {
-    this.view.assertOpen();
+    this.view.assertOpen(this.place);
     const { target } = this;
     const deleted = this.view.deletedFrom(target);
     const keys = Object.keys(target);

@@ -197,6 +197,7 @@ export async function serveObject<State extends object, Commands>(
     },
   }, { upgradeAfterMs });
   machine.program.emit = service.tell ?? new EventLog({ node: id, clock, onEvent: warnOnConsole }).tell;
+  machine.initialAlterations.splice(0).forEach(machine.program.warn);
   scheduler = new Scheduler(machine, service);
   const client = service.client({ timeoutMs });
   const closing = new AbortController();

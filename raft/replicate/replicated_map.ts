@@ -6,13 +6,20 @@
  * simply a copy that is read later. Values are stored in encoded form (`codec.ts`), so they are immutable and ready for
  * snapshots.
  *
+ * The program gets decoded copies of the values, which are frozen. Maps, Sets, Dates and Uint8Arrays cannot be frozen,
+ * so a value that contains one is lent to the running command: the command gets the same object each time, and its
+ * changes are written back.
+ *
  * @module
  */
+import { inspect } from "node:util";
 import { OrderedMap } from "../collections/ordered_map.ts";
 import { finishMix, mixWord } from "../encoding/checksums.ts";
-import { bytesOfText, decodePlain, encodePlain, textOfBytes } from "./codec.ts";
+import { describeNumber } from "../encoding/fields.ts";
+import { closeCopy, lateChange } from "./closed_copies.ts";
+import { bytesOfText, decodeOrdinary, decodePlain, encodePlain, textOfBytes } from "./codec.ts";
 import { entriesOf } from "./container.ts";
-import { isOpaque, LargeCollection, StateError } from "./copy.ts";
+import { current, isOldRun, isOpaque, LargeCollection, type Place, StateError } from "./copy.ts";
 
 // An order-preserving encoding of keys as strings. Numbers sort before strings. A number becomes the 8 bytes of its
 // float64, one per character, with bits flipped so that greater numbers have greater bytes.
@@ -76,22 +83,39 @@ export let encodedEntries: (map: AnyMap, from: string) => IterableIterator<reado
 /** Stores an entry in the encoded form that {@link encodedEntries} yields. */
 export let putEncoded: (map: AnyMap, text: string, value: string) => void;
 
+/** Makes every change throw, because the command that found the map at `place` has ended. */
+export let closeMap: (map: AnyMap, place: Place) => void;
+
+/** A value that the running command may change. */
+interface Loan {
+  readonly value: unknown;
+  /** The value as it is stored. */
+  encoded: string;
+}
+
+/** Maximum number of entries that `console.log` shows. */
+const maxInspected = 100;
+
 /** A range of entries of a {@link ReplicatedMap}. The default range covers all entries in ascending order. */
 export interface ReplicatedRange<Key> {
   /** The start of the range (inclusive). */
   readonly from?: Key;
   /** The end of the range (exclusive). */
   readonly to?: Key;
+  /** Restricts the range to the string keys that start with this prefix. */
+  readonly prefix?: Key & string;
   /** Whether the order is descending. */
   readonly reverse?: boolean;
+  /** Maximum number of entries, counted in the order of the iteration. */
+  readonly limit?: number;
 }
 
 /**
  * An ordered map for a replicated state. It scales to a million entries. Number keys sort before string keys. Keys of
  * the same type are ordered as by `<`, so strings are ordered by their UTF-16 code units.
  *
- * Values are immutable and can only be replaced: {@link get} returns a copy whose objects and arrays are frozen, and
- * {@link set} stores a new value.
+ * {@link get} returns a copy whose objects and arrays are frozen. Change a value with {@link update}, or replace it
+ * with {@link set}.
  *
  * @example A shop that stores its orders by order number
  * ```ts
@@ -114,9 +138,7 @@ export interface ReplicatedRange<Key> {
  *       return state.last;
  *     },
  *     pay({ orders }, number: number) {
- *       const order = orders.get(number);
- *       if (order === undefined) throw new Error(`there is no order ${number}`);
- *       orders.set(number, { ...order, isPaid: true });
+ *       orders.update(number, (order) => void (order.isPaid = true));
  *     },
  *   },
  * });
@@ -129,8 +151,12 @@ export interface ReplicatedRange<Key> {
 export class ReplicatedMap<Key extends string | number, Value> extends LargeCollection {
   /** Encoded values by encoded key. */
   #entries = new OrderedMap<string>();
-  /** Sum of the digests of all entries, modulo 2^32. */
-  #digest = 0;
+  // The next two properties are enumerable on purpose. The digest makes `isDeepStrictEqual` compare the contents, and
+  // the function makes `structuredClone` throw instead of returning `{}`.
+  /** The sum of the digests of all entries, modulo 2^32; see {@link LargeCollection.digest}. */
+  readonly digest: number = 0;
+  /** Returns the entries as `[key, value]` pairs, which the constructor accepts. */
+  readonly toJSON: () => [Key, Readonly<Value>][] = entriesAsJson as never;
   /**
    * The changes since {@link record} was called. Each encoded key maps to its new value, or to undefined if the entry
    * was removed.
@@ -138,10 +164,15 @@ export class ReplicatedMap<Key extends string | number, Value> extends LargeColl
   #changes: Map<string, string | undefined> | null = null;
   /** Whether the map was emptied before the changes in {@link #changes} were made. */
   #isReplaced = false;
+  /** The values that are lent to the running command, by encoded key. */
+  #loans: Map<string, Loan> | null = null;
+  /** Where a command that has ended found this map; null if the map can be changed. */
+  #closedAt: Place | null = null;
 
   /** Creates a map with these entries. */
   constructor(entries: Iterable<readonly [Key, Value]> = []) {
     super();
+    if (isOldRun()) Object.defineProperties(this, { digest: { enumerable: false }, toJSON: { enumerable: false } });
     for (const [key, value] of entries) this.set(key, value);
   }
 
@@ -150,15 +181,11 @@ export class ReplicatedMap<Key extends string | number, Value> extends LargeColl
     return this.#entries.size;
   }
 
-  /** See {@link LargeCollection.digest}. */
-  get digest(): number {
-    return this.#digest;
-  }
-
   /** Returns the value of a key, or undefined. */
   get(key: Key): Readonly<Value> | undefined {
-    const value = this.#entries.get(encodeKey(key));
-    return value === undefined ? undefined : valueOf(value);
+    const text = encodeKey(key);
+    const value = this.#entries.get(text);
+    return value === undefined ? undefined : this.#valueOf(text, value);
   }
 
   /** Whether the map has a key. */
@@ -168,17 +195,47 @@ export class ReplicatedMap<Key extends string | number, Value> extends LargeColl
 
   /** Sets the value of a key to a copy of `value`, which must be plain and at most 1 MiB. */
   set(key: Key, value: Value): this {
-    const bytes = encodePlain(value, "value") as Uint8Array;
-    if (bytes.length > maxValueBytes) {
-      throw new StateError(`The value of ${key} has ${bytes.length} bytes: ${maxValueBytes} is the limit`);
-    }
-    this.#put(encodeKey(key), textOfBytes(bytes));
+    this.#assertOpen();
+    const encoded = encodeValue(key, value);
+    const text = encodeKey(key);
+    const loan = this.#loans?.get(text);
+    if (loan !== undefined && loan.value === value) loan.encoded = encoded;
+    else this.#loans?.delete(text);
+    this.#put(text, encoded);
     return this;
+  }
+
+  /**
+   * Changes the value of a key, and returns the new value. `change` gets a mutable copy of the value, and either
+   * modifies it or returns a replacement. If the key is missing, `change` gets a copy of `initial`. Throws a
+   * {@link StateError} if `initial` is missing too.
+   */
+  update(key: Key, change: (value: Value) => Value | void, initial?: Value): Readonly<Value> {
+    this.#assertOpen();
+    const text = encodeKey(key);
+    this.#settleOne(text);
+    const before = this.#entries.get(text) ?? (initial === undefined ? undefined : encodeValue(key, initial));
+    if (before === undefined) {
+      throw new StateError(`Cannot update ${describeKey(key)}: there is no such entry. Pass an initial value`);
+    }
+    const draft = decodeOrdinary(bytesOfText(before)) as Value;
+    const returned = change(draft);
+    const value = returned === undefined ? draft : returned as Value;
+    if (typeof draft === "object" && value !== draft && encodeValue(key, draft) !== before) {
+      throw new StateError(
+        `Cannot update ${describeKey(key)}: the function has both modified the value and returned another one. Put ` +
+          "braces around its body",
+      );
+    }
+    return this.set(key, value).get(key) as Value;
   }
 
   /** Removes an entry. Returns whether it existed. */
   delete(key: Key): boolean {
-    return this.#remove(encodeKey(key));
+    this.#assertOpen();
+    const text = encodeKey(key);
+    this.#loans?.delete(text);
+    return this.#remove(text);
   }
 
   /** Removes all entries. */
@@ -188,7 +245,7 @@ export class ReplicatedMap<Key extends string | number, Value> extends LargeColl
 
   /** Yields the entries in order, as they were when the iteration started. */
   *entries(range?: ReplicatedRange<Key>): IterableIterator<[Key, Readonly<Value>]> {
-    for (const [text, value] of this.#range(range)) yield [decodeKey(text) as Key, valueOf(value)];
+    for (const [text, value] of this.#range(range)) yield [decodeKey(text) as Key, this.#valueOf(text, value)];
   }
 
   /** Yields the keys in order. Faster than {@link entries}. */
@@ -198,7 +255,7 @@ export class ReplicatedMap<Key extends string | number, Value> extends LargeColl
 
   /** Yields the values in the order of their keys. */
   *values(range?: ReplicatedRange<Key>): IterableIterator<Readonly<Value>> {
-    for (const [, value] of this.#range(range)) yield valueOf(value);
+    for (const [text, value] of this.#range(range)) yield this.#valueOf(text, value);
   }
 
   /** See {@link entries}. */
@@ -215,13 +272,16 @@ export class ReplicatedMap<Key extends string | number, Value> extends LargeColl
 
   /** Replaces all entries with those of another map, in constant time. */
   assign(other: ReplicatedMap<Key, Value>): void {
+    this.#assertOpen();
+    other.#settle();
+    if (other !== this) this.#loans?.clear();
     if (this.#changes !== null) {
       assertRecordable(other.size);
       this.#isReplaced = true;
       this.#changes = new Map(other.#range());
     }
     this.#entries = other.#entries.copy();
-    this.#digest = other.#digest;
+    this.#setDigest(other.digest);
   }
 
   /** See {@link LargeCollection.record}. */
@@ -251,33 +311,113 @@ export class ReplicatedMap<Key extends string | number, Value> extends LargeColl
     }
   }
 
-  #range(
-    { from, to, reverse = false }: ReplicatedRange<Key> = {},
-  ): IterableIterator<readonly [text: string, value: string]> {
-    const [first, end] = [from === undefined ? "" : encodeKey(from), to === undefined ? undefined : encodeKey(to)];
+  #range(range: ReplicatedRange<Key> = {}): Iterable<readonly [text: string, value: string]> {
+    const { reverse = false, limit = Infinity } = range;
+    const [first, end] = boundsOf(range);
     const entries = this.#entries.snapshotView();
-    return reverse ? entries.rangeBack(first, end) : entries.range(first, end);
+    const all = reverse ? entries.rangeBack(first, end) : entries.range(first, end);
+    if (limit === Infinity || isOldRun()) return all;
+    if (Number.isSafeInteger(limit) && limit >= 0) return Iterator.from(all).take(limit);
+    throw new StateError(`The limit of a range is ${describeNumber(limit)}: give an integer of 0 or more`);
+  }
+
+  #assertOpen(): void {
+    if (this.#closedAt !== null) throw lateChange(this.#closedAt);
+  }
+
+  /** Returns the value for the program. An iteration may pass a value that has been replaced since it started. */
+  #valueOf(text: string, encoded: string): Readonly<Value> {
+    const loan = this.#loans?.get(text);
+    if (loan?.encoded === encoded) return loan.value as Value;
+    const { run } = current;
+    const value = (run?.kind === "oldCommand" ? decodePlain : decodeOrdinary)(bytesOfText(encoded));
+    const isImmutable = freeze(value);
+    if (isImmutable || run?.kind !== "command" || this.#entries.get(text) !== encoded) return value as Value;
+    if (this.#loans === null) run.onEnd(() => this.#settle(), () => this.#endLoans());
+    (this.#loans ??= new Map()).set(text, { value, encoded });
+    return value as Value;
+  }
+
+  /** Writes back the changes to lent values. */
+  #settle(): void {
+    if (this.#loans === null) return;
+    for (const text of this.#loans.keys()) this.#settleOne(text);
+  }
+
+  #settleOne(text: string): void {
+    const loan = this.#loans?.get(text);
+    if (loan === undefined) return;
+    const encoded = encodeValue(decodeKey(text), loan.value);
+    if (encoded === loan.encoded) return;
+    this.#assertOpen();
+    this.#put(text, loan.encoded = encoded);
+  }
+
+  #endLoans(): void {
+    const parent = this.#closedAt ?? { parent: "map", depth: 1 };
+    for (const [text, { value }] of this.#loans ?? []) closeValue(value, { parent, key: decodeKey(text), depth: 0 });
+    this.#loans = null;
+  }
+
+  #setDigest(digest: number): void {
+    (this as { digest: number }).digest = digest | 0;
   }
 
   #remove(text: string): boolean {
     const removed = this.#entries.delete(text);
     if (removed === undefined) return false;
     this.#changes?.set(text, undefined);
-    this.#digest = (this.#digest - digestOf(text, removed)) | 0;
+    this.#setDigest(this.digest - digestOf(text, removed));
     return true;
   }
 
   #put(text: string, value: string): void {
     this.#changes?.set(text, value);
     const replaced = this.#entries.set(text, value);
-    if (replaced !== undefined) this.#digest = (this.#digest - digestOf(text, replaced)) | 0;
-    this.#digest = (this.#digest + digestOf(text, value)) | 0;
+    this.#setDigest(this.digest - (replaced === undefined ? 0 : digestOf(text, replaced)) + digestOf(text, value));
   }
 
   static {
     encodedEntries = (map, from) => map.#entries.snapshotView().range(from, undefined);
     putEncoded = (map, text, value) => map.#put(text, value);
+    closeMap = (map, place) => map.#closedAt = place;
+    Object.defineProperty(this.prototype, Symbol.for("nodejs.util.inspect.custom"), { value: inspectMap });
   }
+}
+
+function entriesAsJson(this: AnyMap): object {
+  return isOldRun() ? {} : [...this];
+}
+
+/** Formats a map for `console.log`, in the style of a Map. */
+function inspectMap(this: AnyMap, depth: number | null, options: object): string {
+  const name = `ReplicatedMap(${this.size})`;
+  if (depth !== null && depth < 0) return `[${name}]`;
+  const shown = inspect(new Map(this.entries({ limit: maxInspected })), { ...options, depth });
+  const more = this.size > maxInspected ? ` and ${this.size - maxInspected} more` : "";
+  return name + shown.slice(shown.indexOf(" ")) + more;
+}
+
+/** Returns the first encoded key of a range, and the encoded key at which it ends. */
+function boundsOf({ from, to, prefix }: ReplicatedRange<string | number>): readonly [string, string | undefined] {
+  const [first, end] = [from === undefined ? "" : encodeKey(from), to === undefined ? undefined : encodeKey(to)];
+  if (prefix === undefined || isOldRun()) return [first, end];
+  if (typeof prefix !== "string") throw new StateError(`The prefix of a range is a ${typeof prefix}: give a string`);
+  const start = stringMark + prefix;
+  let last = start.length - 1;
+  while (start.charCodeAt(last) === 0xffff) last--;
+  const after = start.slice(0, last) + String.fromCharCode(start.charCodeAt(last) + 1);
+  return [first > start ? first : start, end !== undefined && end < after ? end : after];
+}
+
+function describeKey(key: string | number): string {
+  return `the entry ${typeof key === "string" ? JSON.stringify(key) : key} of a ReplicatedMap`;
+}
+
+function encodeValue(key: string | number, value: unknown): string {
+  const bytes = encodePlain(value, "value", { observer: current.run?.valueObserver }) as Uint8Array;
+  if (bytes.length <= maxValueBytes) return textOfBytes(bytes);
+  throw new StateError(`The value of ${key} has ${bytes.length} bytes: ${maxValueBytes} is the limit`);
 }
 
 function assertRecordable(entries: number): void {
@@ -298,15 +438,21 @@ function mixText(state: number, text: string): number {
   return mixed;
 }
 
-function valueOf<Value>(value: string): Readonly<Value> {
-  return frozen(decodePlain(bytesOfText(value))) as Readonly<Value>;
+/** Freezes the objects and arrays in a value, so that a mutation throws. Returns whether nothing else is mutable. */
+function freeze(value: unknown): boolean {
+  if (typeof value !== "object" || value === null) return true;
+  if (isOpaque(value)) return false;
+  const isCollection = value instanceof Map || value instanceof Set;
+  let isImmutable = !isCollection;
+  for (const inner of isCollection ? value.values() : Object.values(value)) isImmutable = freeze(inner) && isImmutable;
+  // Freezing a Map or a Set would only prevent `closeCopy`.
+  if (!isCollection || isOldRun()) Object.freeze(value);
+  return isImmutable;
 }
 
-/**
- * Freezes a value, so that a mutation throws instead of being lost. Maps, Sets, Dates and Uint8Arrays cannot be frozen.
- */
-function frozen(value: unknown): unknown {
-  if (typeof value !== "object" || value === null || isOpaque(value)) return value;
-  for (const [, inner] of entriesOf(value)) frozen(inner);
-  return Object.freeze(value);
+function closeValue(value: unknown, place: Place): void {
+  // The command may have put one of its own objects or a proxy into a Map of the value, so Maps are not entered.
+  if (typeof value !== "object" || value === null) return;
+  if (!Object.isFrozen(value)) return closeCopy(value, place);
+  for (const [key, inner] of entriesOf(value)) closeValue(inner, { parent: place, key, depth: 0 });
 }

@@ -18,8 +18,8 @@
  */
 import { describeNumber } from "../encoding/fields.ts";
 import type { Random } from "../ports/clock.ts";
-import { bytesOfText, decodePlain, encodeCopy, encodePlain, textOfBytes } from "./codec.ts";
-import { StateError } from "./copy.ts";
+import { bytesOfText, decodePlain, encodeArgument, encodeCopy, textOfBytes } from "./codec.ts";
+import { current, StateError } from "./copy.ts";
 import { encodedUndefined, keyProblem, maxResultBytes } from "./object_protocol.ts";
 import { maxDelayMs, type Program, type ReplicatedContext } from "./program.ts";
 import { sortable, type SystemArea, tables, timeOf } from "./system_area.ts";
@@ -114,7 +114,7 @@ export class Schedule {
       throw new StateError(`Cannot schedule ${name}: the options must be an object, as in { key }`);
     }
     const index = options?.key === undefined ? "" : indexOf(options.key);
-    const bytes = encodePlain(argument, "argument") as Uint8Array;
+    const bytes = encodeArgument(argument, current.run?.valueObserver);
     if (bytes.length > maxArgumentBytes) {
       throw new StateError(
         `Cannot schedule ${name}: its argument has ${bytes.length} bytes, and ${maxArgumentBytes} is the limit. ` +

@@ -11,7 +11,8 @@ import type { Random } from "../ports/clock.ts";
 import { defineThresholds } from "../ports/thresholds.ts";
 import type { CommandContext, EntryContext, Running } from "../service/served_machine.ts";
 import { writeCheck, writeInitial } from "./changes.ts";
-import { StateBrokenError, StateError } from "./copy.ts";
+import { decodeOrdinary } from "./codec.ts";
+import { type Alteration, StateBrokenError, StateError } from "./copy.ts";
 import { fingerprintOf, forgetExpired, recall, refusalIfFull, remember } from "./idempotency.ts";
 import {
   encodedUndefined,
@@ -26,7 +27,7 @@ import {
 } from "./object_protocol.ts";
 import { type Program, type ReplicatedContext, type Stored, versionCounter } from "./program.ts";
 import { hasRecurring, Schedule } from "./schedule.ts";
-import { decodePlain, type PlainState } from "./state.ts";
+import { manyEntries, maxEntries, type PlainState } from "./state.ts";
 import { type SystemArea, systemVersion, tables } from "./system_area.ts";
 
 const thresholds = defineThresholds("idempotency", {
@@ -52,7 +53,15 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
   #problem: string | null = null;
   /** The changes of a command must fit into a log entry, together with its result and with those of other commands. */
   #remainingBytes = maxResultBytes;
-  readonly #recorder = { to: new CborWriter(), last: null as object | null, maxBytes: () => this.#remainingBytes };
+  readonly #recorder = {
+    to: new CborWriter(),
+    last: null as object | null,
+    maxBytes: () => this.#remainingBytes,
+    clusterVersion: 0,
+    onAltered: (alteration: Alteration) => this.#program.warn(alteration),
+  };
+  /** Whether this leader has warned that the state is nearly full. */
+  #isNearlyFull = false;
 
   /** Takes ownership of `copy`. See `ServedMachine.running` for `isChecked`. */
   constructor(
@@ -87,7 +96,7 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
   /** Initializes or migrates the state, fills in new fields and declares recurring work; see {@link Running.prepare}. */
   prepare({ clusterTimeMs, clusterVersion }: EntryContext, changes: CborWriter): string | null {
     if (clusterVersion === this.#clusterVersion) return this.#problem;
-    this.#clusterVersion = clusterVersion;
+    this.#clusterVersion = this.#recorder.clusterVersion = clusterVersion;
     const program = this.#program;
     this.#problem = program.versionProblem(this.system, clusterVersion);
     if (this.#problem !== null) return this.#problem;
@@ -236,9 +245,10 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
       return { kind: "wrong", message };
     }
     return this.#transact(
-      (state, context) => run.call(program.commands, state, decodePlain(argument), context),
+      (state, context) => run.call(program.commands, state, decodeOrdinary(argument), context),
       nowMs,
       resultCopies,
+      argument,
     );
   }
 
@@ -247,27 +257,36 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
     body: (state: State, context: ReplicatedContext) => unknown,
     clusterTimeMs: number,
     resultCopies: number,
+    argument?: Uint8Array,
   ): ObjectResult {
     const schedule = this.#schedule;
-    schedule.open();
     try {
       let value = encodedUndefined;
-      this.state.run((state) => {
-        const returned = body(state, {
-          clusterTimeMs,
-          random: Math.random,
-          after: schedule.after,
-          cancel: schedule.cancel,
-        });
-        // `PlainState.run` throws if the result is a promise, and suppresses any later rejection of that promise.
-        if (returned instanceof Promise) return returned as never;
-        if (schedule.requestedBytes > 0 && !this.#hasSystemArea) throw needsUpgrade;
-        if (returned !== undefined && resultCopies > 0) value = encodeResult(returned);
-        this.#remainingBytes = maxResultBytes - resultCopies * value.length - schedule.requestedBytes;
-        if (this.#remainingBytes < 0) throw tooLarge(maxResultBytes - this.#remainingBytes);
-        return undefined;
-      }, this.#recorder);
+      this.state.run(
+        (state) => {
+          // This function may be called again, and then starts afresh.
+          value = encodedUndefined;
+          schedule.close();
+          schedule.open();
+          const returned = body(state, {
+            clusterTimeMs,
+            random: Math.random,
+            after: schedule.after,
+            cancel: schedule.cancel,
+          });
+          // `PlainState.run` throws if the result is a promise, and suppresses any later rejection of that promise.
+          if (returned instanceof Promise) return returned as never;
+          if (schedule.requestedBytes > 0 && !this.#hasSystemArea) throw needsUpgrade;
+          if (returned !== undefined && resultCopies > 0) value = encodeResult(returned);
+          this.#remainingBytes = maxResultBytes - resultCopies * value.length - schedule.requestedBytes;
+          if (this.#remainingBytes < 0) throw tooLarge(maxResultBytes - this.#remainingBytes);
+          return undefined;
+        },
+        this.#recorder,
+        argument,
+      );
       schedule.commit(clusterTimeMs);
+      this.#announceGrowth();
       return { kind: "done", value };
     } catch (error) {
       if (error instanceof StateBrokenError) throw error;
@@ -275,6 +294,21 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
     } finally {
       schedule.close();
     }
+  }
+
+  /** Warns when the state becomes nearly full, and again only after it has shrunk by a tenth. */
+  #announceGrowth(): void {
+    const { entries } = this.state;
+    if (entries < 0.9 * manyEntries) this.#isNearlyFull = false;
+    if (entries < manyEntries || this.#isNearlyFull) return;
+    this.#isNearlyFull = true;
+    const largest = this.state.largestField();
+    this.#program.emit(
+      "stateNearlyFull",
+      `The state has ${entries} of at most ${maxEntries} entries` +
+        (largest === null ? "" : `, ${largest[1]} of them in the field ${JSON.stringify(largest[0])}`) +
+        ". Keep a large collection in a ReplicatedMap, whose entries do not count",
+    );
   }
 }
 

@@ -27,7 +27,8 @@
  *
  * - A property that is set to undefined is deleted.
  * - Keys of Maps and members of Sets are strings, numbers and other scalars, never objects.
- * - Objects have no prototype: use `Object.hasOwn(accounts, name)`, not `accounts.hasOwnProperty(name)`.
+ * - Names such as `constructor` are ordinary keys where they are data; see `inherited.ts`.
+ * - `alterations.ts` lists the values that are stored with a warning.
  *
  * @module
  */
@@ -37,12 +38,15 @@ import { CborWriter } from "../encoding/cbor_writer.ts";
 import { mixWord } from "../encoding/checksums.ts";
 import { endFrame, frameOf, FrameReader } from "../encoding/snapshot_frames.ts";
 import { defineThresholds } from "../ports/thresholds.ts";
-import { type ChangeWriter, replayChanges, type ReplayTarget, writeChanges } from "./changes.ts";
+import { AlterationFinder } from "./alterations.ts";
+import { type ChangeWriter, compactVersion, replayChanges, type ReplayTarget, writeChanges } from "./changes.ts";
 import { bytesOfText, decodePlain, encodeCopy, textOfBytes } from "./codec.ts";
 import { entriesOf } from "./container.ts";
 import {
+  type Alteration,
   copyAt,
   copyPlain,
+  current,
   isOpaque,
   isScalar,
   type LargeCollection,
@@ -50,6 +54,8 @@ import {
   StateError,
   withPrototypes,
 } from "./copy.ts";
+import { InheritedNames } from "./inherited.ts";
+import { moveFinder } from "./moved_maps.ts";
 import { createProxy } from "./proxies.ts";
 import { encodedEntries, putEncoded, ReplicatedMap } from "./replicated_map.ts";
 import { Transaction } from "./transaction.ts";
@@ -247,10 +253,17 @@ export { copyPlain } from "./copy.ts";
  */
 export const maxEntries = 10_000;
 
+/** From this number of entries on, the state counts as nearly full. */
+export const manyEntries: number = 0.8 * maxEntries;
+
 /** Where {@link PlainState.run} records a command's changes. */
 export interface ChangeRecorder extends ChangeWriter {
   /** Returns the size limit of the changes, in bytes. Called after the command. */
   readonly maxBytes: () => number;
+  /** The cluster version, which decides the encoding. By default, every release can replay the changes. */
+  readonly clusterVersion?: number;
+  /** Called with each value that the state does not keep as JavaScript would. */
+  readonly onAltered?: (alteration: Alteration) => void;
 }
 
 /** A state of plain objects, arrays, Maps, Sets, Dates, Uint8Arrays and scalars. */
@@ -261,8 +274,10 @@ export class PlainState<State extends object> {
   #isRunning = false;
 
   /** Copies `initial`. If a part of it is invalid, throws a {@link StateError} with the path of that part. */
-  constructor(initial: State) {
-    const { copy, entries } = copyAt(initial, { parent: "state", depth: 1 }, undefined, false);
+  constructor(initial: State, onAltered?: (alteration: Alteration) => void) {
+    const observer = onAltered && new AlterationFinder(onAltered, true);
+    const options = { rejectsGetters: true, observer };
+    const { copy, entries } = copyAt(initial, { parent: "state", depth: 1 }, undefined, options);
     if (isScalar(copy)) throw new StateError("The state must be an object");
     const transaction = new Transaction(entries, "command", createProxy);
     transaction.finish(maxEntries);
@@ -282,15 +297,27 @@ export class PlainState<State extends object> {
    * If `changes` is omitted, the command comes from an old log entry, and every replica runs it. In that case this
    * method throws a {@link StateBrokenError} on a stack overflow, because the stack size depends on the host. An
    * overflow that the command catches itself is not detected.
+   *
+   * `argument` is the command's encoded argument. A command that uses a name such as `constructor` as a key may be
+   * undone and called again; see `inherited.ts`.
    */
-  run<Result>(command: (state: State) => Result, changes?: ChangeRecorder): Result {
-    const isOld = changes === undefined;
-    const transaction = new Transaction(this.entries, isOld ? "oldCommand" : "command", createProxy);
+  run<Result>(command: (state: State) => Result, changes?: ChangeRecorder, argument?: Uint8Array): Result {
+    if (changes === undefined) return this.#run(command, new Transaction(this.entries, "oldCommand", createProxy));
+    const names = new InheritedNames(argument);
+    return untilConsistent(
+      names,
+      () =>
+        this.#run(command, new Transaction(this.entries, "command", createProxy, names, changes.onAltered), changes),
+    );
+  }
+
+  #run<Result>(command: (state: State) => Result, transaction: Transaction, changes?: ChangeRecorder): Result {
     const result = this.#within(transaction, () => {
       try {
         const result = copyResult(command(transaction.wrap(this.#root, "state") as State));
+        transaction.names?.assertConsistent();
         transaction.finish(maxEntries);
-        if (changes !== undefined) writeTo(changes, transaction);
+        if (changes !== undefined) writeTo(changes, transaction, this.#root);
         transaction.commit();
         return result;
       } catch (error) {
@@ -334,6 +361,12 @@ export class PlainState<State extends object> {
     return hasFields(this.#root) ? Object.keys(this.#root) : [];
   }
 
+  /** Returns the top-level field with the most entries, and their number; null if there are no fields. */
+  largestField(): readonly [name: string, entries: number] | null {
+    const sizes = this.fields().map((name) => [name, countEntries(Reflect.get(this.#root, name))] as const);
+    return sizes.sort((left, right) => right[1] - left[1])[0] ?? null;
+  }
+
   /** Whether the state could have the top-level field `name`, and does not. */
   lacks(name: string): boolean {
     return !Object.hasOwn(this.#root, name) && hasFields(this.#root);
@@ -354,11 +387,14 @@ export class PlainState<State extends object> {
 
   /** Reads the state and returns a plain copy of the answer. Any write by the selector throws an error. */
   read<Answer>(selector: (state: State) => Answer): Answer {
-    const transaction = new Transaction(0, "read", createProxy);
-    return this.#within(transaction, () => {
-      const answer = copyResult(selector(transaction.wrap(this.#root, "state") as State));
-      transaction.assertUnchanged();
-      return answer;
+    const names = new InheritedNames(selector);
+    return untilConsistent(names, () => {
+      const transaction = new Transaction(0, "read", createProxy, names);
+      return this.#within(transaction, () => {
+        const answer = copyResult(selector(transaction.wrap(this.#root, "state") as State));
+        transaction.assertUnchanged();
+        return answer;
+      });
     });
   }
 
@@ -367,6 +403,8 @@ export class PlainState<State extends object> {
       throw new StateError("Cannot run a command or read inside another one: use the state that it was given");
     }
     this.#isRunning = true;
+    const outer = current.run;
+    current.run = transaction;
     const { structuredClone } = globalThis;
     if (transaction.kind !== "oldCommand" && structuredClone !== cloneOfState) {
       clone = structuredClone;
@@ -376,8 +414,9 @@ export class PlainState<State extends object> {
       return action();
     } finally {
       if (structuredClone !== cloneOfState) globalThis.structuredClone = structuredClone;
-      transaction.close();
+      current.run = outer;
       this.#isRunning = false;
+      transaction.close();
     }
   }
 
@@ -424,7 +463,7 @@ export class PlainState<State extends object> {
 }
 
 /**
- * The built-in `structuredClone`. It rejects proxies, and every object that a command finds in the state is a proxy.
+ * The built-in `structuredClone`. It rejects the proxies, views and ReplicatedMaps that a command finds in the state.
  * `cloneOfState` wraps the function so that it accepts them.
  */
 let clone = globalThis.structuredClone;
@@ -442,12 +481,30 @@ const cloneOfState: typeof clone = new Proxy(clone, {
   },
 });
 
-function writeTo(recorder: ChangeRecorder, transaction: Transaction): void {
-  const { to } = recorder;
+/** Repeats a run for as long as its errors disprove guesses about inherited names. */
+function untilConsistent<Result>(names: InheritedNames, run: () => Result): Result {
+  let first: TypeError | null = null;
+  for (;;) {
+    try {
+      return run();
+    } catch (error) {
+      if (error instanceof StateBrokenError) throw error;
+      // If a new guess only causes another TypeError, then the first one was a bug in the program.
+      if (!names.correct(error)) throw error instanceof TypeError ? first ?? error : error;
+      if (error instanceof TypeError) first ??= error;
+    }
+  }
+}
+
+function writeTo(recorder: ChangeRecorder, transaction: Transaction, root: object): void {
+  const { to, clusterVersion = 0 } = recorder;
   const begin = to.length;
   const maxBytes = recorder.maxBytes();
   try {
-    writeChanges(recorder, transaction.changes, maxBytes, { encode: (root) => encodeState(root, maxBytes) });
+    writeChanges(recorder, transaction.changes, maxBytes, {
+      encode: (maps) => encodeState(maps, maxBytes),
+      movesOf: clusterVersion < compactVersion ? undefined : () => moveFinder(transaction.mapsOf(root)),
+    });
   } catch (error) {
     to.reset(begin);
     throw error;

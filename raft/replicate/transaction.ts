@@ -6,34 +6,42 @@
  *
  * - **Copying the objects that the command stores in the state.** Until then the command keeps using its own objects,
  *   so `(lists[name] ??= []).push(item)` works. The state holds an empty placeholder, and the command's object stands
- *   in for it. At the end the object is copied into the placeholder, and the command's own object is reset to its
- *   former contents. The reset matters because the object may be a constant of the program, and constants must not
- *   differ between replicas.
+ *   in for it. At the end the object is copied into the placeholder, and the command's own object is reset; see
+ *   `own_objects.ts`.
  * - **Changes to Dates, Uint8Arrays and ReplicatedMaps.** The command changes a copy; see `copy.ts`.
  * - **Deletions** from objects, Maps and Sets. Restoring a key to its position among 10,000 others would require
  *   rewriting all of them. A key that is only marked as deleted keeps its position.
  *
  * @module
  */
-import { type Change, changeCodes, keysTo } from "./changes.ts";
+import { AlterationFinder } from "./alterations.ts";
+import { type Change, changeCodes, keysTo, largeCollectionsIn } from "./changes.ts";
+import { closeCopy, lateChange } from "./closed_copies.ts";
+import { isBypassed } from "./collection_views.ts";
 import { type Container, entriesOf, removeKey, restore } from "./container.ts";
 import {
+  type Alteration,
   assignOpaque,
   copyAt,
+  type CopyObserver,
   copyOpaque,
   emptyLike,
   isOpaque,
   isSameOpaque,
   isScalar,
   LargeCollection,
-  maxDepth,
   type Opaque,
   pathOf,
   type Place,
   proxyKey,
+  type Run,
   StateError,
   type View,
 } from "./copy.ts";
+import type { InheritedNames } from "./inherited.ts";
+import type { CommandMaps } from "./moved_maps.ts";
+import { OwnObjects } from "./own_objects.ts";
+import { closeMap, ReplicatedMap } from "./replicated_map.ts";
 
 /** Creates the proxy for `target`. */
 export type CreateProxy = (transaction: Transaction, target: object, place: Place) => object;
@@ -62,8 +70,12 @@ interface StandIn {
 }
 
 /** The proxies, writes and undo log of one command or read. */
-export class Transaction implements View {
+export class Transaction implements View, Run {
   readonly kind: TransactionKind;
+  /** Decides which members of `Object.prototype` objects inherit; null if they inherit none. */
+  readonly names: InheritedNames | null;
+  /** Reports a value that the state alters; null if nobody listens. */
+  readonly report: ((alteration: Alteration) => void) | null;
   readonly #createProxy: CreateProxy;
   /** The number of properties, items and members in the whole state. */
   #entries: number;
@@ -79,10 +91,19 @@ export class Transaction implements View {
   readonly #proxies = new Map<object, object>();
   /** Maps each state object to the object that the command uses in its place. */
   #standIns: Map<object, StandIn> | null = null;
-  /** The copies that the command received for {@link Opaque} state objects. */
-  #copies: Set<object> | null = null;
-  /** Functions that reset the command's own objects to their contents at the time they were stored. */
-  #contents: Map<object, () => void> | null = null;
+  /** The copies that the command received for {@link Opaque} state objects, each with its original. */
+  #copies: Map<object, Opaque> | null = null;
+  #own: OwnObjects | null = null;
+  /**
+   * Maps each large collection that the command has stored to the one that it was copied from. If that is the command's
+   * own object, which will be reset, the collection maps to itself.
+   */
+  #sources: Map<LargeCollection, LargeCollection> | null = null;
+  /** The views of Maps and Sets that the command received; see `collection_views.ts`. */
+  #views: (readonly [object, Place])[] | null = null;
+  /** See {@link onEnd}. */
+  #endHandlers: (readonly [settle: () => void, close: () => void])[] | null = null;
+  #valueObserver: CopyObserver | undefined;
   #deleted: Map<Container, Set<unknown>> | null = null;
   /** Containers whose whole content is in the undo log. Their keys can therefore be deleted immediately. */
   #saved: Set<Container> | null = null;
@@ -101,7 +122,15 @@ export class Transaction implements View {
   /** Arrays that may have holes. */
   #sparse: Map<unknown[], Place> | null = null;
 
-  constructor(entries: number, kind: TransactionKind, createProxy: CreateProxy) {
+  constructor(
+    entries: number,
+    kind: TransactionKind,
+    createProxy: CreateProxy,
+    names: InheritedNames | null = null,
+    report: ((alteration: Alteration) => void) | null = null,
+  ) {
+    this.names = names;
+    this.report = report;
     this.#entries = entries;
     this.kind = kind;
     this.#createProxy = createProxy;
@@ -112,21 +141,39 @@ export class Transaction implements View {
     return this.#entries;
   }
 
-  assertOpen(): void {
+  get valueObserver(): CopyObserver | undefined {
+    return this.report === null ? undefined : this.#valueObserver ??= new AlterationFinder(this.report, false);
+  }
+
+  onEnd(settle: () => void, close: () => void): void {
+    (this.#endHandlers ??= []).push([settle, close]);
+  }
+
+  assertOpen(place?: Place): void {
     if (this.#isOpen) return;
-    throw new StateError("Cannot use a part of the state after its command or read has ended: return what you need");
+    const part = place === undefined ? "a part of the state" : pathOf(place);
+    throw new StateError(
+      `Cannot use ${part} after its command or read has ended: return what you need, or schedule a command with ` +
+        "context.after",
+    );
   }
 
   /** Throws unless this transaction belongs to a command that is still running. */
-  assertWritable(): void {
-    this.assertOpen();
+  assertWritable(place: Place): void {
+    if (!this.#isOpen) throw lateChange(place);
     if (this.kind === "read") throw new StateError("Cannot change the state in a read: use a command");
     if (this.#isFinishing) throw new StateError("Cannot change the state in a getter: it runs after the command");
   }
 
-  /** Makes every proxy throw from now on. */
+  /** Makes every proxy throw from now on, and every change to a copy. */
   close(): void {
     this.#isOpen = false;
+    for (const [copy, original] of this.#copies ?? []) {
+      const { place } = this.#standIns?.get(original) as StandIn;
+      if (copy instanceof ReplicatedMap) closeMap(copy, place);
+      else closeCopy(copy, place);
+    }
+    for (const [, close] of this.#endHandlers ?? []) close();
   }
 
   /**
@@ -142,6 +189,9 @@ export class Transaction implements View {
     if (isOpaque(value)) return this.#wrapOpaque(value, place);
     proxy = this.#createProxy(this, value, place);
     this.#proxies.set(value, proxy);
+    if (this.kind === "command" && (value instanceof Map || value instanceof Set)) {
+      (this.#views ??= []).push([proxy, place]);
+    }
     return proxy;
   }
 
@@ -149,7 +199,7 @@ export class Transaction implements View {
     const copy = copyOpaque(original);
     if (this.kind === "command") {
       if (copy instanceof LargeCollection) copy.record();
-      (this.#copies ??= new Set()).add(copy);
+      (this.#copies ??= new Map()).set(copy, original);
     }
     return this.#setStandIn(original, { value: copy, place, isCopy: true });
   }
@@ -196,6 +246,11 @@ export class Transaction implements View {
     this.#sparse.set(array, place);
   }
 
+  /** Whether the command has left a hole in an array so far. */
+  hasHoles(array: unknown[]): boolean {
+    return this.#sparse?.has(array) === true && firstHole(array) >= 0;
+  }
+
   /** Records the inverse of a write that is about to be made. */
   onUndo(inverse: () => void): void {
     this.#undoLog.push(inverse);
@@ -209,38 +264,11 @@ export class Transaction implements View {
     if (isScalar(value)) return value;
     const at: Place = { parent: place, key, depth: place.depth + 1 };
     const original = emptyLike(value, at);
-    this.#recordContent(value, at.depth);
+    this.#own ??= new OwnObjects((one) => this.#copies?.has(one) === true, this.report);
+    this.#own.record(value as object, at);
     this.#setStandIn(original, { value: value as object, place: at, isCopy: false });
     if (this.#detached?.has(container)) this.#detached.add(original);
     return original;
-  }
-
-  /** Records the contents of one of the command's own objects, recursively. */
-  #recordContent(value: unknown, depth: number): void {
-    // Objects that are nested deeper than `maxDepth` are rejected when the command finishes.
-    if (typeof value !== "object" || value === null || depth > maxDepth || this.#contents?.has(value)) return;
-    // Objects that the command found in the state are not reset: their changes belong to the state.
-    if (this.#copies?.has(value) || Reflect.get(value, proxyKey) !== undefined) return;
-    this.#contents ??= new Map();
-    if (isOpaque(value)) {
-      const before = copyOpaque(value);
-      this.#contents.set(value, () => assignOpaque(value, before));
-    } else {
-      const all = entriesOf(value);
-      this.#contents.set(value, () => hasContents(value, all) || restore(value, all));
-      for (const [, inner] of all) this.#recordContent(inner, depth + 1);
-    }
-  }
-
-  #restoreOwn(): void {
-    for (const [value, restoreValue] of this.#contents ?? []) {
-      this.#contents?.delete(value);
-      try {
-        restoreValue();
-      } catch {
-        // A getter or setter of the object has thrown, so the object is not plain data and is not in the state.
-      }
-    }
   }
 
   /** Records that `container` has gained `count` entries. */
@@ -297,18 +325,32 @@ export class Transaction implements View {
    */
   finish(maxEntries: number): void {
     this.#isFinishing = true;
+    for (const [view, place] of this.#views ?? []) {
+      if (!isBypassed(view)) continue;
+      throw new StateError(
+        `Cannot change ${pathOf(place)} with a method of the built-in prototype: call its own method`,
+      );
+    }
+    for (const [settle] of this.#endHandlers ?? []) settle();
+    const options = this.#own !== null && this.kind === "command"
+      ? { rejectsGetters: true, observer: this.#storeObserver() }
+      : undefined;
     for (const [original, { value, place, isCopy }] of this.#standIns ?? []) {
-      if (this.#detached?.has(original)) continue;
+      if (this.#detached?.has(original)) {
+        // The log has the placeholder, although a later write removes it.
+        if (!isCopy && original instanceof ReplicatedMap) original.clear();
+        continue;
+      }
       if (original instanceof Uint8Array && original.length !== (value as Uint8Array).length) {
         throw new StateError("Cannot transfer or resize the buffer of a Uint8Array in the state: put in a new one");
       }
       // A new object is invisible until the command succeeds, so it can be filled now. An existing object is only
       // updated by `commit`.
       if (isCopy) this.#changeCopy(original as Opaque, value, place);
-      else this.#entries += copyAt(value, place, original, this.kind === "oldCommand").entries;
+      else this.#entries += copyAt(value, place, original, options).entries;
     }
     for (const [array, place] of this.#sparse ?? []) {
-      const at = this.#detached?.has(array) ? -1 : Array.from(array, (_, key) => key in array).indexOf(false);
+      const at = this.#detached?.has(array) ? -1 : firstHole(array);
       if (at >= 0) throw new StateError(`${pathOf({ parent: place, key: at, depth: 0 })} is a hole: use splice`);
     }
     if (this.#entries > maxEntries) {
@@ -317,21 +359,55 @@ export class Transaction implements View {
           "a ReplicatedMap, whose entries do not count",
       );
     }
-    this.#restoreOwn();
+    this.#own?.reset();
+  }
+
+  /** Returns the observer for the objects that the command has stored. */
+  #storeObserver(): CopyObserver {
+    const finder = this.report === null ? null : new AlterationFinder(this.report, true);
+    for (const [copy, original] of this.#copies ?? []) {
+      if (this.#detached?.has(original) || copy instanceof Date) continue;
+      finder?.occupy(copy, (this.#standIns?.get(original) as StandIn).place);
+    }
+    return {
+      visit: (source, copy, place, isStored) => {
+        if (copy instanceof LargeCollection) {
+          const isFromState = isStored || this.#copies?.has(source);
+          (this.#sources ??= new Map()).set(copy, isFromState ? source as LargeCollection : copy);
+        }
+        const proxy = isStored && !this.#detached?.has(source) ? this.#proxies.get(source) : undefined;
+        if (proxy !== undefined) finder?.occupy(source, Reflect.get(proxy, proxyKey).place);
+        finder?.visit(source, copy, place, isStored);
+      },
+    };
+  }
+
+  /** Describes the maps of the state `root`; valid between {@link finish} and {@link commit}. */
+  mapsOf(root: object): CommandMaps {
+    return {
+      before: () =>
+        [...largeCollectionsIn(root), ...[...this.#detached ?? []].filter((one) => one instanceof LargeCollection)]
+          .filter((map) => !this.#sources?.has(map) && this.#standIns?.get(map)?.isCopy !== false),
+      originOf: (map) => {
+        const source = this.#sources?.get(map) ?? map;
+        const original = this.#copies?.get(source) as LargeCollection | undefined;
+        return { from: original ?? source, recorded: original === undefined ? [] : source.recorded() };
+      },
+    };
   }
 
   #changeCopy(original: Opaque, value: object, place: Place): void {
-    this.#changed.push([original, value]);
-    if (this.kind !== "command") return;
+    if (this.kind !== "command") return void this.#changed.push([original, value]);
     const recorded = value instanceof LargeCollection ? value.recorded() : null;
     if (recorded === null ? isSameOpaque(original, value) : recorded.length === 0) return;
+    this.#changed.push([original, value]);
     this.record(original, place, "assign", recorded ?? value);
   }
 
   /** Throws if a read has changed a copy of an opaque object, because that change would have no effect on the state. */
   assertUnchanged(): void {
-    for (const [original, { value }] of this.#standIns ?? []) {
-      if (!isSameOpaque(original as Opaque, value)) this.assertWritable();
+    for (const [original, { value, place }] of this.#standIns ?? []) {
+      if (!isSameOpaque(original as Opaque, value)) this.assertWritable(place);
     }
   }
 
@@ -344,13 +420,11 @@ export class Transaction implements View {
   /** Rolls back the state, and resets the command's own objects to their contents at the time they were stored. */
   undo(): void {
     for (let inverse = this.#undoLog.pop(); inverse !== undefined; inverse = this.#undoLog.pop()) inverse();
-    this.#restoreOwn();
+    this.#own?.reset();
   }
 }
 
-/** Whether `all` is the exact content of `value`, in this order. */
-function hasContents(value: object, all: readonly (readonly [unknown, unknown])[]): boolean {
-  const now = entriesOf(value);
-  return now.length === all.length &&
-    now.every(([key, inner], at) => Object.is(key, all[at]?.[0]) && Object.is(inner, all[at]?.[1]));
+/** Returns the index of the first hole, or -1. */
+function firstHole(array: readonly unknown[]): number {
+  return array.findIndex((_, at) => !(at in array));
 }

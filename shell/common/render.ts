@@ -109,6 +109,7 @@ const statusColumns: readonly (readonly [
   ["node", true, ({ id }) => id],
   ["version", false, renderVersion],
   ["program", true, renderProgram],
+  [">entries", false, ({ program }) => program?.maxEntries ? String(program.entries) : ""],
   ["role", true, renderRole],
   [">term", true, ({ term }) => String(term)],
   ["leader", true, ({ leader }) => leader ?? "none"],
@@ -136,7 +137,9 @@ export function renderStatus(reports: readonly ServerReport[], colors: Palette, 
   const up = reports.filter((report) => report.kind === "up");
   const table = (isNarrow: boolean): string => {
     const shown = statusColumns.filter((column) => column[1] || !isNarrow)
-      .filter(([header]) => header !== "program" || up.some(({ program }) => program !== undefined));
+      .filter(([header]) =>
+        !["program", ">entries"].includes(header) || up.some(({ program }) => program !== undefined)
+      );
     return renderTable(
       shown.map(([header]) => header),
       up.map((one) => shown.map(([, , cell]) => cell(one, colors))),
@@ -248,6 +251,9 @@ function warningsOf(report: ServerReport): string[] {
   if (program?.problem && role !== "leader") warnings.push(`it cannot lead: ${renderForTerminal(program.problem)}`);
   if (program?.retrying && role === "leader") {
     warnings.push(`${program.retrying} of ${program.scheduled} timers and effects wait for a retry; see its log`);
+  }
+  if (program?.maxEntries && program.entries >= 0.8 * program.maxEntries && role === "leader") {
+    warnings.push(`the state has ${program.entries} of at most ${program.maxEntries} entries; use a ReplicatedMap`);
   }
   return warnings.map((warning) => `${id}: ${warning}.`);
 }

@@ -4,6 +4,7 @@
  */
 import { assert, assertEquals } from "@std/assert";
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
+import { currentVersion } from "../../../raft/core/version.ts";
 import { ReplicatedMap } from "../../../raft/replicate/replicated_map.ts";
 import { copyPlain, PlainState } from "../../../raft/replicate/state.ts";
 import { StateError } from "../../../raft/replicate/copy.ts";
@@ -20,7 +21,9 @@ function randomState(random: SeededRandom): object {
     cd: new Set([1, 2, 3, ...many]),
     7: randomPlain(random, 3),
     10: Object.fromEntries(many.map((at) => [`k${at}`, randomPlain(random, 1)])),
-    large: new ReplicatedMap(),
+    large: new ReplicatedMap(many.map((at) => [at, "x".repeat(30)])),
+    shelf: [{ map: new ReplicatedMap([[1, new Set(["y".repeat(300)])]]) }],
+    canvas: new Uint8Array(5000),
   };
 }
 
@@ -35,12 +38,45 @@ function changeLarge(state: Record<string, ReplicatedMap<number, unknown>>, rand
   else map.set(random.integer(50), randomPlain(random, 2));
 }
 
+interface Shelved {
+  large?: ReplicatedMap<number, unknown>;
+  shelf?: { map: ReplicatedMap<number, unknown> }[];
+  canvas?: Uint8Array;
+}
+
+/** Moves, copies and changes large values, whose changes have a compact encoding. */
+function moveLarge(state: Shelved, random: SeededRandom): void {
+  // Other steps may have deleted the fields.
+  const shelf = state.shelf ??= [{ map: new ReplicatedMap([[1, "y".repeat(300)]]) }];
+  const canvas = state.canvas ??= new Uint8Array(5000);
+  const at = random.integer(shelf.length);
+  const box = shelf[at];
+  assert(box !== undefined);
+  const large = state.large ?? box.map.copy();
+  const paint = (canvas: Uint8Array) => {
+    const start = random.integer(canvas.length);
+    return canvas.fill(random.integer(256), start, start + random.pick([1, 1, 9, 4000]));
+  };
+  random.pick([
+    () => [state.large, box.map] = [box.map, large],
+    () => shelf[at] = { ...box },
+    () => state.shelf = shelf.toReversed(),
+    () => shelf.unshift({ map: large.copy() }) > 3 && shelf.pop(),
+    () => shelf.push({ map: large }) > 3 && shelf.shift(),
+    () => box.map.set(random.integer(3), new Set([random.integer(9), "z".repeat(300)])),
+    () => box.map.delete(random.integer(3)),
+    () => paint(canvas),
+    () => state.canvas = paint(canvas.slice()),
+  ])();
+}
+
 /** Replaces an object with a modified copy, as programs in an immutable style do. */
 function replaceWhole(state: Properties, random: SeededRandom): void {
   const holder = random.chance(0.3) && Array.isArray(state.a) ? state.a as unknown as Properties : state;
   const keys = Object.keys(holder);
   if (keys.length === 0) return;
   const key = random.pick(keys);
+  if (key === "shelf") return;
   const old = holder[key];
   const at = random.integer(9);
   const isOther = (_: unknown, index: number): boolean => index !== at;
@@ -96,30 +132,36 @@ Deno.test("changes: random commands have the same effect on the leader, on a fol
     let model = copyPlain(randomState(random), "model");
     const [leader, follower] = [new PlainState(model), new PlainState(model)];
     /** The changes of one or several commands. */
-    let recorder = { to: new CborWriter(), last: null as object | null, maxBytes: () => Infinity };
+    const clusterVersion = seed % 5 === 0 ? 6 : currentVersion;
+    let recorder = { to: new CborWriter(), last: null as object | null, maxBytes: () => Infinity, clusterVersion };
     for (let command = 0; command < 12; command++) {
       const steps = random.integer(30);
       const throws = random.chance(0.2);
-      const program = (state: object): void => {
+      const program = (state: object): unknown[] => {
         const drawn = random.stream(`command ${command}`);
-        if (command % 3 !== 0) runProgram(state, drawn, steps);
+        const seen = command % 3 === 0 ? [] : runProgram(state, drawn, steps);
         for (let step = 0; step < steps / 4; step++) {
+          if (command % 2 === 1) moveLarge(state as Shelved, drawn);
           if (command % 2 === 0) replaceWhole(state as Properties, drawn);
           if (command % 3 === 0) callBuiltIns((state as Properties).a, drawn);
           if (command % 4 === 0) changeMoved((state as Properties).a, drawn);
           changeLarge(state as Record<string, ReplicatedMap<number, unknown>>, drawn);
         }
         if (throws) throw new Error("roll back");
+        return seen;
       };
       const { length } = recorder.to;
       try {
-        leader.run(program, recorder);
+        const seen = leader.run(program, recorder);
         const next = copyPlain(model, "model");
-        program(next);
+        assertEquals(seen, copyPlain(program(next), "seen"), `seed ${seed}, command ${command}: what it has read`);
         model = copyPlain(next, "model");
         counts.done++;
       } catch (error) {
-        assert(throws || error instanceof StateError, `seed ${seed}, command ${command}: ${error}`);
+        assert(
+          throws ? !(error instanceof TypeError) : error instanceof StateError,
+          `seed ${seed}, command ${command}: ${error}`,
+        );
         assertEquals(recorder.to.length, length);
         counts[throws ? "thrown" : "refused"]++;
       }

@@ -71,8 +71,9 @@ Deno.test("commands: a thrown value without a text or with an unreadable code st
   assertEquals(assertFails(throwError, "threw", "sold out"), { kind: "threw", message: "sold out" });
 });
 
-Deno.test("commands: a property of a Map cannot be deleted", () => {
-  assertFails(({ map }) => Reflect.deleteProperty(map, "a"), "wrong", "Cannot delete the property a of state.map");
+Deno.test("commands: a Map cannot get a property, or be changed past its own methods", () => {
+  assertFails(({ map }) => Object.assign(map, { a: 1 }), "wrong", "Cannot set the property a of state.map");
+  assertFails(({ map }) => Map.prototype.set.call(map, "a", 1), "wrong", "Cannot change state.map with a method");
 });
 
 Deno.test("commands: at most 30,000 entries of a ReplicatedMap can change at once", () => {

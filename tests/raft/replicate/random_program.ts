@@ -93,7 +93,7 @@ function changeObject(part: Properties, random: SeededRandom, value: () => unkno
       part[key] = value();
       return part[key];
     default:
-      return part[key];
+      return Object.hasOwn(part, key) ? part[key] : undefined;
   }
 }
 

@@ -1,5 +1,6 @@
 /** A ReplicatedMap in a state behaves like a Map with sorted keys. Commands that throw do not change it. */
 import { assert, assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
+import { isDeepStrictEqual } from "node:util";
 import { decodeKey, encodeKey, ReplicatedMap, type ReplicatedRange } from "../../../raft/replicate/replicated_map.ts";
 import { copyPlain, PlainState } from "../../../raft/replicate/state.ts";
 import { StateError } from "../../../raft/replicate/copy.ts";
@@ -28,6 +29,8 @@ const fewKeys: readonly Key[] = [
   "\0",
   "a",
   "ab",
+  "a\uffff",
+  "a\uffffb",
   "b",
   "水",
 ];
@@ -41,11 +44,13 @@ function compare(left: Key, right: Key): number {
   return left < right ? -1 : left > right ? 1 : 0;
 }
 
-function sorted(model: ReadonlyMap<Key, unknown>, { from, to, reverse }: ReplicatedRange<Key> = {}): Entries {
+function sorted(model: ReadonlyMap<Key, unknown>, range: ReplicatedRange<Key> = {}): Entries {
+  const { from, to, prefix, reverse, limit } = range;
   const entries = [...model].filter(([key]) =>
-    (from === undefined || compare(key, from) >= 0) && (to === undefined || compare(key, to) < 0)
+    (from === undefined || compare(key, from) >= 0) && (to === undefined || compare(key, to) < 0) &&
+    (prefix === undefined || (typeof key === "string" && key.startsWith(prefix)))
   ).sort(([left], [right]) => compare(left, right));
-  return reverse ? entries.reverse() : entries;
+  return (reverse ? entries.reverse() : entries).slice(0, limit);
 }
 
 /**
@@ -92,10 +97,16 @@ Deno.test("replicated map: random commands have the same effect as on a Map, and
       const old = sorted(model);
       const next = copyPlain(model, "model");
       assertEquals(state.run(({ map }) => program(map)), copyPlain(program(next), "seen"), message);
-      assertEquals([...seenBefore], copyPlain(old, "old"), `${message}: a map that was read has changed`);
+      assertEquals(
+        copyPlain([...seenBefore], "seen"),
+        copyPlain(old, "old"),
+        `${message}: a map that was read has changed`,
+      );
       model = next;
       const range = { from: randomKey(random, isLarge), to: randomKey(random, isLarge), reverse: random.chance(0.5) };
-      for (const one of [{}, range, { reverse: true }]) {
+      const page = { prefix: random.pick(["", "a", "a\uffff", "\uffff", "b"]), limit: random.integer(4) };
+      const pages = isLarge ? [] : [page, { ...range, ...page }, { ...range, limit: 2 }];
+      for (const one of [{}, range, { reverse: true }, ...pages]) {
         assertEquals(state.read(({ map }) => [...map.entries(one)]), copyPlain(sorted(model, one), "model"), message);
       }
       if (random.chance(0.3)) state.decode(state.encode());
@@ -132,6 +143,30 @@ Deno.test("replicated map: values are copied, and mutating a returned value thro
     next.items.push("lost");
   });
   assertEquals(state.read(({ orders }) => orders.get(1)?.items), ["salt"]);
+});
+
+Deno.test("replicated map: update takes a change in place or a new value, and rejects both at once", () => {
+  const orders = new ReplicatedMap<number, { items: string[] }>([[1, { items: ["tea"] }]]);
+  assertEquals(orders.update(1, (order) => void order.items.push("rice")), { items: ["tea", "rice"] });
+  orders.update(2, ({ items }) => ({ items: [...items, "salt"] }), { items: [] });
+  assertThrows(() => orders.update(1, (order) => order.items.push("x") as never), StateError, "both modified");
+  assertThrows(() => orders.update(3, () => {}), StateError, "entry 3 of a ReplicatedMap: there is no such entry");
+  assertEquals([...orders], [[1, { items: ["tea", "rice"] }], [2, { items: ["salt"] }]]);
+  const counts = new ReplicatedMap<string, number>();
+  assertEquals([1, 2].map(() => counts.update("a", (count) => count + 1, 0)), [1, 2]);
+  assertThrows(() => [...counts.keys({ limit: -1 })], StateError, "limit of a range is -1");
+  assertThrows(() => [...counts.keys({ prefix: 1 as never })], StateError, "prefix of a range is a number");
+});
+
+Deno.test("replicated map: printing, JSON and comparisons see the entries, and a native clone throws", () => {
+  const map = new ReplicatedMap<Key, string>([[1, "tea"], ["1", "rice"]]);
+  assertEquals(Deno.inspect({ map }).replaceAll("'", '"'), '{ map: ReplicatedMap(2) { 1 => "tea", "1" => "rice" } }');
+  assertEquals(JSON.stringify(map), '[[1,"tea"],["1","rice"]]');
+  assertEquals([isDeepStrictEqual(map, map.copy()), isDeepStrictEqual(map, map.copy().set(1, ""))], [true, false]);
+  assertThrows(() => structuredClone(map));
+  assertEquals(new PlainState({ map }).read((state) => [...structuredClone(state).map]), [...map]);
+  const long = new ReplicatedMap(Array.from({ length: 150 }, (_, at) => [at, at]));
+  assertStringIncludes(Deno.inspect(long), "and 50 more");
 });
 
 Deno.test("replicated map: a command can create, move and remove a map without changing the program's own map", () => {

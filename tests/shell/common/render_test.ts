@@ -149,12 +149,23 @@ Deno.test("cut and wrap count terminal columns", () => {
 });
 
 Deno.test("status: a replicate() program has a column, and its problems are listed", () => {
-  const program = { version: 2, stateVersion: 2, scheduled: 5, retrying: 1, problem: "" };
+  const program = {
+    version: 2,
+    stateVersion: 2,
+    scheduled: 5,
+    retrying: 1,
+    entries: 8000,
+    maxEntries: 10_000,
+    problem: "",
+  };
   const outdated = { ...program, version: 1, problem: "it is old\x1b" };
   assertEquals(renderStatus([someLeader], plain).includes("program"), false);
   const text = renderStatus([{ ...someLeader, program }, { ...follower, program: outdated }], plain);
   for (const part of ["program", "1, state 2", "n3: it cannot lead: it is old\\x1b.", "1 of 5 timers and effects"]) {
     assertStringIncludes(text, part);
   }
+  assertStringIncludes(text, "the state has 8000 of at most 10000 entries");
+  const smaller = renderStatus([{ ...someLeader, program: { ...program, entries: 7999 } }], plain);
+  assertEquals([smaller.includes("7999"), smaller.includes("at most")], [true, false]);
   assertStringIncludes(renderStatus([{ ...someLeader, program: outdated }], plain), "leads, but runs no commands");
 });

@@ -1,0 +1,93 @@
+/**
+ * Finds the values that the state accepts but does not keep as JavaScript would, and warns about them once. Programs
+ * may rely on how these values are stored, so they are not rejected.
+ *
+ * @module
+ */
+import type { Tell } from "../monitoring/events.ts";
+import { type Alteration, type CopyObserver, pathOf, type Place } from "./copy.ts";
+
+const messages: Readonly<Record<Alteration["kind"], (path: string, other: string) => string>> = {
+  alias: (path, other) =>
+    `${other} and ${path} are one object, but the state stores two copies, so later changes to one do not reach the ` +
+    "other. Store the object once and refer to it by an id, or copy it with structuredClone",
+  overlap: (path, other) =>
+    `${other} and ${path} are views of the same bytes, but the state stores two copies, so later changes to one do ` +
+    "not reach the other. Copy the bytes with slice()",
+  subclass: (path) =>
+    `${path} is a Buffer or another subclass of Uint8Array, but is copied as a plain Uint8Array, whose toString() ` +
+    "takes no encoding. Convert it with new Uint8Array(buffer), and back with Buffer.from(bytes)",
+  properties: (path) => `${path} is an array with named properties, which are dropped. Put them into an object`,
+  reordered: (path) =>
+    `${path} was set to undefined, which deletes it, so the next assignment makes it the last key. Assign null to ` +
+    "keep its position",
+  reset: (path) =>
+    `A command stored its own object, changed ${path}, and the program has used that object since. The change is in ` +
+    "the state, but the object was reset when the command ended. Read the value from the state, or store a copy",
+};
+
+/** Observes copies, and reports what they alter. */
+export class AlterationFinder implements CopyObserver {
+  readonly #report: (alteration: Alteration) => void;
+  /** Where each object was found; null if repeated objects do not matter. */
+  readonly #places: Map<object, Place> | null;
+  /** The first view of each buffer. */
+  #views: Map<ArrayBufferLike, readonly [Uint8Array, Place]> | null = null;
+
+  /** `findsAliases` is for values whose parts can be changed later. */
+  constructor(report: (alteration: Alteration) => void, findsAliases: boolean) {
+    this.#report = report;
+    this.#places = findsAliases ? new Map() : null;
+  }
+
+  visit(source: object, copy: object, place: Place, isStored: boolean): void {
+    if (!isStored && Array.isArray(source) && Object.keys(source).length > source.length) {
+      this.#report({ kind: "properties", place });
+    }
+    if (source instanceof Uint8Array && Object.getPrototypeOf(source) !== Uint8Array.prototype) {
+      this.#report({ kind: "subclass", place });
+    }
+    // One Date often serves as several timestamps, and is rarely changed.
+    if (!(copy instanceof Date)) this.occupy(source, place);
+  }
+
+  /** Records that `source` is at `place`. */
+  occupy(source: object, place: Place): void {
+    if (this.#places === null) return;
+    const other = this.#places.get(source);
+    if (other !== undefined) {
+      if (other !== place && !Object.isFrozen(source)) this.#report({ kind: "alias", place, other });
+      return;
+    }
+    this.#places.set(source, place);
+    if (!(source instanceof Uint8Array)) return;
+    const first = (this.#views ??= new Map()).get(source.buffer);
+    if (first === undefined) this.#views.set(source.buffer, [source, place]);
+    else if (overlap(first[0], source)) this.#report({ kind: "overlap", place, other: first[1] });
+  }
+}
+
+function overlap(left: Uint8Array, right: Uint8Array): boolean {
+  return left.byteOffset < right.byteOffset + right.length && right.byteOffset < left.byteOffset + left.length;
+}
+
+/** Maximum number of warnings, because the top-level fields of a state may be data. */
+const maxWarnings = 32;
+
+/** Returns a function that emits one warning for each kind of alteration and each top-level field. */
+export function warnOnce(emit: Tell): (alteration: Alteration) => void {
+  const reported = new Set<string>();
+  return ({ kind, place, other = place }) => {
+    if (reported.size >= maxWarnings) return;
+    const key = `${kind} ${fieldOf(place)} ${fieldOf(other)}`;
+    if (reported.has(key)) return;
+    reported.add(key);
+    emit("valueAltered", messages[kind](pathOf(place), pathOf(other)));
+  };
+}
+
+function fieldOf(place: Place): string {
+  let at = place;
+  while (typeof at.parent !== "string" && at.depth > 2) at = at.parent;
+  return typeof at.key === "string" ? at.key : "";
+}

@@ -1,0 +1,39 @@
+/**
+ * Makes the copies that a command has received reject changes after it has finished, for example from a timer. Such a
+ * change would be lost. The copies stay readable. Writes to a Uint8Array cannot be intercepted.
+ *
+ * @module
+ */
+import { pathOf, type Place, StateError } from "./copy.ts";
+
+const places = new WeakMap<object, Place>();
+
+/** Returns the error for a change to `place` after its command or read has finished. */
+export function lateChange(place: Place): StateError {
+  return new StateError(
+    `Cannot change ${pathOf(place)} after its command or read has ended: schedule a command with context.after`,
+  );
+}
+
+function closedPrototype(prototype: object, mutators: RegExp): object {
+  const closed = Object.create(prototype);
+  function value(this: object): never {
+    throw lateChange(places.get(this) ?? { parent: "the state", depth: 1 });
+  }
+  for (const name of Object.getOwnPropertyNames(prototype)) {
+    if (mutators.test(name)) Object.defineProperty(closed, name, { value, writable: true, configurable: true });
+  }
+  return closed;
+}
+
+const closedPrototypes = new Map<object, object>([
+  [Date.prototype, closedPrototype(Date.prototype, /^set/)],
+  [Map.prototype, closedPrototype(Map.prototype, /^(set|delete|clear|getOrInsert)/)],
+  [Set.prototype, closedPrototype(Set.prototype, /^(add|delete|clear)$/)],
+]);
+
+/** Makes the methods that change a Date, a Map or a Set throw. Ignores other objects. */
+export function closeCopy(copy: object, place: Place): void {
+  const closed = closedPrototypes.get(Object.getPrototypeOf(copy));
+  if (closed !== undefined && Reflect.setPrototypeOf(copy, closed)) places.set(copy, place);
+}

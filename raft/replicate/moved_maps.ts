@@ -1,0 +1,62 @@
+/**
+ * Finds the origin of the ReplicatedMaps that a command has stored, so that the log can refer to a map instead of
+ * repeating its entries.
+ *
+ * The log names the origin by its digest and size, because the path that it had before the command is unknown once
+ * array items have moved. The leader checks that this name is unambiguous.
+ *
+ * @module
+ */
+import { defineThresholds } from "../ports/thresholds.ts";
+import type { Move } from "./changes.ts";
+import type { LargeCollection } from "./copy.ts";
+import { encodedEntries, type ReplicatedMap } from "./replicated_map.ts";
+
+const thresholds = defineThresholds("movedMaps", {
+  /** Smaller maps are logged whole, which is faster than searching the state for them. */
+  minBytes: { normal: 256, tiny: 1 },
+});
+
+/** The maps of a command that has finished but is not committed yet. */
+export interface CommandMaps {
+  /** Returns the maps that the state had before the command, with their former entries. */
+  readonly before: () => readonly LargeCollection[];
+  /** Returns the map that a stored map was copied from, and the changes that the command has made to that one. */
+  readonly originOf: (map: LargeCollection) => Move;
+}
+
+/** Returns a function that describes a stored map as a move; it returns null if the map must be logged whole. */
+export function moveFinder({ before, originOf }: CommandMaps): (map: LargeCollection) => Move | null {
+  let stored: readonly LargeCollection[] | null = null;
+  return (map) => {
+    if (isSmall(map)) return null;
+    const move = originOf(map);
+    const { from } = move;
+    const candidates = (stored ??= before()).filter(({ digest, size }) => digest === from.digest && size === from.size);
+    return candidates.length > 0 && candidates.every((one) => hasSameEntries(one, from)) ? move : null;
+  };
+}
+
+function entriesIn(map: LargeCollection): IterableIterator<readonly [string, string]> {
+  return encodedEntries(map as ReplicatedMap<string, unknown>, "");
+}
+
+function isSmall(map: LargeCollection): boolean {
+  let bytes = 0;
+  for (const [key, value] of entriesIn(map)) {
+    bytes += key.length + value.length;
+    if (bytes >= thresholds.minBytes) return false;
+  }
+  return true;
+}
+
+/** Compares two maps of the same size. */
+function hasSameEntries(left: LargeCollection, right: LargeCollection): boolean {
+  if (left === right) return true;
+  const others = entriesIn(right);
+  for (const [key, value] of entriesIn(left)) {
+    const other = others.next().value;
+    if (key !== other?.[0] || value !== other[1]) return false;
+  }
+  return true;
+}
