@@ -1,30 +1,44 @@
-// deno-lint-ignore-file no-explicit-any no-prototype-builtins
+// deno-lint-ignore-file no-prototype-builtins
 /** The state behaves like JavaScript, rejects the command, or warns with the path. */
 import { assert, assertEquals, assertRejects, assertStringIncludes, assertThrows } from "@std/assert";
 import { Buffer } from "node:buffer";
 import { isDeepStrictEqual } from "node:util";
 import { MemoryPlatform } from "../../../raft/embed/platform.ts";
-import { CommandError, replicate, ReplicatedMap, StateError } from "../../../raft/replicate/replicate.ts";
+import {
+  CommandError,
+  replicate,
+  type ReplicatedContext,
+  ReplicatedMap,
+  StateError,
+} from "../../../raft/replicate/replicate.ts";
 import { PlainState } from "../../../raft/replicate/state.ts";
 
-type Step = (state: any, argument: any, context: any) => any;
+type Plain = ReturnType<typeof initial> & Record<string, unknown>;
+type Step<State = Plain, Argument = undefined> = (
+  state: State,
+  argument: Argument,
+  context: ReplicatedContext,
+) => unknown;
 
 /** Starts a node whose command `run` calls any function. */
-async function start(state: () => object) {
+async function start<State extends object>(state: () => State) {
   const listen = "127.0.0.1:7001";
   const warnings: string[] = [];
-  let next: Step = () => {};
+  let next: Step<State, never> = () => {};
   const app = await replicate({
     ...{ id: "n1", listen, peers: { n1: listen }, dataDir: "data", platform: new MemoryPlatform() },
     onEvent: ({ event, message }) => void (/valueAltered|stateNearlyFull/.test(event) && warnings.push(message)),
-    state: state as () => any,
-    commands: { run: (state: any, argument: any, context: any) => next(state, argument, context) },
+    state: state as () => object,
+    commands: {
+      run: (state, argument: unknown, context) => next(state as State, argument as never, context) as object,
+    },
   });
-  const run = (step: Step, argument?: unknown): Promise<any> => {
+  const run = <Argument = undefined>(step: Step<State, Argument>, argument?: Argument): Promise<unknown> => {
     next = step;
     return app.call.run(argument);
   };
-  return { app, run, warnings, [Symbol.asyncDispose]: () => app[Symbol.asyncDispose]() };
+  const read = (selector: (state: State) => unknown): Promise<unknown> => app.read(selector as () => unknown);
+  return { app, run, read, warnings, [Symbol.asyncDispose]: () => app[Symbol.asyncDispose]() };
 }
 
 const initial = () => ({
@@ -40,7 +54,7 @@ const initial = () => ({
 
 Deno.test("state: idioms have the same results and effects as on ordinary objects", async () => {
   const argument = { patch: { name: undefined }, same: new Set([1]), parsed: JSON.parse('{"__proto__":{"x":1}}') };
-  const steps: Step[] = [
+  const steps: Step<Plain, typeof argument>[] = [
     (s, a) => [s.user.hasOwnProperty("name"), s.user.hasOwnProperty("x"), a.hasOwnProperty("patch")],
     (s, a) => [s instanceof Object, a.patch instanceof Object, s.user.constructor === Object, `${s.user}`],
     (s) => [isDeepStrictEqual(s.user, initial().user), isDeepStrictEqual(initial().user, s.user)],
@@ -54,39 +68,46 @@ Deno.test("state: idioms have the same results and effects as on ordinary object
       return [first, ...keys];
     },
     (s) => [s.list.push.call(s.other, 1), [...s.list], [...s.other]],
-    (s, a) => Object.assign(s.user, a.patch).name,
+    (s, a) => Object.assign(s.user, a.patch as object).name,
   ];
   const plain = initial();
-  await using node = await start(initial);
-  for (const step of steps) assertEquals(await node.run(step, argument), step(plain, argument, null), String(step));
+  await using node = await start<Plain>(initial);
+  for (const step of steps) {
+    assertEquals(await node.run(step, argument), step(plain, argument, null as never), String(step));
+  }
   assertEquals(node.warnings, []);
 });
 
 Deno.test("state: a name of Object.prototype is an ordinary key where it is data", async () => {
-  await using node = await start(() => ({ counts: {}, lists: {}, users: {}, fired: 0 }));
-  const { app, run } = node;
+  await using node = await start(() => ({
+    counts: {} as Record<string, number>,
+    lists: {} as Record<string, number[]>,
+    users: {} as Record<string, { isAdmin: boolean }>,
+  }));
+  const { app, run, read } = node;
   const names = ["constructor", "toString", "hasOwnProperty", "__proto__"];
   for (const name of names) {
     assertEquals(await run((s, name) => [s.users[name] === undefined, name in s.users], name), [true, false]);
     assertEquals(await run((s, name) => s.users.hasOwnProperty(name), name), false);
-    assertEquals(await app.read((s: any) => [s.users[name] === undefined]), [true]);
-    await assertRejects(() => run((s, name) => s.users[name].isAdmin = true, name), CommandError, "undefined");
+    assertEquals(await read((s) => [s.users[name] === undefined]), [true]);
+    await assertRejects(() => run((s, name) => s.users[name]!.isAdmin = true, name), CommandError, "undefined");
   }
   await run((s, text) => {
     for (const word of text.split(" ")) s.counts[word] = (s.counts[word] ?? 0) + 1;
     for (const word of text.split(" ")) (s.lists[word] ??= []).push(1);
   }, names.join(" "));
   assertEquals(
-    await app.read((s: any) => names.map((name) => [s.counts[name], s.lists[name]])),
+    await read((s) => names.map((name) => [s.counts[name], s.lists[name]])),
     names.map(() => [1, [1]]),
   );
-  const has = (object: any) => object.hasOwnProperty("ann");
-  assertEquals(await app.read((s: any) => [has(s.users)]), [false]);
-  await assertRejects(() => run((s) => has(s.users) || s.missing.x), CommandError, "reading 'x'");
+  const has = (object: object) => object.hasOwnProperty("ann");
+  assertEquals(await read((s) => [has(s.users)]), [false]);
+  await assertRejects(() => run((s) => has(s.users) || s.users.ann!.isAdmin), CommandError, "reading 'isAdmin'");
   // A run that is repeated schedules only once.
   await run((s, _, context) => {
     context.after(3_600_000, "run");
-    s.users.valueOf = (s.users.valueOf ?? 0) + 1;
+    const name: string = "valueOf";
+    s.counts[name] = (s.counts[name] ?? 0) + 1;
   });
   assertEquals(app.status().figures.timers, 1);
 });
@@ -98,14 +119,14 @@ Deno.test("state: what cannot be kept is rejected with its path, and nothing cha
     }
   }
   const cases: (readonly [Step, string])[] = [
-    [(s) => s.list["01"] = 7, "Cannot set [01] of state.list"],
+    [(s) => Reflect.set(s.list, "01", 7), "Cannot set [01] of state.list"],
     [(s) => s.list.length -= 4, "Cannot set the length to -1 of state.list"],
     [(s) => s.list.length = 1.5, "Cannot set the length to 1.5 of state.list"],
     [(s) => delete s.list[0] && s.list.reverse(), "Cannot reorder the items of state.list"],
-    [(s) => void (s.user = new Timer()), "state.user is an instance of Timer"],
+    [(s) => void (s.timer = new Timer()), "state.timer is an instance of Timer"],
     [(s) => s.map.values(), "result is an iterator"],
   ];
-  await using node = await start(initial);
+  await using node = await start<Plain>(initial);
   for (const [step, message] of cases) await assertRejects(() => node.run(step), StateError, message);
   assertEquals(await node.run((s) => s), initial());
 });
@@ -114,20 +135,22 @@ Deno.test("state: a value that is stored differently causes one warning with its
   const own = { count: 0 };
   const cases: (readonly [Step, string])[] = [
     [(s) => void (s.a = s.user), "state.user and state.a are one object"],
-    [(s) => void s.other.push(s.b = {}), "state.b and state.other[0] are one object"],
+    [(s) => void s.map.set(3, s.b = { n: 3 }), "state.b and state.map[3] are one object"],
     [(s) => void (s.c = { inner: s.mine }), "state.mine and state.c.inner are one object"],
     [(s) => void (s.d = s.bytes), "state.bytes and state.d are one object"],
     [(s) => void (s.e = s.bytes.subarray(1)), "state.bytes and state.e are views of the same bytes"],
     [(s) => void (s.f = Buffer.from("hi")), "state.f is a Buffer"],
     [(s) => void (s.g = /a/.exec("a")), "state.g is an array with named properties"],
-    [(s) => void [s.user.name = undefined, s.user.name = "bob"], "state.user.name was set to undefined"],
-    [(s) => void [own.count, s.h = own, s.h.count++], "changed state.h.count"],
+    [
+      (s) => void [Object.assign(s.user, { name: undefined }), s.user.name = "bob"],
+      "state.user.name was set to undefined",
+    ],
+    [(s) => void [own.count, s.h = own, (s.h as typeof own).count++], "changed state.h.count"],
   ];
-  await using node = await start(initial);
+  await using node = await start<Plain>(initial);
   const { run, warnings } = node;
   await run((s) => {
-    (s.lists ??= {}).a = { count: 0 };
-    s.lists.a.count++;
+    (s.fresh = { count: 0 }).count++;
     s.times = [s.date, s.date];
     s.user = { ...s.user };
     [s.mine, s.theirs] = [s.theirs, s.mine];
@@ -145,26 +168,30 @@ Deno.test("state: a value that is stored differently causes one warning with its
 
 Deno.test("state: changes to a Set, a Date or bytes in a ReplicatedMap are stored, unless the command throws", async () => {
   const value = (n: number) => ({ set: new Set([0, n]), date: new Date(n), bytes: Uint8Array.of(n) });
-  await using node = await start(() => ({ big: new ReplicatedMap([[1, value(0)], [2, value(0)]]) }));
-  const change = ({ set, date, bytes }: any) => void [set.add(7), date.setTime(7), bytes[0] = 7];
-  const stored = () => node.app.read((s: any) => [...s.big.values()]);
-  await assertRejects(() => node.run((s) => change(s.big.get(1)) ?? s.missing.x), CommandError);
+  type Value = ReturnType<typeof value>;
+  await using node = await start(() => ({
+    big: new ReplicatedMap<number, Value>([[1, value(0)], [2, value(0)]]),
+    fresh: new ReplicatedMap<number, Value>(),
+  }));
+  const change = (one: Value | undefined): unknown => void [one?.set.add(7), one?.date.setTime(7), one?.bytes.fill(7)];
+  const stored = () => node.read((s) => [...s.big.values()]);
+  await assertRejects(() => node.run((s) => change(s.big.get(1)) ?? s.big.get(3)!.set), CommandError);
   assertEquals(await stored(), [value(0), value(0)]);
   assertEquals(await node.run((s) => change(s.big.get(1)) ?? s.big.get(1)), value(7));
   assertEquals(await stored(), [value(7), value(0)]);
   await node.run((s) => {
     for (const one of s.big.values()) change(one);
     s.big.set(1, value(3));
-    s.fresh = new ReplicatedMap([[1, value(0)]]);
+    s.fresh = new ReplicatedMap<number, Value>([[1, value(0)]]);
     change(s.fresh.get(1));
   });
-  assertEquals([await stored(), await node.app.read((s: any) => s.fresh.get(1))], [[value(3), value(7)], value(7)]);
+  assertEquals([await stored(), await node.read((s) => s.fresh.get(1))], [[value(3), value(7)], value(7)]);
 });
 
 Deno.test("state: a change after the command has ended throws with its path, and copies stay readable", async () => {
   await using node = await start(() => ({ ...initial(), big: new ReplicatedMap([["a", { tags: new Set() }]]) }));
-  let kept: any;
-  await node.run(({ user, date, big }) => void (kept = { user, date, big, tags: big.get("a").tags }));
+  let kept!: Pick<Plain, "user" | "date"> & { big: ReplicatedMap<string, unknown>; tags: Set<unknown> };
+  await node.run(({ user, date, big }) => void (kept = { user, date, big, tags: big.get("a")!.tags }));
   assertThrows(() => kept.user.name = "bob", StateError, "Cannot change state.user after its command");
   assertThrows(() => kept.date.setTime(1), StateError, "Cannot change state.date after its command");
   assertThrows(() => kept.big.delete("a"), StateError, "Cannot change state.big after its command");
@@ -177,18 +204,24 @@ Deno.test("state: a change after the command has ended throws with its path, and
 });
 
 Deno.test("state: commands of old log entries keep the behaviour of their release", () => {
-  const state = new PlainState<any>({ list: [1, 2, 3], big: new ReplicatedMap([[1, { set: new Set() }], [2, {}]]) });
+  const state = new PlainState({
+    list: [1, 2, 3],
+    big: new ReplicatedMap([1, 2].map((key) => [key, { set: new Set() }])),
+  });
   const seen = state.run((s) => {
     s.list.length = -1;
-    s.big.get(1).set.add(1);
+    s.big.get(1)!.set.add(1);
     return [s instanceof Object, s.constructor, s.big.get(1) instanceof Object, JSON.stringify(s.big)];
   });
-  assertEquals(seen, [false, undefined, false, "{}"]);
-  assertEquals(state.run((s) => [s.list.length, s.big.get(1).set.size, [...s.big.keys({ limit: 1 })]]), [2, 0, [1, 2]]);
+  assertEquals<unknown>(seen, [false, undefined, false, "{}"]);
+  assertEquals(state.run((s) => [s.list.length, s.big.get(1)!.set.size, [...s.big.keys({ limit: 1 })]]), [2, 0, [
+    1,
+    2,
+  ]]);
 });
 
 Deno.test("state: the status has the number of entries, and growth to 80 % of the limit causes one warning", async () => {
-  await using node = await start(() => ({ name: "a", list: [] }));
+  await using node = await start(() => ({ name: "a", list: [] as number[] }));
   const resize = (entries: number) => node.run((s) => void (s.list = Array(entries - 2).fill(0)));
   await resize(7999);
   assertEquals([node.app.status().figures.entries, node.warnings], [7999, []]);

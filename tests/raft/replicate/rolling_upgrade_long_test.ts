@@ -3,9 +3,18 @@
  * minified `deno bundle` of that release's `replicate` and `connect`.
  */
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { CallError, connect, replicate, type Replicated, type ReplicatedContext } from "../../../mod.ts";
+import {
+  CallError,
+  connect,
+  type ReadonlyState,
+  replicate,
+  type Replicated,
+  type ReplicatedContext,
+  ReplicatedMap,
+} from "../../../mod.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { SimulatedCluster } from "../../support/simulated_cluster.ts";
+import { AppCluster } from "./app_cluster.ts";
 
 type Release = { readonly replicate: typeof replicate; readonly connect: typeof connect };
 
@@ -90,3 +99,34 @@ for (const seed of [1, 2]) {
     });
   });
 }
+
+Deno.test("a client of 13b5482 reads and follows a state whose changes it cannot replay", async () => {
+  const state = () => ({
+    shop: { title: "a", orders: new ReplicatedMap([[1, "x".repeat(5000)]]) },
+    canvas: new Uint8Array(5000),
+  });
+  type Studio = ReturnType<typeof state>;
+  const commands = {
+    paint: ({ canvas }: Studio, colour: number) => canvas[100] = colour,
+    rename: (studio: Studio, title: string) => void (studio.shop = { ...studio.shop, title }),
+  };
+  using simulation = new Simulation({ seed: 1 });
+  await simulation.run(async () => {
+    const cluster = new AppCluster(simulation, { state, commands });
+    await cluster.startAll();
+    await using client = former.connect<Replicated<Studio, typeof commands>>(
+      cluster.addresses,
+      cluster.platform("old"),
+    );
+    const summary = ({ shop, canvas }: ReadonlyState<Studio>) => [shop.title, shop.orders.size, canvas[100]];
+    await using summaries = client.follow(summary);
+    assertEquals((await summaries.next()).value, ["a", 1, 0]);
+    const { logBytes } = cluster.server("n1").status();
+    await client.call.paint(7);
+    assertEquals((await summaries.next()).value, ["a", 1, 7]);
+    await client.call.rename("b");
+    assertEquals(await client.read(summary), ["b", 1, 7]);
+    await cluster.server("n1").read(() => null);
+    assert(cluster.server("n1").status().logBytes - logBytes < 5000, "the changes were not compact");
+  });
+});

@@ -1,0 +1,250 @@
+/**
+ * Arrays in the state. Read-only methods run on the proxy, item by item. Mutating methods are implemented here, so that
+ * a single undo step reverts the whole call, and so that items keep their identity when they move.
+ *
+ * @module
+ */
+import { isScalar, maxCopied, proxyKey } from "./copy.ts";
+import { StateHandler } from "./state_handler.ts";
+
+type Method = (...values: never[]) => unknown;
+
+/** Returns `method` for calls on `proxy`. A call on another array, as in `a.push.call(b, 1)`, goes to `builtIn`. */
+function boundTo(proxy: unknown, method: Method, builtIn: Method): Method {
+  return function (this: unknown, ...values) {
+    return this === proxy || this === undefined ? method(...values) : builtIn.apply(this, values);
+  };
+}
+
+type Compare = (left: unknown, right: unknown) => number;
+
+/** The proxy handler of an array. */
+export class ArrayHandler extends StateHandler<unknown[]> implements ProxyHandler<unknown[]> {
+  get(_target: unknown[], key: string | symbol, proxy: unknown): unknown {
+    if (key === proxyKey) return this;
+    this.view.assertOpen(this.place);
+    const found: unknown = Reflect.get(this.target, key);
+    if (typeof found === "function") {
+      const method = this.#method(key, proxy);
+      return method === undefined ? found : this.isOld ? method : boundTo(proxy, method, found as Method);
+    }
+    if (key === "__proto__" && !this.isOld) return undefined;
+    return typeof found === "object" && typeof key === "string"
+      ? this.view.wrap(found, this.place, Number(key))
+      : found;
+  }
+
+  has(_target: unknown[], key: string | symbol): boolean {
+    this.view.assertOpen(this.place);
+    return key in this.target;
+  }
+
+  ownKeys(): (string | symbol)[] {
+    this.view.assertOpen(this.place);
+    return Reflect.ownKeys(this.target);
+  }
+
+  getOwnPropertyDescriptor(_target: unknown[], key: string | symbol): PropertyDescriptor | undefined {
+    const descriptor = Reflect.getOwnPropertyDescriptor(this.target, key);
+    return descriptor && { ...descriptor, value: this.view.wrap(descriptor.value, this.place, key) };
+  }
+
+  set(_target: unknown[], key: string | symbol, value: unknown): boolean {
+    const { view, target } = this;
+    view.assertWritable(this.place);
+    if (key === "length") this.#setLength(Number(value));
+    else if (Object.hasOwn(target, key)) this.#replace(Number(key), value);
+    else if (key === String(target.length)) this.#splice(target.length, 0, [value]);
+    else if (this.#canHaveHoleAt(key)) this.#setSparse(Number(key), value);
+    else {throw this.cannot(
+        `set [${String(key)}]`,
+        `the array has ${target.length} items, and no holes or other properties`,
+      );}
+    return true;
+  }
+
+  deleteProperty(_target: unknown[], key: string | symbol): boolean {
+    const { view, target } = this;
+    if (!this.#canHaveHoleAt(key)) throw this.cannot(`delete [${String(key)}]`, "it would leave a hole. Use splice");
+    if (!Object.hasOwn(target, key)) return true;
+    view.assertWritable(this.place);
+    const at = Number(key);
+    const old = target[at];
+    view.record(target, this.place, "set", at, undefined);
+    view.release(old, target);
+    view.onUndo(() => target[at] = old);
+    view.allowHoles(target, this.place);
+    delete target[at];
+    return true;
+  }
+
+  /**
+   * Whether the array may temporarily have a hole at this index while the command runs. The built-in array methods
+   * create such holes when a program calls them on the proxy. For example, lodash uses
+   * `Array.prototype.splice.call(list, …)`.
+   */
+  #canHaveHoleAt(key: string | symbol): boolean {
+    return this.view.kind === "command" && typeof key === "string" && /^(?:0|[1-9]\d{0,8})$/.test(key) &&
+      Number(key) <= this.target.length + maxCopied;
+  }
+
+  #setSparse(at: number, value: unknown): void {
+    const { view, target } = this;
+    const { length } = target;
+    const copy = view.prepareValue(value, target, this.place, at);
+    if (at < length) {
+      view.record(target, this.place, "set", at, copy);
+      view.onUndo(() => delete target[at]);
+    } else {
+      // Other replicas store undefined in place of a hole, until the command fills the hole.
+      const fillers = new Array(at - length).fill(undefined);
+      view.record(target, this.place, "splice", [length, 0], [...fillers, copy]);
+      view.onUndo(() => target.length = length);
+      view.grow(target, at + 1 - length);
+      view.allowHoles(target, this.place);
+    }
+    target[at] = copy;
+  }
+
+  #setLength(length: number): void {
+    const more = length - this.target.length;
+    if (!(more <= 0)) throw this.cannot(`set the length to ${length}`, "it would leave holes. Use push");
+    if (!this.isOld && !(Number.isInteger(length) && length >= 0)) {
+      throw this.cannot(`set the length to ${length}`, "it must be an integer of 0 or more");
+    }
+    this.#splice(length, -more, []);
+  }
+
+  #replace(at: number, value: unknown): void {
+    const { view, target } = this;
+    const copy = view.prepareValue(value, target, this.place, at);
+    const old = target[at];
+    view.record(target, this.place, "set", at, copy, old);
+    view.release(old, target);
+    view.onUndo(() => target[at] = old);
+    target[at] = copy;
+  }
+
+  /** Removes `count` items at an index and inserts copies of `items`. Returns the removed items. */
+  #splice(at: number, count: number, items: readonly unknown[]): unknown[] {
+    const { view, target } = this;
+    view.assertWritable(this.place);
+    const copies = items.map((item, offset) => view.prepareValue(item, target, this.place, at + offset));
+    const removedCount = Math.min(count, target.length - at);
+    view.record(target, this.place, "splice", [at, removedCount], copies);
+    const removed = fastSplice(target, at, removedCount, copies);
+    view.onUndo(() => fastSplice(target, at, copies.length, removed));
+    for (const item of removed) view.release(item, target);
+    view.grow(target, copies.length - removed.length);
+    return removed.map((item, offset) => view.wrap(item, this.place, at + offset));
+  }
+
+  #method(key: string | symbol, proxy: unknown): Method | undefined {
+    const { target } = this;
+    switch (key) {
+      case "push":
+        return (...items: unknown[]) => {
+          this.#splice(target.length, 0, items);
+          return target.length;
+        };
+      case "unshift":
+        return (...items: unknown[]) => {
+          this.#splice(0, 0, items);
+          return target.length;
+        };
+      case "pop":
+        return () => this.#splice(Math.max(0, target.length - 1), 1, [])[0];
+      case "shift":
+        return () => this.#splice(0, 1, [])[0];
+      case "splice":
+        return (...values: unknown[]) => this.#spliceAsCalled(values);
+      case "reverse":
+        return () => {
+          this.#reorder([...target].reverse());
+          return proxy;
+        };
+      case "sort":
+        return (compare?: Compare) => {
+          this.#sort(compare);
+          return proxy;
+        };
+      default:
+        return undefined;
+    }
+  }
+
+  /** Handles the optional and negative arguments of `Array.prototype.splice`. */
+  #spliceAsCalled(values: readonly unknown[]): unknown[] {
+    const start = Math.trunc(Number(values[0])) || 0;
+    const wanted = Math.trunc(Number(values[1])) || 0;
+    const { length } = this.target;
+    const at = start < 0 ? Math.max(0, length + start) : Math.min(start, length);
+    const maxCount = values.length === 0 ? 0 : length - at;
+    const count = values.length < 2 ? maxCount : Math.min(maxCount, Math.max(0, wanted));
+    return this.#splice(at, count, values.slice(2));
+  }
+
+  #sort(compare: Compare | undefined): void {
+    this.view.assertWritable(this.place);
+    const { target, view } = this;
+    const before = [...target];
+    // The comparator receives the items as the command sees them, and the stored objects are reordered to match. A
+    // single object that the command sees may stand in for several stored objects.
+    const originals = new Map<unknown, unknown[]>();
+    const visibleItems = before.map((item, at) => {
+      const visible = view.wrap(item, this.place, at);
+      if (!isScalar(visible)) originals.set(visible, [...originals.get(visible) ?? [], item]);
+      return visible;
+    });
+    const sorted = visibleItems.sort(compare).map((visible) =>
+      isScalar(visible) ? visible : originals.get(visible)?.shift()
+    );
+    if (target.length !== before.length || before.some((item, at) => !Object.is(item, target[at]))) {
+      throw this.cannot("sort the items", "the comparison changed the array");
+    }
+    this.#reorder(sorted);
+  }
+
+  #reorder(items: readonly unknown[]): void {
+    const { target, view } = this;
+    view.assertWritable(this.place);
+    if (view.hasHoles(target)) throw this.cannot("reorder the items", "the array has a hole. Use splice, not delete");
+    const before = [...target];
+    view.record(target, this.place, "order", formerIndexes(before, items));
+    view.onUndo(() => overwrite(target, before));
+    overwrite(target, items);
+  }
+}
+
+/**
+ * Returns the former index of each item. Equal scalars are interchangeable. The value -0 needs a special key, because a
+ * Map treats it as 0.
+ */
+function formerIndexes(before: readonly unknown[], items: readonly unknown[]): number[] {
+  const keyOf = (item: unknown): unknown => Object.is(item, -0) ? formerIndexes : item;
+  const indexes = new Map<unknown, number[]>();
+  for (let at = before.length - 1; at >= 0; at--) {
+    const name = keyOf(before[at]);
+    const found = indexes.get(name);
+    if (found === undefined) indexes.set(name, [at]);
+    else found.push(at);
+  }
+  return items.map((item) => indexes.get(keyOf(item))?.pop() ?? 0);
+}
+
+function overwrite(target: unknown[], items: readonly unknown[]): void {
+  for (const [at, item] of items.entries()) target[at] = item;
+}
+
+/**
+ * Like `Array.prototype.splice`, but faster at either end of the array. With 2,000 items, `splice` takes 20 µs, whereas
+ * `push` or `shift` takes 0.1 µs.
+ */
+function fastSplice(target: unknown[], at: number, count: number, items: readonly unknown[]): unknown[] {
+  if (count === 0 && at === target.length) target.push(...items);
+  else if (count === 0 && at === 0) target.unshift(...items);
+  else if (count === 1 && items.length === 0 && at === target.length - 1) return [target.pop()];
+  else if (count === 1 && items.length === 0 && at === 0) return [target.shift()];
+  else return target.splice(at, count, ...items);
+  return [];
+}

@@ -1,0 +1,56 @@
+/**
+ * What the proxy handlers of all parts of the state have in common; see `proxies.ts`.
+ *
+ * @module
+ */
+import { pathOf, type Place, type ProxyInfo, StateError } from "./copy.ts";
+import type { Transaction } from "./transaction.ts";
+
+/** The base of all proxy handlers. It rejects the operations that no part of the state supports. */
+export abstract class StateHandler<Target extends object> implements ProxyInfo {
+  /** The command or read that the proxy belongs to. */
+  readonly view: Transaction;
+  /** The underlying object in the state. */
+  readonly target: Target;
+  /** The object's position; for an array item, the position at which the command first saw it. */
+  readonly place: Place;
+
+  constructor(view: Transaction, target: Target, place: Place) {
+    this.view = view;
+    this.target = target;
+    this.place = place;
+  }
+
+  /** Rejects `Object.defineProperty`, because a getter or a hidden property would be missing from the next snapshot. */
+  defineProperty(_target: object, key: string | symbol): never {
+    throw this.cannot(`define the property ${String(key)}`, "assign it");
+  }
+
+  /** Handles `Object.freeze`, `seal` and `preventExtensions`. */
+  preventExtensions(): never {
+    throw this.cannot(
+      "freeze the properties",
+      "commands must be able to change the state. With immer, call setAutoFreeze(false) once",
+    );
+  }
+
+  /** Handles `Object.getPrototypeOf` and `instanceof`. */
+  getPrototypeOf(): object | null {
+    return Reflect.getPrototypeOf(this.target) ?? (this.isOld ? null : Object.prototype);
+  }
+
+  /** Whether the bugs of an earlier release must be preserved; see `TransactionKind`. */
+  protected get isOld(): boolean {
+    return this.view.kind === "oldCommand";
+  }
+
+  /** Handles `Object.setPrototypeOf`. */
+  setPrototypeOf(): never {
+    throw this.cannot("set the prototype", "the state holds only plain objects");
+  }
+
+  /** Returns an error that names this part of the state. */
+  protected cannot(what: string, why: string): StateError {
+    return new StateError(`Cannot ${what} of ${pathOf(this.place)}: ${why}`);
+  }
+}
