@@ -9,9 +9,8 @@
  * join = ["10.0.0.2:7001", "10.0.0.3:7001"]
  * ```
  *
- * An unquoted value extends to the end of the line or to a comment. Environment variables follow Docker Compose's rules
- * for `.env` files: surrounding quotes and a trailing comment are stripped, even if the program that set the variable
- * left them in.
+ * `settings_syntax.ts` parses both. The quotes and the trailing comment of an environment variable are stripped, even
+ * if the program that set the variable left them in.
  *
  * Flags that select keys or accept data loss can only be given on the command line.
  *
@@ -23,6 +22,7 @@ import type { Option } from "../common/command.ts";
 import { clusterCommands } from "../commands/table.ts";
 import { type CommandLine, findCommand } from "../repl/parser.ts";
 import { didYouMean, UsageError } from "../common/failure.ts";
+import { parseFile, parseVariable, plainNumber, type SettingValue } from "./settings_syntax.ts";
 
 /** The sources of settings. */
 export interface SettingsSources {
@@ -60,10 +60,7 @@ export const configOption: Option = [
 ];
 
 /** A setting's value and its source. */
-interface Setting {
-  readonly value: string;
-  /** The raw text, including quotes and comments. */
-  readonly written: string;
+interface Setting extends SettingValue {
   /** The source, for messages: `BALSA_DATA`, or `data in node.toml, line 3`. */
   readonly place: string;
 }
@@ -85,7 +82,7 @@ export function withSettings(
   const typed = (end === -1 ? line.rest : line.rest.slice(0, end)).map((word) => word.replace(/=.*/s, ""));
   const configAt = typed.indexOf("--config");
   const config = configAt === -1
-    ? variable("BALSA_CONFIG", sources)?.value ?? ""
+    ? variable("BALSA_CONFIG", sources)?.items[0] ?? ""
     : /=(.*)/s.exec(line.rest[configAt] ?? "")?.[1] ?? line.rest[configAt + 1] ?? "";
   const names = allSettings(root, "");
   const settings = config === "" ? new Map<string, Setting>() : readSettings(config, names, sources);
@@ -125,7 +122,7 @@ function variable(name: string, sources: SettingsSources): Setting | undefined {
   const complain = (problem: string): never => {
     throw new UsageError(`Cannot use ${name}: ${problem}`);
   };
-  return { value: readValue(written, envRules, complain), written, place: name };
+  return { ...parseVariable(written, complain), place: name };
 }
 
 /**
@@ -162,8 +159,13 @@ function allSettings(command: Parser, path: string): Set<string> {
   return new Set([...settingsOf(command, path).map(({ name }) => name), ...below]);
 }
 
-function flagOf({ name, typeDefinition = "" }: ParserOption, setting: Setting, sources: SettingsSources): string[] {
-  const { value, written, place } = setting;
+/** Matches the definitions of numeric options. Elsewhere, as in a name, `2024_01` must stay as it was written. */
+const numericType = /^<(?:count|size|time)\b|:integer/;
+
+function flagOf(option: ParserOption, { items, written, place }: Setting, sources: SettingsSources): string[] {
+  const { name, typeDefinition = "" } = option;
+  // `["HOST:PORT", "HOST:PORT"]` means the same as `"HOST:PORT,HOST:PORT"`.
+  const value = items.join(",");
   if (typeDefinition !== "") {
     // Earlier releases treated quotes and comments as part of the value, and so may have created a directory with the
     // quotes or the comment in its name.
@@ -173,7 +175,8 @@ function flagOf({ name, typeDefinition = "" }: ParserOption, setting: Setting, s
           `release created that directory; move it to ${value}, or delete it`,
       );
     }
-    return [`--${name}=${value}`];
+    if (option.collect) return items.map((item) => `--${name}=${item}`);
+    return [`--${name}=${numericType.test(typeDefinition) ? plainNumber(value) : value}`];
   }
   if (value === "true" || value === "1") return [`--${name}`];
   if (value === "false" || value === "0") return [];
@@ -189,107 +192,17 @@ function readSettings(file: string, names: ReadonlySet<string>, sources: Setting
     throw new UsageError(`Cannot read --config ${file}: ${error instanceof Error ? error.message : String(error)}`);
   }
   const settings = new Map<string, Setting>();
-  for (const [at, line] of text.split(/\r\n?|\n/).entries()) {
-    if (/^\s*(#|$)/.test(line)) continue;
-    const place = `${file}, line ${at + 1}`;
-    const complain = (problem: string): never => {
-      throw new UsageError(`Cannot use ${place}: ${problem}`);
-    };
-    if (/^\s*\[/.test(line)) complain(`${line.trim()} starts a section, and sections are not supported; remove it`);
-    const [, key = "", written = ""] = /^\s*([^\s=]+)\s*=\s*(.*?)\s*$/.exec(line) ??
-      complain(`it is ${JSON.stringify(line.trim())}; write NAME = "VALUE", such as listen = "127.0.0.1:7001"`);
-    const name = key.replace(/^(["'])(.*)\1$/, "$2");
+  const fail = (problem: string, line: number): never => {
+    throw new UsageError(`Cannot use ${file}, line ${line}: ${problem}`);
+  };
+  for (const { name, items, written, line } of parseFile(text, fail)) {
     if (!names.has(name)) {
       const plain = name.toLowerCase().replace(/^(?:balsa_|-+)/, "").replaceAll("_", "-");
-      complain(`there is no setting ${JSON.stringify(name)}${didYouMean(plain, names).replace(/^ /, "; ")}`);
+      fail(`there is no setting ${JSON.stringify(name)}${didYouMean(plain, names).replace(/^ /, "; ")}`, line);
     }
-    if (settings.has(name)) complain(`${name} is set twice`);
-    const value = readValue(written, tomlRules, complain);
-    if (value === "") complain(`${name} is empty; give it a value, or leave the line out`);
-    settings.set(name, { value, written, place: `${name} in ${place}` });
+    if (settings.has(name)) fail(`${name} is set twice`, line);
+    if (items.join() === "") fail(`${name} is empty; give it a value, or leave the line out`, line);
+    settings.set(name, { items, written, place: `${name} in ${file}, line ${line}` });
   }
   return settings;
-}
-
-/** A format's rules for quoted strings. */
-interface QuoteRules {
-  /** Escape sequences within double quotes: maps the character after the backslash to its meaning. */
-  readonly escapes: Readonly<Record<string, string>>;
-  /** Whether a backslash can escape a single quote within single quotes. */
-  readonly hasEscapedApostrophe: boolean;
-  /** The name of the format, for messages. */
-  readonly name: string;
-}
-
-const common = { '"': '"', "\\": "\\", n: "\n", r: "\r", t: "\t" };
-const tomlRules: QuoteRules = {
-  escapes: { ...common, b: "\b", f: "\f", e: "\x1b" },
-  hasEscapedApostrophe: false,
-  name: "TOML",
-};
-const envRules: QuoteRules = { escapes: { ...common, $: "$" }, hasEscapedApostrophe: true, name: ".env files" };
-
-/** Parses the value after an equals sign. `complain` must throw. */
-function readValue(written: string, rules: QuoteRules, complain: (problem: string) => never): string {
-  if (/^("""|''')/.test(written)) {
-    complain("multi-line strings in triple quotes are not supported; write the value on one line");
-  }
-  if (rules === tomlRules && written.startsWith("{")) {
-    complain("it is a table; write a string, a number, true or false");
-  }
-  if (rules === tomlRules && written.startsWith("[")) return readArray(written, complain);
-  if (!/^["']/.test(written)) return written.replace(/(?:^|\s+)#.*$/s, "");
-  const { text, rest } = readQuoted(written, rules, complain);
-  if (/^\s*(?:#|$)/.test(rest)) return text;
-  return complain(
-    `there is ${JSON.stringify(rest.trim())} after the closing quote; put quotes around the whole value`,
-  );
-}
-
-/** Parses an array of strings. `["HOST:PORT", "HOST:PORT"]` means the same as `"HOST:PORT,HOST:PORT"`. */
-function readArray(written: string, complain: (problem: string) => never): string {
-  const items: string[] = [];
-  let rest = written.slice(1).trimStart();
-  while (/^["']/.test(rest)) {
-    const item = readQuoted(rest, tomlRules, complain);
-    items.push(item.text);
-    rest = item.rest.trimStart().replace(/^,\s*/, "");
-  }
-  if (/^\]\s*(?:#|$)/.test(rest)) return items.join(",");
-  return complain('it must be an array of strings on one line, such as ["10.0.0.1:7001", "10.0.0.2:7001"]');
-}
-
-function readQuoted(
-  written: string,
-  { escapes, hasEscapedApostrophe, name }: QuoteRules,
-  complain: (problem: string) => never,
-): { readonly text: string; readonly rest: string } {
-  const quote = written.charAt(0);
-  let text = "";
-  for (let at = 1; at < written.length; at++) {
-    const character = written.charAt(at);
-    if (character === quote) return { text, rest: written.slice(at + 1) };
-    const next = written.charAt(at + 1);
-    if (character !== "\\" || (quote === "'" && !(hasEscapedApostrophe && next === "'"))) {
-      text += character;
-      continue;
-    }
-    const code = /^(?:x([\da-fA-F]{2})|u([\da-fA-F]{4})|U([\da-fA-F]{8}))/.exec(written.slice(at + 1));
-    const meaning = quote === "'"
-      ? next
-      : code === null
-      ? escapes[next]
-      : codePoint(code[1] ?? code[2] ?? code[3] ?? "");
-    if (meaning === undefined) {
-      complain(`\\${next} is not a valid escape in ${name}; use single quotes for values with backslashes`);
-    }
-    text += meaning;
-    at += code === null ? 1 : code[0].length;
-  }
-  return complain(`its opening quote is never closed: ${written}`);
-}
-
-function codePoint(hex: string): string | undefined {
-  const code = parseInt(hex, 16);
-  return code > 0x10ffff || (code >= 0xd800 && code < 0xe000) ? undefined : String.fromCodePoint(code);
 }
