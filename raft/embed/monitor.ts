@@ -189,6 +189,10 @@ export class Monitor implements AsyncDisposable {
  * because connections close whenever a node restarts, and a caller that is refused receives the reason directly.
  */
 function warnOnConsole(event: NodeEvent): void {
+  if (event.event === "founded") {
+    // Every program's first run bootstraps a cluster, so this is a notice here, and a warning only in a server's log.
+    return writeLine("warn", textLine({ ...event, level: "info", message: "Started a new, empty cluster" }));
+  }
   const isRoutine = event.level === "info"
     ? event.event !== "waiting"
     : /^(?:peerLost|connectionRefused)$/.test(event.event);

@@ -56,6 +56,7 @@ export async function runDemo(output: Output, signal: AbortSignal = new AbortCon
     );
     return exitFailed;
   }
-  output.result(`\nAll ${narrator.claims} claims held; done in ${tookMs}. Try it yourself: deno task start`);
+  output.result(`\nAll ${narrator.claims} claims held; done in ${tookMs}.`);
+  output.result("Try it yourself: balsa start, or deno task start in a clone");
   return exitOk;
 }

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { Clerk, KvServer, type KvStatus } from "../../mod.ts";
+import { Clerk, consoleLog, KvServer, type KvStatus } from "../../mod.ts";
 import { choosePorts } from "../process/local_cluster.ts";
 
 /**
@@ -161,6 +161,8 @@ export class DemoCluster implements AsyncDisposable {
       peers: node.peers,
       dataDir: `${this.#directory}/${id}`,
       clusterName: "demo",
+      // The tour causes failures on purpose, and explains them itself.
+      onEvent: consoleLog({ level: "error" }),
     });
   }
 

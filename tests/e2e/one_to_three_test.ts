@@ -39,7 +39,7 @@ Deno.test("one node grows to three: each node logs the command to run, and then 
   start("one.js", "n1", "once");
   assertMatch(
     (await nodes.exited("n1")).log,
-    /^\S+ warn n1 founded: .*\nn1 has 1\n$/,
+    /^\S+ info n1 founded: Started a new, empty cluster\nn1 has 1\n$/,
     "a healthy node logs nothing else",
   );
   for (const id of nodes.ids) start("three.js", id);

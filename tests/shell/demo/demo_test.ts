@@ -3,9 +3,13 @@ import { runDemo } from "../../../shell/cli/demo.ts";
 import { Narrator } from "../../../shell/demo/story.ts";
 import { RecordedOutput } from "../fakes.ts";
 
-Deno.test("every claim of the demo holds", async () => {
+Deno.test("every claim of the demo holds, and its nodes print no warning", async () => {
   const output = new RecordedOutput();
-  const exitCode = await runDemo(output);
+  const { warn } = console;
+  const warnings: unknown[] = [];
+  console.warn = (line) => warnings.push(line);
+  const exitCode = await runDemo(output).finally(() => console.warn = warn);
+  assertEquals(warnings, []);
   const story = output.results.join("\n");
   assertEquals(exitCode, 0, story);
   for (
