@@ -17,6 +17,8 @@ export const maxTextBytes: number = 512 * 1024 * 1024 - 24;
 export interface TextOptions {
   /** Maximum size of a line in bytes; {@link maxTextBytes} by default. */
   readonly maxLineBytes?: number;
+  /** Whether a line that ends in CRLF keeps its CR, for formats in which a line break can be data. Defaults to false. */
+  readonly keepsCr?: boolean;
   /**
    * Called for each chunk that contains invalid bytes. Those bytes are then decoded as U+FFFD. Without this callback,
    * invalid bytes are an error.
@@ -35,7 +37,7 @@ const lineFeed = 10;
 /** Yields the lines of the input in batches. The source may reuse a block's buffer once the next block is requested. */
 export async function* readLines(
   blocks: AsyncIterable<Uint8Array>,
-  { maxLineBytes = maxTextBytes, onInvalid }: TextOptions = {},
+  { maxLineBytes = maxTextBytes, keepsCr = false, onInvalid }: TextOptions = {},
 ): AsyncGenerator<readonly string[]> {
   const pending = new PendingBytes();
   let count = 0;
@@ -45,7 +47,7 @@ export async function* readLines(
   };
   const take = (length: number, isEnd = false): string[] => {
     const text = decodeUtf8(pending.take(length), onInvalid, count);
-    const lines = !text.includes("\r") ? text.split("\n") : text.split(isEnd && count === 0 ? /\r/ : /\r?\n/);
+    const lines = text.split(isEnd && count === 0 ? "\r" : keepsCr || !text.includes("\r") ? "\n" : /\r?\n/);
     // Drop the remainder after the last line ending, unless it is an unterminated last line.
     if (!isEnd || lines.at(-1) === "") lines.pop();
     // A line within one block can exceed the limit only if the limit is smaller than the block.

@@ -16,7 +16,7 @@ import {
 import { type Command, type Flags, jsonOption } from "../common/command.ts";
 import { CommandFailed, exitFailed, exitOk, exitUsage } from "../common/failure.ts";
 import type { Output } from "../common/output.ts";
-import { type Palette, palette, renderBytes, renderTable } from "../common/render.ts";
+import { counted, type Palette, palette, renderBytes, renderTable } from "../common/render.ts";
 
 /** The `disk` commands. */
 export const diskCommands: readonly Command<Output>[] = [
@@ -105,8 +105,9 @@ function renderProblems({ problems, torn, isConfirmed }: DirectoryReport, colors
 
 function renderVerdict({ directory, problems, segments, snapshots, state }: DirectoryReport): string {
   const records = segments.reduce((sum, segment) => sum + segment.records.length, 0);
-  const read = `${records} records in ${segments.length} segments, ${snapshots.length} snapshots`;
-  if (problems.length > 0) return `${directory} is damaged in ${problems.length} places (${read} read)`;
+  const read = `${counted(records, "record")} in ${counted(segments.length, "segment")}, ` +
+    counted(snapshots.length, "snapshot");
+  if (problems.length > 0) return `${directory} is damaged in ${counted(problems.length, "place")} (${read} read)`;
   return `${directory} is sound: ${read}, the log ends with entry ${state?.last.index ?? 0}${
     state === null || state.last.index === 0 ? "" : ` of term ${state.last.term}`
   }`;
@@ -136,7 +137,9 @@ function renderReport(report: DirectoryReport, colors: Palette): string {
       : `missing: ${missing.map(describeRange).join(", ")}`;
     const tail = isTailUncertain ? "; later entries may have been lost" : "";
     parts.push(
-      `in need of repair: ${what} (the log has ${last.index} entries${tail}); term ${hardState.currentTerm} is known`,
+      `in need of repair: ${what} (the log has ${
+        counted(last.index, "entry", "entries")
+      }${tail}); term ${hardState.currentTerm} is known`,
     );
   }
   parts.push(

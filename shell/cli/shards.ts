@@ -14,7 +14,7 @@ import { exitFailed, exitOk } from "../common/failure.ts";
 import { LocalShards } from "../process/local_cluster.ts";
 import { serverChoices, serverOptionRows, upgradeOption } from "../process/node_settings.ts";
 import type { Output } from "../common/output.ts";
-import { palette, renderDuration, renderShards } from "../common/render.ts";
+import { counted, palette, renderDuration, renderShards } from "../common/render.ts";
 import { Announcer } from "../repl/repl.ts";
 import { interruptible, unlessAborted } from "../process/signals.ts";
 import { checkOption, runOrCheck } from "./node.ts";
@@ -224,7 +224,9 @@ async function start(output: Output, flags: Flags): Promise<number> {
   if (output.isTerminal) {
     const colors = palette(output.colors);
     const count = configuration.shards.length;
-    output.note(`${colors.strong("Balsa")} runs on this machine: ${count} shards on ${groups} groups`);
+    output.note(
+      `${colors.strong("Balsa")} runs on this machine: ${counted(count, "shard")} on ${counted(groups, "group")}`,
+    );
     const servers = shards.servers.join(",");
     output.note(colors.faint(`Data and logs: ${dataDir}. Shard assignments: balsa shards status --servers ${servers}`));
   }

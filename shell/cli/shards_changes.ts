@@ -16,7 +16,7 @@ import {
 } from "../../kv/internal.ts";
 import { CommandFailed, exitFailed, exitOk, exitUsage, UsageError } from "../common/failure.ts";
 import type { Output } from "../common/output.ts";
-import { lossText, palette, renderShards, waitingText } from "../common/render.ts";
+import { counted, lossText, palette, renderShards, waitingText } from "../common/render.ts";
 import { WaitingNotice } from "../common/waiting.ts";
 
 /** The controller that a command connects to, and the command's output settings. */
@@ -103,7 +103,7 @@ export async function recoverController(target: ControllerTarget): Promise<void>
       if (configuration !== null) {
         const { number, groups } = configuration;
         if (asJson) output.result(JSON.stringify({ ok: true, configuration: number }));
-        else output.result(`recovered configuration ${number} with ${Object.keys(groups).length} groups`);
+        else output.result(`recovered configuration ${number} with ${counted(Object.keys(groups).length, "group")}`);
         return;
       }
       if (performance.now() > endMs) {

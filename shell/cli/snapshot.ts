@@ -33,7 +33,7 @@ import { CommandFailed, UsageError } from "../common/failure.ts";
 import { defaultClusterName } from "../process/node_settings.ts";
 import { interruptible } from "../process/signals.ts";
 import type { Output } from "../common/output.ts";
-import { renderBytes, waitingText } from "../common/render.ts";
+import { counted, renderBytes, waitingText } from "../common/render.ts";
 import { localShards, readTarget, targetOptions } from "../common/target.ts";
 import { WaitingNotice } from "../common/waiting.ts";
 import { keyLine, openKvLine } from "../commands/import_formats.ts";
@@ -190,8 +190,8 @@ function unreadable(file: string, error: Error): never {
 }
 
 function describeContents({ keys, leases, locks, openKvKeys }: BackupContents): string {
-  const others = openKvKeys === 0 ? "" : `, and ${openKvKeys} Deno.openKv keys`;
-  return `${keys} keys, ${leases} leases, ${locks} locks${others}`;
+  const others = openKvKeys === 0 ? "" : `, and ${counted(openKvKeys, "Deno.openKv key")}`;
+  return `${counted(keys, "key")}, ${counted(leases, "lease")}, ${counted(locks, "lock")}${others}`;
 }
 
 async function exportKeys(output: Output, flags: Flags, [file = ""]: readonly string[]): Promise<void> {
@@ -224,7 +224,7 @@ async function printKeys(
     throw new CommandFailed(`Cannot print the keys of ${file}: ${reason}`);
   }
   const which = prefix === "" ? "" : ` that begin with ${JSON.stringify(prefix)}`;
-  if (output.isAttended || keys === 0) output.note(`${file} has ${keys} keys${which}`);
+  if (output.isAttended || keys === 0) output.note(`${file} has ${counted(keys, "key")}${which}`);
 }
 
 async function restore(output: Output, flags: Flags, [file = ""]: readonly string[]): Promise<void> {

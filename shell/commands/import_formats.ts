@@ -7,11 +7,13 @@
  * | `Deno.openKv` | `{"openKv":…}` with the key as Deno encodes it (one character per byte); see `transfer.ts` |
  * | etcd | `etcdctl get -w json`: the whole response, or its entries; keys and values in base64 |
  * | Consul | `consul kv export`, or the response of `/v1/kv/?recurse`; values in base64 |
+ * | base64 | `{"encoding":"base64","key":…,"value":…}`, for scripts that cannot escape JSON |
  * | an object | a single JSON object that maps keys to values |
  * | CSV | two columns (RFC 4180), separated by commas or semicolons, with or without the header `key,value` |
  *
  * JSON values may be in an array or concatenated, and may span any number of lines. An unknown field causes an error
- * that names the field, because its data would be lost. Each format is recognized by fields that are unique to it.
+ * that names the field, because its data would be lost. Each format is recognized by its fields and their
+ * types, so that a plain object may have members with the same names.
  *
  * @module
  */
@@ -30,6 +32,7 @@ const binaryFormats: readonly (readonly [start: RegExp, what: string])[] = [
     "it is an SQLite database, probably from Deno.openKv; docs/deno_kv.md shows how to copy its data",
   ],
   [/^REDIS\d/, "it is a Redis snapshot; docs/backups.md shows how to get its keys as text"],
+  [/^.{16}\xed\xda\f\xed/s, 'it is an etcd snapshot; export the keys with: etcdctl get "" --prefix -w json'],
   [/^PK\p{Cc}{2}/u, "it is a ZIP file, probably a spreadsheet; save it as CSV"],
 ];
 
@@ -61,7 +64,7 @@ export interface ImportReader {
   readonly form: string;
   /** Notes for the user about data that could not be imported. */
   readonly remarks: readonly string[];
-  /** Returns the entries that end in this line. Throws {@link CommandFailed}. */
+  /** Returns the entries that end in this line, which may have a trailing CR. Throws {@link CommandFailed}. */
   read(line: string): ImportedEntry[];
   /** Returns the remaining entries. Throws {@link CommandFailed} if the file ends too early. */
   end(): ImportedEntry[];
@@ -160,8 +163,8 @@ type Members = Readonly<Record<string, unknown>>;
 /** The export format of another store, whose entries have more fields than key and value. */
 interface ForeignForm {
   readonly name: string;
-  /** Fields that are unique to this format. */
-  readonly marks: readonly string[];
+  /** Returns whether an object is an entry of this format. */
+  readonly matches: (members: Members) => boolean;
   /** All fields that an entry may have. */
   readonly members: readonly string[];
   /** Fields that Balsa cannot store. Each maps to the note that is printed if an entry has that field. */
@@ -172,21 +175,22 @@ interface ForeignForm {
 const foreignForms: readonly ForeignForm[] = [
   {
     name: "etcd",
-    marks: ["create_revision", "mod_revision"],
+    matches: (entry) => "key" in entry && ("create_revision" in entry || "mod_revision" in entry),
     members: ["key", "value", "create_revision", "mod_revision", "version", "lease"],
     lost: { lease: "Keys that lost their lease and no longer expire" },
     read: ({ key, value = "" }) => ({ key: fromBase64(key), value: fromBase64(value) }),
   },
   {
     name: "Consul",
-    marks: ["flags"],
+    matches: (entry) => "key" in entry && typeof entry["flags"] === "number",
     members: ["key", "value", "flags", "namespace", "partition"],
     lost: { flags: "Keys whose flags were dropped" },
     read: ({ key, value }) => ({ key, value: fromBase64(value ?? "") }),
   },
   {
     name: "Consul",
-    marks: ["LockIndex", "Flags", "CreateIndex"],
+    matches: (entry) =>
+      "Key" in entry && ["LockIndex", "Flags", "CreateIndex"].some((name) => typeof entry[name] === "number"),
     members: ["Key", "Value", "Flags", "LockIndex", "CreateIndex", "ModifyIndex", "Session", "Namespace", "Partition"],
     lost: {
       Flags: "Keys whose flags were dropped",
@@ -194,7 +198,20 @@ const foreignForms: readonly ForeignForm[] = [
     },
     read: ({ Key, Value }) => ({ key: Key, value: fromBase64(Value ?? "") }),
   },
+  {
+    name: "base64",
+    matches: (entry) => "key" in entry && entry["encoding"] === "base64",
+    members: ["encoding", "key", "value"],
+    lost: {},
+    read: ({ key, value }) => ({ key: fromBase64(key), value: fromBase64(value) }),
+  },
 ];
+
+/** Returns whether an object is a whole response of etcd. A response without keys has no `kvs`. */
+function isEtcdResponse(members: Members): boolean {
+  const { header } = members;
+  return typeof header === "object" && header !== null && ("kvs" in members || "revision" in header);
+}
 
 /** Decodes base64 to a string if it is valid UTF-8, otherwise to bytes. Returns null if `text` is not base64. */
 function fromBase64(text: unknown): string | Uint8Array | null {
@@ -262,10 +279,12 @@ class JsonReader implements ImportReader {
     if (typeof value !== "object" || value === null || Array.isArray(value)) throw lineError(line, ownForm);
     if (this.#object !== null) throw lineError(this.#object.line, `it has no "key"; ${ownForm}`);
     const members = value as Members;
-    if ("header" in members && !("key" in members)) return this.#etcdResponse(members, found);
-    const foreign = foreignForms.find(({ marks }) => marks.some((mark) => mark in members));
+    if (isEtcdResponse(members)) return this.#etcdResponse(members, found);
+    const foreign = foreignForms.find(({ matches }) => matches(members));
     if (foreign !== undefined) return [this.#foreignEntry(foreign, members, line)];
-    if ("openKv" in members) return [{ openKv: openKvEntry(members, line) }];
+    if ("openKv" in members && openKvEncodings.some((name) => name in members)) {
+      return [{ openKv: openKvEntry(members, line) }];
+    }
     if ("key" in members) {
       this.#forms.add("");
       return [ownEntry(members, found)];
@@ -278,6 +297,14 @@ class JsonReader implements ImportReader {
   #etcdResponse({ kvs = [], more }: Members, { line }: RawValue): ImportedEntry[] {
     const [etcd] = foreignForms;
     if (!Array.isArray(kvs) || etcd === undefined) throw lineError(line, '"kvs" in the etcd response is not an array');
+    // etcd omits an empty value, so only a response without any value reveals the flag.
+    if (kvs.length > 0 && kvs.every((entry) => entry?.value === undefined)) {
+      throw lineError(
+        line,
+        "no key in the etcd response has a value; export without --keys-only. " +
+          "If all values are really empty, import the output of: jq '.kvs'",
+      );
+    }
     if (more === true) {
       this.#remarks.push("etcd has more keys than this response contains: export them without --limit");
     }
@@ -294,7 +321,9 @@ class JsonReader implements ImportReader {
     if (typeof value !== "string" && !(value instanceof Uint8Array)) {
       throw lineError(
         line,
-        `the value of ${JSON.stringify(key)} is not base64, although ${form.name} exports values in base64`,
+        `the value of ${JSON.stringify(key)} is not base64${
+          form.name === "base64" ? "" : `, although ${form.name} exports values in base64`
+        }`,
       );
     }
     this.#forms.add(form.name);
@@ -391,10 +420,12 @@ export function openKvLine({ key, data, encoding, expiresAtMs }: OpenKvEntry): s
   return JSON.stringify({ openKv: key, [encoding]: encodeHex(data), ...(expiresAtMs === 0 ? {} : { expiresAtMs }) });
 }
 
+const openKvEncodings = ["v8", "le64", "bytes"] as const;
+
 function openKvEntry(members: Members, line: number): OpenKvEntry {
-  checkMembers(members, ["openKv", "v8", "le64", "bytes", "expiresAtMs"], line);
+  checkMembers(members, ["openKv", ...openKvEncodings, "expiresAtMs"], line);
   const { openKv: key, expiresAtMs = 0 } = members;
-  const [encoding, ...others] = (["v8", "le64", "bytes"] as const).filter((name) => name in members);
+  const [encoding, ...others] = openKvEncodings.filter((name) => name in members);
   const hex = encoding && members[encoding];
   const isKey = typeof key === "string" && /^[\0-\xff]+$/.test(key);
   const isValue = isHex(hex) && others.length === 0;
@@ -436,7 +467,8 @@ class CsvReader implements ImportReader {
     // Quotes come in pairs, even when escaped, so an odd number of them opens or closes a multi-line cell.
     if (text.split('"').length % 2 === 0) this.#isQuoted = !this.#isQuoted;
     if (this.#isQuoted) return [];
-    const row = this.#pendingLines.join("\n");
+    // A CRLF within quotes belongs to the cell (RFC 4180, section 2.6). Only the last one ends the row.
+    const row = this.#pendingLines.join("\n").replace(/\r$/, "");
     this.#pendingLines = [];
     if (this.#delimiter === "") this.#detectDelimiter(row);
     if (/^"?sep=.?"?$/i.test(row)) return [];

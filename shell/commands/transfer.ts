@@ -19,7 +19,7 @@ import {
 import { ImportTtls } from "./import_ttls.ts";
 import { CommandFailed, UsageError } from "../common/failure.ts";
 import { type Flags, inputWord } from "../common/command.ts";
-import { clip, renderBar } from "../common/render.ts";
+import { clip, counted, renderBar } from "../common/render.ts";
 import { call, type CallOptions, type ShellCommand, type ShellContext } from "../common/session.ts";
 
 /** The `export` and `import` commands. */
@@ -77,8 +77,8 @@ async function exportKeys(context: ShellContext, flags: Flags): Promise<void> {
     });
   } else await exportPages(context, clerk, prefix, print);
   if (isShown) output.control(clearLine);
-  const others = openKvKeys === 0 ? "" : `, and ${openKvKeys} Deno.openKv keys`;
-  if (output.isAttended) output.note(`${exported} keys exported${others}`);
+  const others = openKvKeys === 0 ? "" : `, and ${counted(openKvKeys, "Deno.openKv key")}`;
+  if (output.isAttended) output.note(`${counted(exported, "key")} exported${others}`);
   // With a prefix, the leased keys may all be outside it.
   const mayLackTtls = !hasTtls && prefix === "";
   if (mayLackTtls && exported > 0 && !output.isClosed) await warnAboutLeases(context);
@@ -161,7 +161,7 @@ async function importKeys(context: ShellContext, _flags: Flags, words: readonly 
   let reader: ImportReader | null = null;
   try {
     let lineNumber = 0;
-    for await (const line of eachLine(textBytes(source.stream.pipeThrough(progress.counter)))) {
+    for await (const line of eachLine(textBytes(source.stream.pipeThrough(progress.counter)), { keepsCr: true })) {
       lineNumber++;
       if (reader === null && line.trim() === "") continue;
       reader ??= readerFor(line, lineNumber);

@@ -59,6 +59,11 @@ export function renderTable(headers: readonly string[], rows: readonly (readonly
   return [titles, ...rows].map(renderRow).join("\n");
 }
 
+/** Formats a count with its noun: `1 key`, `2 keys`. */
+export function counted(count: number, singular: string, plural: string = `${singular}s`): string {
+  return `${count} ${count === 1 ? singular : plural}`;
+}
+
 /** Formats `1536` as `1.5 KiB`. */
 export function renderBytes(bytes: number): string {
   if (bytes < 1024) return `${bytes} B`;
@@ -337,7 +342,7 @@ export function renderShards(
   const { number, shards, groups } = configuration;
   const waits = waitsOf(reports, configuration);
   const parts = [
-    `configuration ${number}, ${shards.length} shards, ${Object.keys(groups).length} groups`,
+    `configuration ${number}, ${counted(shards.length, "shard")}, ${counted(Object.keys(groups).length, "group")}`,
     groupTable(configuration, reports, colors),
   ];
   if (withEach) parts.push(shardTable(configuration, reports, colors));

@@ -48,7 +48,7 @@ Deno.test("backups: a backup taken under load is restored as a new three-node cl
     }
     await clerk.put("later", "lost");
   }
-  assertMatch(await machines.balsaOk("snapshot", "verify", file), /is intact: .* with 1004 keys, 1 leases, 1 locks$/);
+  assertMatch(await machines.balsaOk("snapshot", "verify", file), /is intact: .* with 1004 keys, 1 lease, 1 lock$/);
   await machines.lose("n1", "n2", "n3");
 
   const restore = ["snapshot", "restore", file, ...machines.peersFlag(["n1", "n2", "n3"])];

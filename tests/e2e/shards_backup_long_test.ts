@@ -221,7 +221,7 @@ Deno.test("shards snapshot: a backup of three groups, taken during shard moves a
         /a group has only some of the shards; save all of them with: balsa shards/,
       );
       const verified = await run(store, "snapshot", "verify", file);
-      assertMatch(verified.out, /backup is intact: the 64 shards .*, with 402 keys, 0 leases, 1 locks$/, verified.err);
+      assertMatch(verified.out, /backup is intact: the 64 shards .*, with 402 keys, 0 leases, 1 lock$/, verified.err);
       await undoDeletion(store, patient, file, keys);
       const into = await run(store, "snapshot", "restore", file, "--group", `9=${store.groups[3]}`);
       assertEquals(into.code, 1);

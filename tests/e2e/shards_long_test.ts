@@ -64,7 +64,7 @@ Deno.test("shards start: keys stay readable while groups leave and join", async 
       text: "balsa: Cannot use group 1: it is not in the current configuration; see: balsa shards status\n",
     });
     const status = await outputOf("status", "--servers", servers);
-    assertMatch(status.text, /^configuration 2, 6 shards, 1 groups\n/);
+    assertMatch(status.text, /^configuration 2, 6 shards, 1 group\n/);
     assertMatch(status.text, /all shards are where they belong\n$/);
     await input.close();
     await child.stderr.cancel();

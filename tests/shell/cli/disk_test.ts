@@ -41,7 +41,7 @@ Deno.test("balsa disk: verify and inspect report whether a directory is locked, 
     }
     const sound = await run("disk", "verify", directory);
     assertEquals([sound.exitCode, sound.notes], [0, ""]);
-    assertMatch(sound.results, /is sound: \d+ records in 1 segments, 0 snapshots, the log ends with entry \d+/);
+    assertMatch(sound.results, /is sound: \d+ records in 1 segment, 0 snapshots, the log ends with entry \d+/);
     const inspected = await run("disk", "inspect", directory);
     assertEquals(inspected.exitCode, 0);
     for (const part of ["member n1#", "hardState", "vote for n1", "the sync marker records batch"]) {

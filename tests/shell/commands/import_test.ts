@@ -92,6 +92,12 @@ const forms: readonly (readonly [name: string, text: string | Uint8Array, form: 
   ["CSV with empty rows and columns", "sep=;\r\nkey;value;;\r\ncolor;blue;;\r\n;;;\r\nsize;5;;\r\n", "CSV: "],
   ["CSV with spaces after its commas", "key, value\ncolor, blue\nsize, 5\n   \n", "CSV: "],
   ["CSV with CR line endings", "key,value\rcolor,blue\rsize,5\r", "CSV: "],
+  ["CSV with CRLF within a cell", 'key,value\r\na,"x\r\ny\nz"\r\n\r\nb,"1"\r\n', "CSV: ", ["a=x\r\ny\nz", "b=1"]],
+  ["JSON with CRLF", '\r\n[\r\n{"key":"color",\r\n"value":"blue"}\r\n]\r\n{"key":"size","value":5}\r\n', ""],
+  ...["header", "kvs", "flags", "Flags", "LockIndex", "mod_revision", "openKv", "encoding"].map((name) =>
+    [`an object with a member ${name}`, `{"${name}":7,"z":"blue"}`, "an object: ", [`${name}=7`, "z=blue"]] as const
+  ),
+  ["an etcd response without keys", '{"header":{"revision":7}}', "etcd: ", []],
   ["a gzip file", gzip, ""],
   ["CSV with quotes and line feeds", 'key,value\n"a,b","say ""hi""\nyou"\n', "CSV: ", ['a,b=say "hi"\nyou']],
 ];
@@ -124,6 +130,10 @@ const refused: readonly (readonly [text: string | Uint8Array, problem: string])[
   ['{"key":"a","flags":0,"value":"blue!"}', 'the value of "a" is not base64, although Consul exports values in base64'],
   ['{"key":"/w==","mod_revision":1,"value":""}', "the etcd key is not valid UTF-8"],
   ["SQLite format 3\0", "Cannot import this file: it is an SQLite database, probably from Deno.openKv"],
+  ['{"header":{"title":"Hi"},"color":"blue"}', 'the value of "header" is an object'],
+  ['{"key":"a","flags":"-O2"}', 'the field "flags" is unknown'],
+  ['{"header":{},"kvs":[{"key":"YQ==","mod_revision":2}]}', "export without --keys-only"],
+  [new Uint8Array([...new Uint8Array(16), 0xed, 0xda, 0x0c, 0xed, 2]), "it is an etcd snapshot"],
   ["color blue", 'line 1: it is "color blue"; it must be'],
   ["key\tvalue\na\tb", "line 1: its columns are separated by tabs; save it as CSV"],
   ["key,value,notes\na,b,c", 'line 1: it has 3 columns: "key,value,notes"; keep two'],
@@ -146,6 +156,32 @@ for (const [text, problem] of refused) {
     assertStringIncludes(notes, problem);
   });
 }
+
+/** Behaves like `redis-cli` in a pipe, which prints an error as a result unless it is given `-e`. */
+const fakeRedisCli = String.raw`redis-cli() {
+  local end='\n' fails=
+  while :; do case $1 in -e) fails=1; shift ;; -D) end=$2; shift 2 ;; *) break ;; esac; done
+  case $* in
+    --scan) printf '%s\n' 'say "hi"' bytes hash expired ;;
+    'type hash') echo hash ;;
+    'type expired') echo none ;;
+    type*) echo string ;;
+    'get hash') if [ "$fails" ]; then return 1; else echo WRONGTYPE; fi ;;
+    'get expired') printf "$end" ;;
+    'get bytes') printf "\xff\x00$end" ;;
+    get*) printf "%0100d\n$end" 0 ;;
+  esac
+}`;
+
+Deno.test("import: the guide's script for Redis copies strings exactly, and names the keys that it skips", async () => {
+  const guide = await Deno.readTextFile(new URL("../../../docs/backups.md", import.meta.url));
+  const script = guide.split(/^```.*$/m).find((part) => part.includes("redis-cli --scan"));
+  const { stdout, stderr } = await new Deno.Command("bash", {
+    args: ["-c", `${fakeRedisCli}\nbalsa() { cat; }\n${script}`],
+  }).output();
+  assertEquals((await imported(stdout)).keys, ["bytes=0xff00", `say "hi"=${"0".repeat(100)}\n`]);
+  assertEquals(new TextDecoder().decode(stderr), "Skipped hash\nSkipped expired\n");
+});
 
 Deno.test("import: reports what it could not import", async () => {
   const leased = etcd.replace('"version"', '"lease":77,"version"');
