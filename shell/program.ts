@@ -9,7 +9,7 @@ import { CompletionsCommand } from "jsr:@cliffy/command@^1.2.0/completions";
 import { HelpCommand } from "jsr:@cliffy/command@^1.2.0/help";
 import type { Command } from "./common/command.ts";
 import { clusterCommands } from "./commands/table.ts";
-import { addCommands, explain, markValues } from "./repl/parser.ts";
+import { addCommands, asksForHelp, type CommandLine, explain, findCommand, markValues } from "./repl/parser.ts";
 import { connectCommand } from "./cli/connect.ts";
 import { demoCommand } from "./cli/demo.ts";
 import { diskCommands } from "./cli/disk.ts";
@@ -69,7 +69,7 @@ export async function runProgram(
     return exitOk;
   }
   let exitCode = exitOk;
-  const root = newRoot();
+  const root = newRoot(output);
   addCommands(root, commands, async (command, flags, args) => {
     for (const warning of missingUnits(flags)) output.note(warning);
     exitCode = await command.run?.(output, flags, args) ?? exitOk;
@@ -78,7 +78,7 @@ export async function runProgram(
   root.command("completions", new CompletionsCommand());
   const places = new Map<string, string>();
   try {
-    const line = withSettings(root, words, sources, (text) => output.note(text), places);
+    const line = findCommand(root, words);
     // Report an unknown command here. Otherwise the parser would complain about the command's options instead.
     const [first = ""] = line.rest;
     if (line.names.length === 0 && /^[^-]/.test(first)) {
@@ -87,7 +87,9 @@ export async function runProgram(
         root.getCommands().map((one) => one.getName()),
       );
     }
-    await root.parse(markValues(line));
+    await root.parse(
+      helpWords(root, line) ?? markValues(withSettings(root, words, sources, (text) => output.note(text), places)),
+    );
     return exitCode;
   } catch (error) {
     const failure = explain(error);
@@ -99,7 +101,19 @@ export async function runProgram(
   }
 }
 
-function newRoot(): Parser {
+/**
+ * Returns the words that make the parser show help, or null if `line` does not ask for help. Other flags and settings
+ * are left out, because the parser rejects them next to `--help`.
+ */
+function helpWords(root: Parser, line: CommandLine): string[] | null {
+  if (asksForHelp(line) || line.names.length + line.rest.length === 0) return [...line.names, "--help"];
+  if (line.names[0] !== "help") return null;
+  // The parser's help command takes only one word, but a command's name may have several.
+  const { names } = findCommand(root, line.rest);
+  return names.length > 0 ? [...names, "--help"] : markValues(line);
+}
+
+function newRoot({ colors, columns }: Output): Parser {
   const root = new Parser()
     .name("balsa")
     .version(manifest.version)
@@ -109,6 +123,7 @@ function newRoot(): Parser {
     .example("One more node", "balsa node --id n4 --listen HOST:PORT --join HOST:PORT --data DIR")
     .example("Add that node as a member", "balsa member add --servers HOST:PORT n4 HOST:PORT")
     .example("A value that begins with a dash", "balsa put --servers HOST:PORT -- temperature -17")
+    .help({ colors, width: columns })
     .throwErrors()
     .noExit();
   for (const [flags, description] of [configOption, ...identityOptions]) root.globalOption(flags, description);

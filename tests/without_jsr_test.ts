@@ -102,6 +102,7 @@ const invalid: [commandLine: string, message: string][] = [
   ["--servers x get k --servers y", 'Option "--servers" can only occur once, but was found several times.'],
   ["node --id n1 --quiet=yes", 'Option "--quiet" doesn\'t take a value, but got "yes".'],
   ["node --id n1 --port 1.5", 'Option "--port" must be of type "integer", but got "1.5".'],
+  ["get --json --help", 'Option "--help" cannot be combined with other options.'],
   ["count x", 'Argument "from" must be of type "integer", but got "x".'],
 ];
 

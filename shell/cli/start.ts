@@ -39,11 +39,12 @@ export const startCommand: Command<Output> = {
       dataDir,
       firstPort: flags.neededInteger("port", 1, 65_535),
       tls,
-      onLost: (child) => announcer.announce(`Node ${child.settings.id} exited unexpectedly; see ${child.logFile}`),
+      onLost: ({ settings: { id }, logFile }) =>
+        announcer.announce(`Node ${id} exited unexpectedly; see ${logFile}. To start it again, type: restart ${id}`),
     });
     const leave = stopOnSignal(cluster);
     if (output.isTerminal) greet(output, cluster, dataDir);
-    return await runShell({ ...target, servers: cluster.servers }, { leave, announcer });
+    return await runShell({ ...target, servers: cluster.servers, localNodes: cluster }, { leave, announcer });
   },
 };
 
@@ -85,11 +86,10 @@ export async function runShell(target: ClusterTarget, events: ReplEvents | null 
 function greet(output: Output, cluster: LocalCluster, dataDir: string): void {
   const colors = palette(output.colors);
   const nodes = cluster.children.map((child) => `${child.settings.id} ${child.settings.listen}`).join(", ");
-  output.note(`${colors.strong("Balsa")} runs on this machine: ${nodes}`);
+  // With the default ports, each line fits in 80 columns, so that no address is broken.
+  output.note(`${colors.strong("Balsa")} is running: ${nodes}`);
   output.note(`Status page: http://${cluster.children[0]?.settings.http}`);
-  output.note(
-    colors.faint(
-      `Data and logs: ${dataDir}. To open another shell: balsa shell --servers ${cluster.servers.join(",")}`,
-    ),
-  );
+  output.note(colors.faint(`Data and logs: ${dataDir}`));
+  output.note(colors.faint(`Other shells: balsa shell --servers ${cluster.servers.join(",")}`));
+  output.note(colors.faint("To see a failover, stop the leader: status, stop n1, status, restart n1"));
 }

@@ -8,7 +8,7 @@ import type { LeaseState } from "../../kv/internal.ts";
 import { CommandFailed, UsageError } from "../common/failure.ts";
 import { type Flags, jsonOption, milliseconds, readAmount } from "../common/command.ts";
 import { missingUnit } from "../common/missing_units.ts";
-import { palette, renderDuration, renderTable } from "../common/render.ts";
+import { counted, palette, renderDuration, renderTable } from "../common/render.ts";
 import { call, printDone, type ShellCommand, type ShellContext } from "../common/session.ts";
 
 /** The arguments of each action. */
@@ -29,6 +29,14 @@ export const leaseCommand: ShellCommand = {
   arguments: "<action:string:lease> [words...]",
   usage: "grant|put|keep-alive|ttl|revoke|list …",
   description: "Manage leases: keys put with a lease are deleted when it expires",
+  details: [
+    "lease grant <time>: create a lease, such as for 60s, and print its id",
+    "lease put <id> <key> <value>: put a key that is deleted with the lease",
+    "lease keep-alive <id>: restart the lease's time to live",
+    "lease ttl <id>: show the remaining time",
+    "lease revoke <id>: end the lease now, and delete its keys",
+    "lease list: show all leases",
+  ],
   options: [jsonOption],
   choices: { lease: actions },
   needsOneCluster: true,
@@ -96,7 +104,7 @@ async function actOn(
   if (action === "revoke") {
     const deleted = await call(context, "lease", "", (options) => clerk.revokeLease(lease, options));
     if (asJson) output.result(JSON.stringify({ lease, deleted }));
-    else if (output.isTerminal) output.result(`${deleted} ${deleted === 1 ? "key" : "keys"} deleted`);
+    else if (output.isTerminal) output.result(`${counted(deleted, "key")} deleted`);
     return;
   }
   if (action === "put") await call(context, "put", key, (options) => clerk.put(key, value, { ...options, lease }));
@@ -132,7 +140,7 @@ function jsonOf({ id, remainingMs, ttlMs, keys }: LeaseState): string {
 }
 
 function textOf({ id, remainingMs, ttlMs, keys }: LeaseState): string {
-  return `Lease ${id} has ${remainingMs} of ${ttlMs} ms left, and holds ${keys} ${keys === 1 ? "key" : "keys"}`;
+  return `Lease ${id} has ${remainingMs} of ${ttlMs} ms left, and holds ${counted(keys, "key")}`;
 }
 
 function idOf(word: string): number {

@@ -6,6 +6,7 @@
  */
 import { singleKeyCommands } from "./keys.ts";
 import { leaseCommand } from "./lease.ts";
+import { localNodeCommands } from "./local_nodes.ts";
 import { lockCommand } from "./lock.ts";
 import { memberCommands } from "./members.ts";
 import { tokenCommands } from "./tokens.ts";
@@ -34,6 +35,7 @@ export const clusterCommands: readonly ShellCommand[] = [...keyCommands, ...memb
 /** The commands of the prompt, in the order in which help shows them. */
 export const promptCommands: readonly ShellCommand[] = [
   ...clusterCommands,
+  ...localNodeCommands,
   {
     name: "time",
     arguments: "<setting:string:switch>",
@@ -71,9 +73,11 @@ export const promptCommands: readonly ShellCommand[] = [
   },
 ];
 
-/** Returns the prompt commands that this kind of store supports. */
-export function commandsFor({ isSharded }: Pick<ShellContext, "isSharded">): readonly ShellCommand[] {
-  return promptCommands.filter(({ needsOneCluster = false }) => !(isSharded && needsOneCluster));
+/** Returns the prompt commands that this shell supports. */
+export function commandsFor(context: Pick<ShellContext, "isSharded" | "localNodes">): readonly ShellCommand[] {
+  return promptCommands.filter(({ needsOneCluster, needsLocalNodes }) =>
+    !(needsOneCluster && context.isSharded) && !(needsLocalNodes && context.localNodes === undefined)
+  );
 }
 
 /** Returns the arguments of a command as help shows them. */
@@ -90,7 +94,7 @@ function printHelp(context: ShellContext, flags: Flags, name: string | undefined
   const colors = palette(output.colors);
   const columns = columnsFor(context, flags);
   const chosen = commandsFor(context).filter((command) =>
-    command.run !== undefined && (name === undefined || `${command.name} `.startsWith(`${name.toLowerCase()} `))
+    command.run !== undefined && (name === undefined || isAbout(command, name.toLowerCase()))
   );
   const [first, ...others] = chosen;
   if (first === undefined) {
@@ -116,11 +120,18 @@ function printHelp(context: ShellContext, flags: Flags, name: string | undefined
     const rows = chosen.map((command) => [command.name, command.description.replace(/;.*/, "")] as const);
     output.result(columnsOf(rows, columns, colors.strong).join("\n"));
   }
+  if (others.length === 0 && first.details !== undefined) output.result(["", ...first.details].join("\n"));
   if (name !== undefined) return;
   if (columns < Infinity) {
     output.result("\nhelp COMMAND describes one command; help --wide lists commands with arguments.");
   }
   output.result(`${columns < Infinity ? "" : "\n"}Quote arguments that contain spaces: put greeting "hello world"`);
+}
+
+/** Returns whether `topic` is the start of the command's name, or the name and an action, as in "lease grant". */
+function isAbout({ name, choices = {} }: ShellCommand, topic: string): boolean {
+  return `${name} `.startsWith(`${topic} `) ||
+    Object.values(choices).flat().some((word) => topic === `${name} ${word}`);
 }
 
 /** Formats pairs as two columns, wrapping the second. */

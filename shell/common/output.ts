@@ -74,7 +74,7 @@ export function standardOutput(): Output {
 
 function terminalColumns(): number {
   try {
-    return Deno.consoleSize().columns;
+    return Deno.consoleSize().columns || 80; // The terminal of a container may report 0.
   } catch {
     return 80; // Not a terminal, or its size is unknown.
   }

@@ -21,7 +21,7 @@ import type { Command, Flags } from "./command.ts";
 import { CommandFailed, exitFailed, exitUnknown } from "./failure.ts";
 import type { Output } from "./output.ts";
 import { palette, renderDuration, type ServerReport } from "./render.ts";
-import type { ClusterTarget } from "./target.ts";
+import type { ClusterTarget, LocalNodes } from "./target.ts";
 import { describeWaiting, WaitingNotice } from "./waiting.ts";
 
 /** Options of a call on a {@link Store}. */
@@ -61,6 +61,8 @@ export interface ShellContext {
   readonly clerk: Clerk | ShardClerk;
   /** Whether the store is sharded. */
   readonly isSharded: boolean;
+  /** The cluster's nodes, if this shell has started them. */
+  readonly localNodes?: LocalNodes | undefined;
   /** Whether a child process may read standard input; false while the shell reads commands from it. */
   readonly stdinIsFree: boolean;
   /** Creates a membership client for one call. */
@@ -101,6 +103,8 @@ export interface ShellCommand extends Command<ShellContext> {
   readonly literalWords?: number;
   /** True if the command is unavailable in a sharded store; false by default. */
   readonly needsOneCluster?: boolean;
+  /** True if the command is available only in the shell of `balsa start`; false by default. */
+  readonly needsLocalNodes?: boolean;
 }
 
 /**
@@ -135,6 +139,7 @@ export async function withShell<T>(target: ClusterTarget, body: (context: ShellC
     },
     clerk,
     isSharded: target.isSharded === true,
+    localNodes: target.localNodes,
     stdinIsFree: target.stdinIsFree ?? false,
     members: (calls) => new MembersClient(target.servers, { ...realPlatform, tls, token, clusterName, ...calls }),
     tokens: () =>

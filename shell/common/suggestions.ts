@@ -43,6 +43,7 @@ const equivalents: Readonly<Record<string, readonly string[]>> = {
   "member list": ["cluster", "members", "nodes"],
   "token list": ["acl"],
   "token add": ["user"],
+  "stop": ["kill", "crash"],
   "clear": ["cls"],
   "balsa shell --token": ["auth"],
   "balsa snapshot save": ["save", "bgsave"],
@@ -95,6 +96,7 @@ export function normalizeWords(words: readonly string[], known: ReadonlySet<stri
  * Returns a message suffix that suggests what to type instead of an unknown command, or "" if there is no suggestion.
  */
 export function suggestionFor(name: string, [word = ""]: readonly string[] = []): string {
+  if (name === "start" && /^n\d$/.test(word)) return `: to start a stopped node, type restart ${word}`;
   const other = Object.entries(equivalents).find(([, names]) => names.includes(name.toLowerCase()))?.[0];
   // Redis selects keys by pattern, whereas Balsa selects them by prefix.
   const prefix = other === "scan" && /^[^*?[]+\*$/.test(word) ? `, as in: scan --prefix ${word.slice(0, -1)}` : "";

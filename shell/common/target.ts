@@ -28,6 +28,20 @@ export interface ClusterTarget {
   readonly stdinIsFree?: boolean;
   /** Whether `servers` are the addresses of a sharded store's controller. Defaults to false. */
   readonly isSharded?: boolean;
+  /** The cluster's nodes, if this shell has started them. */
+  readonly localNodes?: LocalNodes;
+}
+
+/** The node processes that a shell has started. */
+export interface LocalNodes {
+  /** Names of all nodes. */
+  readonly ids: readonly string[];
+  /** Names of the nodes that are not running. */
+  readonly stoppedIds: readonly string[];
+  /** Stops a node, gracefully unless `kill` is set. Does nothing if the node is not running. */
+  stopNode(id: string, options: { readonly kill: boolean }): Promise<void>;
+  /** Stops a node if it is running, starts it, and waits until it is listening. */
+  restartNode(id: string): Promise<void>;
 }
 
 /** The authentication options that every command accepts: certificates and an access token. */

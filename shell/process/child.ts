@@ -44,6 +44,7 @@ export class Child<Settings> {
   readonly #input: WritableStreamDefaultWriter<Uint8Array>;
   readonly #lastLines: string[] = [];
   #isStopping = false;
+  #isRunning = true;
 
   /** Spawns the process. */
   constructor({ settings, args, logFile, onOutput = () => {}, onLost = () => {} }: ChildOptions<Settings>) {
@@ -76,6 +77,7 @@ export class Child<Settings> {
       }),
     ]).finally(() => log.close());
     this.ended = this.#process.status.then(async ({ code }) => {
+      this.#isRunning = false;
       await logged;
       listening.reject(new CommandFailed(this.lastLines || `The process exited with code ${code}; see ${logFile}`));
       await this.#input.close().catch(() => {});
@@ -87,6 +89,11 @@ export class Child<Settings> {
   /** The process id. */
   get pid(): number {
     return this.#process.pid;
+  }
+
+  /** Whether the process has not exited yet. */
+  get isRunning(): boolean {
+    return this.#isRunning;
   }
 
   /** The last lines that the process wrote to standard error. */

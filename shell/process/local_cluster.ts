@@ -8,6 +8,7 @@ import { ShardController, type TlsOptions } from "../../mod.ts";
 import type { ShardConfiguration } from "../../kv/internal.ts";
 import { Child } from "./child.ts";
 import { CommandFailed } from "../common/failure.ts";
+import type { LocalNodes } from "../common/target.ts";
 import { defaultClusterName, nodeCommandLine, type NodeSettings, type ShardSettings } from "./node_settings.ts";
 
 /** The process of a node. */
@@ -114,12 +115,27 @@ interface LocalClusterOptions {
 }
 
 /** Three nodes that run until they are stopped. */
-export class LocalCluster implements AsyncDisposable {
-  /** The nodes. */
-  readonly children: readonly NodeChild[];
+export class LocalCluster implements AsyncDisposable, LocalNodes {
+  readonly #children: NodeChild[];
+  readonly #onLost: LocalClusterOptions["onLost"];
+  #isStopping = false;
 
-  private constructor(children: readonly NodeChild[]) {
-    this.children = children;
+  private constructor(children: NodeChild[], onLost: LocalClusterOptions["onLost"]) {
+    this.#children = children;
+    this.#onLost = onLost;
+  }
+
+  /** The latest process of each node. */
+  get children(): readonly NodeChild[] {
+    return this.#children;
+  }
+
+  get ids(): string[] {
+    return this.children.map((child) => child.settings.id);
+  }
+
+  get stoppedIds(): string[] {
+    return this.children.filter((child) => !child.isRunning).map((child) => child.settings.id);
   }
 
   /** Addresses of the nodes. */
@@ -150,7 +166,7 @@ export class LocalCluster implements AsyncDisposable {
         http: `127.0.0.1:${pages[index]}`,
       }, options.onLost)
     );
-    const cluster = new LocalCluster(children);
+    const cluster = new LocalCluster(children, options.onLost);
     try {
       await Promise.all(children.map((child) => child.listening));
     } catch (error) {
@@ -160,8 +176,29 @@ export class LocalCluster implements AsyncDisposable {
     return cluster;
   }
 
+  async stopNode(id: string, { kill }: { readonly kill: boolean }): Promise<void> {
+    const child = this.#child(id);
+    await (kill ? child.end() : child.stop());
+  }
+
+  async restartNode(id: string): Promise<void> {
+    const child = this.#child(id);
+    await child.stop();
+    if (this.#isStopping) return;
+    const next = startNode(child.settings, this.#onLost);
+    this.#children[this.#children.indexOf(child)] = next;
+    await next.listening;
+  }
+
+  #child(id: string): NodeChild {
+    const child = this.children.find(({ settings }) => settings.id === id);
+    if (child === undefined) throw new RangeError(`There is no node ${id}`);
+    return child;
+  }
+
   /** Stops the nodes. */
   async stop(): Promise<void> {
+    this.#isStopping = true;
     await Promise.all(this.children.map((child) => child.stop()));
   }
 

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { dirname, normalize } from "node:path";
 import { parseArgs } from "node:util";
 import type { TlsOptions } from "../../mod.ts";
 import type { BackupSchedule } from "../../kv/internal.ts";
@@ -255,12 +256,21 @@ export function nodeCommandLine(settings: NodeSettings): string[] {
   const directories = [settings.dataDir, ...(settings.backups === undefined ? [] : [settings.backups.directory])];
   const permissions = [
     netPermission(settings),
-    `--allow-read=${[...directories, ...Object.values(settings.tls ?? {})].join(",")}`,
-    `--allow-write=${directories.join(",")}`,
+    `--allow-read=${pathList([...directories, ...Object.values(settings.tls ?? {})])}`,
+    `--allow-write=${pathList(directories)}`,
     // The node warns before the disk is full, and keeps its quota within a container's memory limit.
     "--allow-sys=statfs,systemMemoryInfo",
   ];
   return runScript("node_process", [...nodeFlags, ...permissions], toArguments(settings));
+}
+
+/**
+ * Joins paths for a permission flag. Deno cannot escape a comma there, so a path with a comma is replaced by its
+ * nearest ancestor without one.
+ */
+function pathList(paths: readonly string[]): string {
+  const listable = (path: string): string => path.includes(",") ? listable(dirname(normalize(path))) : path;
+  return paths.map(listable).join(",");
 }
 
 /**

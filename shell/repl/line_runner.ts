@@ -6,16 +6,20 @@
  */
 import { Command } from "jsr:@cliffy/command@^1.2.0";
 import { promptCommands, usageOf } from "../commands/table.ts";
-import { addCommands, explain, findCommand, hideWord, markValues } from "./parser.ts";
+import { addCommands, asksForHelp, explain, findCommand, hideWord, markValues } from "./parser.ts";
 import { eachLine, TextError } from "../../raft/internal.ts";
 import { CommandFailed, exitFailed, exitOk, exitUnknown, exitUsage } from "../common/failure.ts";
 import { missingUnits } from "../common/missing_units.ts";
 import { normalizeWords, suggestionFor, unknownCommand } from "../common/suggestions.ts";
 import { palette, wrap } from "../common/render.ts";
 import { Interrupted, type ShellContext } from "../common/session.ts";
+import { LineJoiner } from "./line_joiner.ts";
 import { tokenize } from "./tokenize.ts";
 
 const known: ReadonlySet<string> = new Set(promptCommands.map(({ name }) => name));
+
+const unfinishedMessage =
+  "Cannot read the line: its JSON value is never closed; close it, or put quotes around a bracket that is not JSON";
 
 /** Runs lines, one at a time. */
 export class LineRunner {
@@ -37,8 +41,8 @@ export class LineRunner {
    */
   async run(line: string, place = ""): Promise<number> {
     const tokens = tokenize(line);
-    if (tokens.kind === "unreadable") {
-      this.#reportError(place + tokens.message);
+    if (tokens.kind !== "words") {
+      this.#reportError(place + (tokens.kind === "unreadable" ? tokens.message : unfinishedMessage));
       return exitUsage;
     }
     const words = normalizeWords(tokens.words, known);
@@ -67,6 +71,7 @@ export class LineRunner {
     const dashes = typed.length === literalWords + 1 ? typed.indexOf("--") : -1;
     const rest = literalWords === 0 || dashes === -1 ? typed : typed.toSpliced(dashes, 1);
     const line = findCommand(this.#tree, [name, ...rest.slice(literalWords)]);
+    if (asksForHelp(line)) return await this.#runWords(["help", ...line.names]);
     const [first = "", ...marked] = markValues(line);
     await this.#tree.parse([first, ...rest.slice(0, literalWords).map(hideWord), ...marked]);
   }
@@ -94,7 +99,7 @@ function usageHint(words: readonly string[]): string {
   return `usage: ${command.name} ${usage}`.trimEnd() + quoting;
 }
 
-/** Maximum length of a line in bytes. It is enough for the largest value, regardless of how the value is escaped. */
+/** Maximum length of a command in bytes. It is enough for the largest value, regardless of how the value is escaped. */
 const maxLineBytes = 16 * 1024 * 1024;
 
 /**
@@ -104,11 +109,9 @@ const maxLineBytes = 16 * 1024 * 1024;
 export async function runBatch(context: ShellContext, input: ReadableStream<Uint8Array>): Promise<number> {
   const runner = new LineRunner(context);
   let exitCode = exitOk;
-  let lineNumber = 0;
   try {
-    for await (const line of eachLine(input, { maxLineBytes })) {
-      lineNumber += 1;
-      const lineCode = await runner.run(line, `line ${lineNumber}: `);
+    for await (const { text, lineNumber } of commandsOf(input)) {
+      const lineCode = await runner.run(text, `line ${lineNumber}: `);
       if (lineCode === exitUnknown || (lineCode !== exitOk && exitCode === exitOk)) {
         exitCode = lineCode === exitUnknown ? exitUnknown : exitFailed;
       }
@@ -119,4 +122,23 @@ export async function runBatch(context: ShellContext, input: ReadableStream<Uint
     throw new CommandFailed(`Cannot read the commands: ${error.message}`);
   }
   return exitCode;
+}
+
+/** Yields each command of the input, with the number of its first line. */
+async function* commandsOf(
+  input: ReadableStream<Uint8Array>,
+): AsyncGenerator<{ readonly text: string; readonly lineNumber: number }> {
+  const joiner = new LineJoiner();
+  let [linesRead, lineNumber] = [0, 1];
+  for await (const line of eachLine(input, { maxLineBytes })) {
+    linesRead++;
+    const text = joiner.add(line);
+    if (joiner.unfinished.length > maxLineBytes) {
+      throw new TextError(`the JSON value that starts in line ${lineNumber} has more than ${maxLineBytes} bytes`);
+    }
+    if (text === null) continue;
+    yield { text, lineNumber };
+    lineNumber = linesRead + 1;
+  }
+  if (joiner.unfinished !== "") yield { text: joiner.take(), lineNumber };
 }

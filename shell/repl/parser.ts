@@ -38,8 +38,8 @@ function parserOf<Context>(
   commands: readonly Command<Context>[],
   run: Parameters<typeof addCommands<Context>>[2],
 ): Parser {
-  const { name, description, options = [], sharedOptions = [], examples = [] } = command;
-  const parser = new Parser().description(description);
+  const { name, description, details = [], options = [], sharedOptions = [], examples = [] } = command;
+  const parser = new Parser().description([description, "", ...details].join("\n").trimEnd());
   for (const [flags, text, more = {}] of sharedOptions) parser.globalOption(flags, text, more);
   for (const [flags, text, more = {}] of options) parser.option(flags, text, more);
   for (const [title, line] of examples) parser.example(title, line);
@@ -92,6 +92,17 @@ export function findCommand(root: Parser, words: readonly string[]): CommandLine
     places.push(at);
   }
   return { command, names: places.map((at) => words[at] ?? ""), rest: words.filter((_, at) => !places.includes(at)) };
+}
+
+/** Returns whether a line has `--help` or `-h`, other than after `--` or as the value of an option. */
+export function asksForHelp({ command, rest }: CommandLine): boolean {
+  const end = rest.indexOf("--");
+  return rest.slice(0, end === -1 ? undefined : end)
+    .some((word, at) => word === "--help" || (word === "-h" && !takesValue(command, rest[at - 1] ?? "")));
+}
+
+function isOption(command: Parser, word: string): boolean {
+  return command.getOptions(true).some(({ flags }) => flags.includes(word.replace(/=.*/s, "")));
 }
 
 function takesValue(command: Parser, flag: string): boolean {
@@ -156,15 +167,12 @@ export function markValues({ command, names, rest }: CommandLine): string[] {
     if (given === "") {
       throw new UsageError(`Cannot use ${flag}: its value is empty; leave ${flag} out, or give it a value`);
     }
-    // Join flag and value, so that a value that begins with one dash is not parsed as an option. If the next word
-    // begins with two dashes, the value is missing.
-    marked.push(
-      ...(given === undefined
-        ? [flag]
-        : given.startsWith("--") && value.length === 0
-        ? [flag, given]
-        : [`${flag}=${given}`]),
-    );
+    // The parser would take the next option for the value, as in `del --prefix --json`.
+    if (value.length === 0 && given?.startsWith("--") && (given === "--" || isOption(command, given))) {
+      throw new UsageError(`Missing value for option "${flag}": if ${given} is the value, write ${flag}=${given}`);
+    }
+    // Join flag and value, so that a value that begins with a dash is not parsed as an option.
+    marked.push(given === undefined ? flag : `${flag}=${given}`);
   }
   return [...names, ...marked];
 }

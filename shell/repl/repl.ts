@@ -11,9 +11,11 @@ import * as readline from "node:readline";
 import { commandsFor, promptCommands } from "../commands/table.ts";
 import { partsOf } from "./parser.ts";
 import { exitOk } from "../common/failure.ts";
+import { LineJoiner } from "./line_joiner.ts";
 import { LineRunner } from "./line_runner.ts";
 import { palette } from "../common/render.ts";
 import type { ShellCommand, ShellContext } from "../common/session.ts";
+import { terminalInput } from "./terminal_input.ts";
 
 /**
  * Shows asynchronous messages, such as a notice that a node has exited. Once the prompt is open, the messages do not
@@ -216,6 +218,8 @@ interface Terminal {
 }
 
 const prompt = "balsa> ";
+/** The prompt within an unfinished JSON value. */
+const continuationPrompt = "  ...> ";
 
 class Repl {
   readonly #context: ShellContext;
@@ -223,7 +227,8 @@ class Repl {
   readonly #leave: () => void;
   readonly #runner: LineRunner;
   readonly #interface: readline.Interface;
-  /** Lines entered while a call is in flight. */
+  readonly #joiner = new LineJoiner();
+  /** Commands entered while a call is in flight. */
   readonly #pending: string[] = [];
   #inFlight: AbortController | null = null;
   #isClosed = false;
@@ -234,7 +239,7 @@ class Repl {
     this.#leave = leave;
     this.#runner = new LineRunner(context);
     this.#interface = readline.createInterface({
-      input: process.stdin,
+      input: terminalInput(),
       output: process.stdout,
       terminal: true,
       prompt,
@@ -242,22 +247,37 @@ class Repl {
       history: [...history.lines].reverse(),
       historySize: maxHistoryLines,
       removeHistoryDuplicates: true,
-      completer: (line: string) => complete(line, context.recentKeys, commandsFor(context)),
+      completer: (line: string) =>
+        this.#joiner.unfinished === "" ? complete(line, context.recentKeys, commandsFor(context)) : [[], line],
     });
   }
 
   start(events: ReplEvents | null): void {
-    this.#interface.on("line", (line: string) => {
-      this.#history.add(line);
-      this.#pending.push(line);
-      if (this.#inFlight === null) void this.#runPending();
-    });
+    this.#interface.on("line", (line: string) => this.#onLine(line));
+    // readline pauses its input when the shell is resumed after Ctrl-Z.
+    this.#interface.on("SIGCONT", () => this.#interface.resume());
     this.#interface.on("SIGINT", () => this.#interrupt());
     this.#interface.on("close", () => this.#close());
     events?.leave.addEventListener("abort", () => this.#interface.close(), { once: true });
     events?.announcer.redirect((text) => this.#announce(text));
     this.#searchOnRequest();
     this.#interface.prompt();
+  }
+
+  get #prompt(): string {
+    return this.#joiner.unfinished === "" ? prompt : continuationPrompt;
+  }
+
+  #onLine(line: string): void {
+    const command = this.#joiner.add(line);
+    this.#interface.setPrompt(this.#prompt);
+    if (command === null) {
+      if (this.#inFlight === null) this.#interface.prompt();
+      return;
+    }
+    this.#history.add(command.replace(/\n\s*/g, " "));
+    this.#pending.push(command);
+    if (this.#inFlight === null) void this.#runPending();
   }
 
   /** Makes Ctrl-R start a search, which receives all key presses until it ends. */
@@ -281,7 +301,7 @@ class Repl {
       const next = search.press(text, key);
       if (!("end" in next)) return show(next);
       search = null;
-      show({ prompt, line: next.end });
+      show({ prompt: this.#prompt, line: next.end });
       const isCancelled = key.name === "escape" || (key.ctrl && key.name === "g");
       if (!isCancelled) write(text, key);
     };
@@ -308,13 +328,15 @@ class Repl {
   }
 
   #interrupt(): void {
+    const wasUnfinished = this.#joiner.take() !== "";
+    this.#interface.setPrompt(prompt);
     if (this.#inFlight !== null) {
       this.#pending.length = 0;
       this.#inFlight.abort();
       return;
     }
     const colors = palette(this.#context.output.colors);
-    const isEmpty = this.#interface.line === "";
+    const isEmpty = this.#interface.line === "" && !wasUnfinished;
     this.#context.output.control(isEmpty ? `\n${colors.faint("Use Ctrl-D or exit to quit")}\n` : "^C\n");
     // Clear the input line: move to its end, then delete back to its start.
     this.#interface.write(null, { ctrl: true, name: "e" });

@@ -7,7 +7,7 @@
  *   feed, a carriage return and a tab. Adjacent quoted parts are joined: `'it'"'"'s'`, `'it'\''s'`.
  * - In an unquoted word, backslashes are escapes if every one of them precedes a space, a quote or a backslash.
  *   Otherwise the word is taken literally: `{"name":"Ada"}`, `C:\temp\new`, `\d+`.
- * - JSON may have spaces: `{"name": "Ada Lovelace"}` is one word.
+ * - JSON may have spaces: `{"name": "Ada Lovelace"}` is one word. It may also span lines; see `line_joiner.ts`.
  *
  * An ambiguous word is rejected, with advice on how to quote it.
  *
@@ -21,6 +21,12 @@ export type Tokens =
     readonly kind: "words";
     /** The words of the line. The list is empty for an empty line or a comment. */
     readonly words: readonly string[];
+  }
+  | {
+    /** The line ends within a JSON object or array. */
+    readonly kind: "unfinished";
+    /** The number of open brackets. */
+    readonly depth: number;
   }
   | {
     /** The line cannot be read. */
@@ -44,6 +50,8 @@ export function tokenize(line: string): Tokens {
   if (/^\s*#/.test(line)) return { kind: "words", words };
   try {
     for (let at = skipBlanks(line, 0); at < line.length;) {
+      const depth = openDepth(line, at);
+      if (depth > 0) return { kind: "unfinished", depth };
       const word = readJson(line, at) ?? readOption(line, at) ?? readWord(line, at);
       words.push(word.text);
       at = skipBlanks(line, word.end);
@@ -65,27 +73,63 @@ function isBlank(character: string): boolean {
   return character === " " || character === "\t";
 }
 
-/** Reads a JSON object or array, which may contain spaces. Returns null if no such value begins at `start`. */
-function readJson(line: string, start: number): Word | null {
-  if (!/[[{]/.test(line.charAt(start))) return null;
+/** Matches a JSON string or a bracket. */
+const stringOrBracket = /"[^"\\\n]*(?:\\.[^"\\\n]*)*"|[[\]{}]/g;
+
+function depthChange(token: string): number {
+  return token === "{" || token === "[" ? 1 : token === "}" || token === "]" ? -1 : 0;
+}
+
+/** Returns the number of brackets that a line of JSON opens, minus the number that it closes. */
+export function bracketBalance(line: string): number {
+  return (line.match(stringOrBracket) ?? []).reduce((sum, token) => sum + depthChange(token), 0);
+}
+
+/** Returns the offset just past the bracket that closes the one at `start`, or null if there is no such pair. */
+function endOfBrackets(line: string, start: number): number | null {
+  if (depthChange(line.charAt(start)) !== 1) return null;
   let depth = 0;
-  for (const { 0: found, index } of line.slice(start).matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"|[[\]{}]/g)) {
-    if (/[[{]/.test(found)) depth++;
-    else if (/[\]}]/.test(found)) depth--;
-    if (depth > 0) continue;
-    const end = start + index + found.length;
-    const text = line.slice(start, end);
-    return (end === line.length || isBlank(line.charAt(end))) && isJson(text) ? { text, end } : null;
+  for (const { 0: token, index } of line.slice(start).matchAll(stringOrBracket)) {
+    depth += depthChange(token);
+    if (depth === 0) return start + index + token.length;
   }
   return null;
 }
 
+/** Returns the number of open brackets if the rest of the line is the beginning of a JSON value, and 0 otherwise. */
+function openDepth(line: string, start: number): number {
+  if (depthChange(line.charAt(start)) !== 1 || endOfBrackets(line, start) !== null) return 0;
+  const rest = line.slice(start);
+  const isJsonSoFar = rest.replace(stringOrBracket, " ").split(/[\s:,]+/).every((word) => word === "" || isJson(word));
+  return isJsonSoFar ? bracketBalance(rest) : 0;
+}
+
+/** Reads a JSON object or array, which may contain spaces. Returns null if no such value begins at `start`. */
+function readJson(line: string, start: number): Word | null {
+  const end = endOfBrackets(line, start);
+  if (end === null) return null;
+  const text = line.slice(start, end);
+  const isWholeWord = end === line.length || isBlank(line.charAt(end));
+  if (isWholeWord && isJson(text)) return { text, end };
+  if (!text.includes("\n")) return null;
+  // Only JSON can span lines, so there is no other way to read this text.
+  throw new Unreadable(
+    isWholeWord
+      ? `the value is not valid JSON (${jsonProblem(text)})`
+      : `${JSON.stringify(line.charAt(end))} directly follows the JSON value; remove it`,
+  );
+}
+
 function isJson(text: string): boolean {
+  return jsonProblem(text) === null;
+}
+
+function jsonProblem(text: string): string | null {
   try {
     JSON.parse(text);
-    return true;
-  } catch {
-    return false;
+    return null;
+  } catch (error) {
+    return (error instanceof Error ? error.message : String(error)).replace(/\s+/g, " ");
   }
 }
 

@@ -17,6 +17,7 @@ const usageErrors: readonly (readonly [words: readonly string[], ...messages: st
   [["put", "k", "v", "-w", "--servers", "a:1"], "-w"],
   [["put", "k", "v", "-word", "--servers", "a:1"], "Too many arguments: -word"],
   [["get", "k", "--servers"], "Missing value"],
+  [["del", "--prefix", "--json", "--servers", "a:1"], 'Missing value for option "--prefix"', "write --prefix=--json"],
   [["get", "k", "--servers", ""], "--servers"],
   [["get", "k", "--servers", "a:1,b"], '"b" has no port'],
   [["get", "k", "--servers", "a:1", "--timeout", "soon"], "soon"],

@@ -6,7 +6,7 @@ import {
   parseOption,
 } from "./definition.ts";
 import { helpText } from "./help_text.ts";
-import { CommandNode, type Complete, type Handler } from "./node.ts";
+import { CommandNode, type Complete, type Handler, type HelpOptions } from "./node.ts";
 import { runCommand } from "./run.ts";
 
 /**
@@ -36,6 +36,12 @@ export class Command {
 
   example(name: string, description: string): this {
     this.#selected.examples.push({ name, description });
+    return this;
+  }
+
+  /** Sets the format of help, for this command and its subcommands. */
+  help(options: HelpOptions): this {
+    this.#selected.help = options;
     return this;
   }
 

@@ -24,7 +24,7 @@ export interface OptionSettings {
   global?: boolean;
   /** Whether the option may be repeated. Its values are then collected in an array. */
   collect?: boolean;
-  /** Whether giving the option skips all other checks, as `--help` does. */
+  /** Whether the option excludes all others and skips all other checks, as `--help` does. */
   standalone?: boolean;
 }
 

@@ -1,20 +1,20 @@
 import type { OptionDefinition } from "./definition.ts";
 import type { CommandNode } from "./node.ts";
 
-/** Formats rows as aligned lines, indented by two spaces. */
-function table(rows: string[][]): string {
-  const widths: number[] = [];
-  for (const row of rows) {
-    row.forEach((cell, i) => widths[i] = Math.max(widths[i] ?? 0, cell.length));
-  }
-  return rows.map((row) =>
-    `  ${row.map((cell, i) => cell.padEnd(widths[i] ?? 0)).join("  ")}`
-      .trimEnd()
-  ).join("\n");
+type Row = [name: string, definition: string, description: string];
+
+/** Wraps a line at spaces. */
+function wrap(line: string, width: number): string[] {
+  return line.length <= width ? [line] : line.match(new RegExp(`\\S.{0,${width - 1}}(?= |$)|\\S+`, "g")) ?? [];
 }
 
-function section(title: string, body: string): string {
-  return body === "" ? "" : `\n${title}:\n\n${body}\n`;
+/** Formats rows as columns. The description is wrapped to fit `width`. */
+function table(rows: Row[], width: number): string {
+  const [names, definitions] = [0, 1].map((column) => Math.max(...rows.map((row) => row[column]?.length ?? 0)));
+  return rows.map(([name, definition, description]) => {
+    const start = `  ${name.padEnd(names ?? 0)}  ${definition.padEnd(definitions ?? 0)}  - `;
+    return start + wrap(description, Math.max(20, width - start.length)).join(`\n${" ".repeat(start.length)}`);
+  }).join("\n");
 }
 
 /** Formats `<key:string>` as `<key>`. */
@@ -32,39 +32,28 @@ function hints(option: OptionDefinition): string {
 /** Returns a command's help page. */
 export function helpText(command: CommandNode): string {
   const version = command.getVersion();
-  return `\nUsage:   ${`${command.getPath()} ${withoutTypes(command.getUsage())}`.trimEnd()}\n` +
-    (version === undefined ? "" : `Version: ${version}\n`) +
-    section(
-      "Description",
-      command.getDescription().trim().split("\n").map((line) => `  ${line}`.trimEnd()).join("\n"),
-    ) +
-    section(
-      "Options",
-      table(
-        command.getOptions().map((option) => [
-          option.flags.join(", "),
-          withoutTypes(option.typeDefinition),
-          `- ${option.description}`,
-          hints(option),
-        ]),
-      ),
-    ) +
-    section(
-      "Commands",
-      table(
-        command.commands.map((one) => [
-          one.name,
-          withoutTypes(one.getArgumentsDefinition()),
-          `- ${one.getShortDescription()}`,
-        ]),
-      ),
-    ) +
-    section(
-      "Examples",
-      table(
-        command.examples.map((
-          { name, description },
-        ) => [name, description]),
-      ),
-    );
+  const { colors = true, width = 150 } = command.nearest((one) => one.help) ?? {};
+  const bold = (text: string): string => colors && !Deno.noColor ? `\x1b[1m${text}\x1b[22m` : text;
+  const section = (title: string, body: string): string => body === "" ? "" : `\n${bold(`${title}:`)}\n\n${body}\n`;
+  const description = command.getDescription().trim().split("\n").flatMap((line) =>
+    wrap(line, Math.max(20, width - 2))
+  );
+  const options = command.getOptions().map((option): Row => [
+    option.flags.join(", "),
+    withoutTypes(option.typeDefinition),
+    `${option.description} ${hints(option)}`.trimEnd(),
+  ]);
+  const commands = command.commands.map((one): Row => [
+    one.name,
+    withoutTypes(one.getArgumentsDefinition()),
+    one.getShortDescription(),
+  ]);
+  const nameWidth = Math.max(...command.examples.map(({ name }) => name.length));
+  const examples = command.examples.map(({ name, description }) => `  ${name.padEnd(nameWidth)}  ${description}`);
+  return `\n${bold("Usage:")}   ${`${command.getPath()} ${withoutTypes(command.getUsage())}`.trimEnd()}\n` +
+    (version === undefined ? "" : `${bold("Version:")} ${version}\n`) +
+    section("Description", description.map((line) => `  ${line}`.trimEnd()).join("\n")) +
+    section("Options", table(options, width)) +
+    section("Commands", table(commands, width)) +
+    section("Examples", examples.join("\n"));
 }

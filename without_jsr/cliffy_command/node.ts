@@ -6,6 +6,14 @@ export type Handler = (options: Record<string, unknown>, ...args: unknown[]) => 
 /** Returns completion values. */
 export type Complete = () => string[];
 
+/** How help is formatted. */
+export interface HelpOptions {
+  /** Defaults to true, even in a pipe. */
+  colors?: boolean;
+  /** The width at which descriptions are wrapped; 150 by default. */
+  width?: number;
+}
+
 /** A node of the command tree: a command's definition, and what it inherits. `Owner` is the public `Command` object. */
 export class CommandNode<Owner = unknown> {
   readonly owner: Owner;
@@ -13,6 +21,7 @@ export class CommandNode<Owner = unknown> {
   name = "COMMAND";
   version: string | undefined;
   description: string | (() => string) = "";
+  help: HelpOptions | undefined;
   throws: true | undefined;
   exits: false | undefined;
   takesGlobals = true;

@@ -31,11 +31,14 @@ export function optionValues(occurrences: Occurrence[], options: OptionDefinitio
     const value = valueOf(occurrence);
     if (value !== undefined) values.set(propertyOf(option), option.collect ? [previous ?? [], value].flat() : value);
   }
-  const isStandalone = occurrences.some(({ option }) => option.standalone);
+  const standalone = occurrences.find(({ option }) => option.standalone)?.option;
+  if (standalone !== undefined && values.size > 1) {
+    throw new ValidationError(`Option "--${standalone.name}" cannot be combined with other options.`);
+  }
   for (const option of options) {
     if (values.has(propertyOf(option))) continue;
     if (option.default !== undefined) values.set(propertyOf(option), option.default);
-    else if (option.required && !isStandalone) throw new ValidationError(`Missing required option "--${option.name}".`);
+    else if (option.required && !standalone) throw new ValidationError(`Missing required option "--${option.name}".`);
   }
   return Object.fromEntries(values);
 }

@@ -153,7 +153,7 @@ const usageErrors: readonly (readonly [line: string, ...messages: string[]])[] =
   ["scan --limit 0", "of 1 or more"],
   ["scan --frobnicate", "--frobnicate"],
   ["txn", "transaction"],
-  ["txn {", "Cannot read the transaction"],
+  ["txn '{'", "Cannot read the transaction"],
   ["txn []", "it is not an object"],
   [`txn '{"if":[]}'`, '"if" is not known in it, whose fields are compare, then, else'],
   [

@@ -1,5 +1,7 @@
 import { assert, assertArrayIncludes, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
+import { KvServer } from "../../../kv/mod.ts";
 import { eachLine } from "../../../raft/encoding/text.ts";
+import { commandsFor } from "../../../shell/commands/table.ts";
 import { CommandFailed } from "../../../shell/common/failure.ts";
 import { LineRunner, runBatch } from "../../../shell/repl/line_runner.ts";
 import { complete } from "../../../shell/repl/repl.ts";
@@ -39,6 +41,58 @@ Deno.test("a batch continues after an error, names the line, and exits with 1", 
   assertEquals(output.notes.length, 2);
   assertEquals(output.notes[0], "line 2: Cannot reach the key: it is broken");
   assertStringIncludes(output.notes[1] ?? "", 'line 3: Unknown command "frobnicate"');
+});
+
+Deno.test("JSON may span lines, and is stored as typed", async () => {
+  const { context, output, store } = fakeContext();
+  const json = JSON.stringify({ name: 'A "}" \\', list: [1, { b: null }] }, null, "\t").replace("\n", "\n\n");
+  const input = `put a ${json}\nput b [1,\n2] --json\nput c "{"\nput {tag d{\nget broken\n`;
+  assertEquals(await runBatch(context, streamOf(input)), 1);
+  assertEquals([...store.values], [["a", json], ["b", "[1,\n2]"], ["c", "{"], ["{tag", "d{"]]);
+  assertEquals(output.notes, [`line ${input.split("\n").length - 1}: Cannot reach the key: it is broken`]);
+});
+
+for (
+  const [lines, problem] of [
+    ['{\n  name: "Ada"\n}\n', "the value is not valid JSON"],
+    ['{\n  "name": "Ada"\n};\n', '";" directly follows the JSON value'],
+    ['{\n  "name": "Ada"\n', "its JSON value is never closed"],
+  ] as const
+) {
+  Deno.test(`multi-line JSON stores nothing if ${problem}`, async () => {
+    const { context, output, store } = fakeContext();
+    assertEquals(await runBatch(context, streamOf(`put a 1\nput a ${lines}`)), 1);
+    assertEquals([[...store.values], output.notes.length], [[["a", "1"]], 1]);
+    assertStringIncludes(output.notes[0] ?? "", `line 2: Cannot read the line: ${problem}`);
+  });
+}
+
+Deno.test("help shows the actions of lease, however it is requested", async () => {
+  for (const line of ["help lease", "help lease grant", "lease grant --help", "lease --json -h"]) {
+    const { context, output } = fakeContext();
+    assertEquals(await new LineRunner(context).run(line), 0, line);
+    assertStringIncludes(output.results.join("\n"), "lease grant <time>", line);
+  }
+});
+
+Deno.test("txn accepts every comparison and operation that its help shows", async () => {
+  await using server = await KvServer.inMemory();
+  await using clerk = server.clerk();
+  const { context, output } = fakeContext({ clerk });
+  const runner = new LineRunner(context);
+  await runner.run("help txn");
+  const examples = output.results.join("\n").match(/(?<=^ +)\{.*/gm) ?? [];
+  const { then = [], compare = [] } = Object.groupBy(examples, (one) => one.includes('"kind"') ? "then" : "compare");
+  assert(then.length >= 4 && compare.length >= 4);
+  assertEquals(await runner.run(`txn {"compare":[${compare}],"then":[${then}]}`), 0, output.notes.join("\n"));
+  assertEquals(output.results.at(-1), "else");
+});
+
+Deno.test("stop and restart are offered only by a shell that has started its nodes", async () => {
+  const { context, output } = fakeContext();
+  assertEquals(await new LineRunner(context).run("stop n1"), 2);
+  assertStringIncludes(output.notes.join("\n"), "only the shell of balsa start controls its nodes");
+  assertEquals(complete("rest", [], commandsFor(context))[0], []);
 });
 
 Deno.test("a batch stops at the exit command", async () => {
@@ -205,7 +259,7 @@ const foreignCommands: readonly (readonly [line: string, message: string])[] = [
   ["delete color", `Balsa's equivalent is "del"`],
   ["rm color", `Balsa's equivalent is "del"`],
   ["hset user name Ada", "store JSON, or use a separate key for each part"],
-  ["expire color 60", "lease grant 60s"],
+  ["expire color 60", "--ttl 60s"],
   ["endpoint status", `Balsa's equivalent is "status"`],
   ["get --prefix users", "scan --prefix"],
   ["snapshot save x", "leave with exit, and type balsa snapshot"],
@@ -258,7 +312,10 @@ Deno.test("a missing key is distinguished from an empty value, and bytes are dis
 
 Deno.test("status and help fit on a terminal of 80 columns, unless --wide is given", async () => {
   for (
-    const [line, isNarrow] of [["status", true], ["help", true], ["help scan", true], ["status --wide", false]] as const
+    const [line, isNarrow] of [["status", true], ["help", true], ["help scan", true], ["help txn", true], [
+      "help lease",
+      true,
+    ], ["status --wide", false]] as const
   ) {
     const { context, output } = fakeContext({ isTerminal: true });
     assertEquals(await new LineRunner(context).run(line), 0);

@@ -1,0 +1,56 @@
+/**
+ * stop and restart: control the nodes of `balsa start`, so that users can watch a failover.
+ *
+ * @module
+ */
+import { UsageError } from "../common/failure.ts";
+import type { ShellCommand, ShellContext } from "../common/session.ts";
+import type { LocalNodes } from "../common/target.ts";
+
+const onNode = {
+  arguments: "<node:string:node>",
+  usage: "<node>",
+  choices: { node: ["n1", "n2", "n3"] },
+  needsLocalNodes: true,
+} as const;
+
+/** The `stop` and `restart` commands. */
+export const localNodeCommands: readonly ShellCommand[] = [
+  {
+    ...onNode,
+    name: "stop",
+    description: "Stop a node, for example the leader to see a failover",
+    options: [["--kill", "Send SIGKILL, which is like a crash"]],
+    async run(context, flags, [id = ""]) {
+      const nodes = nodesWith(context, "stop", id);
+      await nodes.stopNode(id, { kill: flags.isSet("kill") });
+      report(context, nodes, `${id} is stopped`);
+    },
+  },
+  {
+    ...onNode,
+    name: "restart",
+    description: "Start a node again with its data; a running node is stopped first",
+    async run(context, _flags, [id = ""]) {
+      const nodes = nodesWith(context, "restart", id);
+      await nodes.restartNode(id);
+      report(context, nodes, `${id} is running`);
+    },
+  },
+];
+
+/** Returns the shell's nodes. Throws unless `id` is one of them. */
+function nodesWith({ localNodes }: ShellContext, verb: string, id: string): LocalNodes {
+  if (localNodes === undefined) {
+    throw new UsageError(`Cannot ${verb} ${id}: only the shell of balsa start controls its nodes`);
+  }
+  if (localNodes.ids.includes(id)) return localNodes;
+  throw new UsageError(`Cannot ${verb} ${JSON.stringify(id)}: the nodes are ${localNodes.ids.join(", ")}`);
+}
+
+function report({ output }: ShellContext, { ids, stoppedIds }: LocalNodes, result: string): void {
+  if (!output.isTerminal) return;
+  const running = ids.length - stoppedIds.length;
+  const effect = running > ids.length / 2 ? "" : `, so calls wait for a majority; type: restart ${stoppedIds[0]}`;
+  output.result(`${result}; ${running} of ${ids.length} nodes ${running === 1 ? "is" : "are"} up${effect}`);
+}

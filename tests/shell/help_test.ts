@@ -1,0 +1,44 @@
+/** Tests the help of the command line. */
+import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { runProgram } from "../../shell/program.ts";
+import { RecordedOutput } from "./fakes.ts";
+
+/** Returns what the parser prints for a command line that must succeed. */
+async function helpOf(line: string, variables: Readonly<Record<string, string>> = {}): Promise<string> {
+  const output = new RecordedOutput();
+  const sources = { variable: (name: string) => variables[name], readFile: () => "not TOML" };
+  const { log } = console;
+  let printed = "";
+  console.log = (text) => printed += text;
+  const code = await runProgram(line.match(/\S+/g) ?? [], output, sources).finally(() => console.log = log);
+  assertEquals([code, output.notes], [0, []]);
+  return printed;
+}
+
+const requests: readonly (readonly [line: string, usage: string])[] = [
+  ["", "balsa"],
+  ["--help", "balsa"],
+  ["help", "balsa"],
+  ["node -h", "balsa node"],
+  ["get color --servers a:1 --help", "balsa get"],
+  ["--servers a:1 member add -h", "balsa member add"],
+  ["help member add", "balsa member add"],
+  ["help lease grant", "balsa lease"],
+];
+
+for (const [line, usage] of requests) {
+  Deno.test(`help: "balsa ${line}" works with any settings, and writes no colours into a pipe`, async () => {
+    const help = await helpOf(line, { BALSA_TOKEN: "x", BALSA_DATA: "data", BALSA_CONFIG: "broken.toml" });
+    assertMatch(help, new RegExp(`^Usage: +${usage} *(?:$|[-<])`, "m"));
+    assertEquals([help, help.includes("\x1b")], [await helpOf(line), false]);
+  });
+}
+
+Deno.test("help: txn shows its syntax", async () => {
+  assertStringIncludes(await helpOf("txn --help"), '{"kind":"put","key":"a","value":"2"}');
+});
+
+Deno.test("help: the list of commands fits in 80 columns", async () => {
+  const [list = ""] = (await helpOf("--help")).split("Examples:");
+  assertEquals(list.split("\n").filter((line) => line.trimEnd().length > 80), []);
+});
