@@ -92,10 +92,9 @@ Deno.test("state: a name of Object.prototype is an ordinary key where it is data
     assertEquals(await read((s) => [s.users[name] === undefined]), [true]);
     await assertRejects(() => run((s, name) => s.users[name]!.isAdmin = true, name), CommandError, "undefined");
   }
-  await run((s, text) => {
-    for (const word of text.split(" ")) s.counts[word] = (s.counts[word] ?? 0) + 1;
-    for (const word of text.split(" ")) (s.lists[word] ??= []).push(1);
-  }, names.join(" "));
+  const text = names.join(" ");
+  await run((s) => text.split(" ").forEach((word) => s.counts[word] = (s.counts[word] ?? 0) + 1));
+  await run((s) => text.split(" ").forEach((word) => (s.lists[word] ??= []).push(1)));
   assertEquals(
     await read((s) => names.map((name) => [s.counts[name], s.lists[name]])),
     names.map(() => [1, [1]]),
