@@ -89,6 +89,7 @@ export {
   type Token,
   type TokenRights,
   TokensClient,
+  type TokensClientOptions,
   type WaitingReason,
 } from "./raft/mod.ts";
 

@@ -39,6 +39,6 @@ export {
   waitText,
   type WatchTarget,
 } from "./mod.ts";
-export { maxKeyTtlMs, maxTtlMs, minTtlMs } from "./limits.ts";
+export { maxKeyBytes, maxKeyTtlMs, maxTtlMs, minTtlMs } from "./limits.ts";
 export { backupGroup } from "./shards/config.ts";
 export { checkShardServer } from "./shards/server/server.ts";

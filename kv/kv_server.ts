@@ -4,9 +4,9 @@
  *
  * @module
  */
-import { realPlatform } from "../raft/embed/open.ts";
+import { invalidNodeOption, realPlatform } from "../raft/embed/open.ts";
 import { MemoryPlatform } from "../raft/mod.ts";
-import type { Service } from "../raft/service/server/server.ts";
+import { type Service, serviceKinds } from "../raft/service/server/server.ts";
 import { Clerk } from "./client/clerk.ts";
 import type { ClerkOptions } from "./client/options.ts";
 import type { KvAnswer } from "./operations/answers.ts";
@@ -17,6 +17,9 @@ import { type BackgroundTask, type KvServerOptions, type RunningKvService, start
 import { controllerClusterName } from "./shards/config.ts";
 import { controllerRole } from "./shards/controller/role.ts";
 import type { Outcome } from "./state/store.ts";
+import { type Kinds, OptionsCheck } from "../raft/encoding/arguments.ts";
+import { checks } from "./client/checks.ts";
+import { type BackupSchedule } from "./server/scheduled_backups.ts";
 
 export type { KvServerOptions };
 
@@ -24,6 +27,25 @@ export type { KvServerOptions };
 export type MemoryServerOptions =
   & Pick<KvServerOptions, "maxRaftState" | "timeoutMs" | "onStatus" | "onStopped">
   & ConstructorParameters<typeof MemoryPlatform>[0];
+
+const serverKinds: Kinds<KvServerOptions> = {
+  ...serviceKinds,
+  upgradeAfterMs: "number",
+  backups: new OptionsCheck<BackupSchedule>(invalidNodeOption, {
+    directory: "string",
+    everyMs: "number",
+    keep: "number",
+  }, { required: ["directory"] }),
+};
+const serverCheck = new OptionsCheck<KvServerOptions>(invalidNodeOption, serverKinds);
+
+/** An in-memory server also obeys a server's other options, except those that it sets itself. */
+const { id: _id, listen: _listen, peers: _peers, dataDir: _dataDir, platform: _platform, ...passedOn } = serverKinds;
+const memoryCheck = new OptionsCheck<MemoryServerOptions>(invalidNodeOption, {
+  ...passedOn,
+  clock: "object",
+  random: "object",
+});
 
 /**
  * The options for the single member of an in-memory cluster. The port in `peers` is 0, because otherwise the node would
@@ -79,6 +101,7 @@ export class KvServer implements AsyncDisposable {
    * another node or process, or the port is in use. The error message says what to change.
    */
   static async start(options: KvServerOptions): Promise<KvServer> {
+    serverCheck.assert("KvServer.start()", options);
     // A shard controller is started as an ordinary node with this cluster name; see docs/shards.md.
     const role = options.clusterName === controllerClusterName ? controllerRole : undefined;
     return new KvServer(options, await startKvService(options, role));
@@ -100,8 +123,10 @@ export class KvServer implements AsyncDisposable {
    * ```
    */
   static inMemory(options: MemoryServerOptions = {}): Promise<KvServer> {
-    const platform = new MemoryPlatform(options);
-    return KvServer.start({ ...options, ...memoryServer, platform });
+    const rejection = memoryCheck.rejection("KvServer.inMemory()", options);
+    if (rejection !== null) return rejection;
+    const { clock = realPlatform.clock, random = realPlatform.random, ...rest } = options;
+    return KvServer.start({ ...rest, ...memoryServer, platform: new MemoryPlatform({ clock, random }) });
   }
 
   /**
@@ -109,6 +134,7 @@ export class KvServer implements AsyncDisposable {
    * platform.
    */
   clerk(options: ClerkOptions = {}): Clerk {
+    checks.clerk.assert("clerk()", options);
     const { id, peers, join = [], clusterName = "balsa", platform = realPlatform, tls, token } = this.#options;
     const { network, clock, random } = platform;
     const addresses = [...Object.values({ ...peers, [id]: this.service.ownAddresses }).flat(), ...join];

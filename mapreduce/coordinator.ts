@@ -28,7 +28,9 @@ import { valueShape } from "../raft/encoding/shape.ts";
 import { endFrame, frameOf, FrameReader } from "../raft/encoding/snapshot_frames.ts";
 import type { CommandContext, Protocol, Restoring, ServedMachine } from "../raft/service/served_machine.ts";
 import type { ServiceRequest } from "../raft/service/protocol.ts";
-import { Service, type ServiceOptions } from "../raft/service/server/server.ts";
+import { Service, serviceKinds, type ServiceOptions } from "../raft/service/server/server.ts";
+import { OptionsCheck } from "../raft/encoding/arguments.ts";
+import { invalidNodeOption } from "../raft/embed/open.ts";
 
 /** Encodes a coordinator's commands, results, queries and answers. */
 export const coordinatorProtocol: Protocol<Command, CommandResult, CoordinatorQuery, MapReduceStatus> = {
@@ -224,9 +226,14 @@ function validate(request: ServiceRequest<Command, CoordinatorQuery>): string | 
   return null;
 }
 
+const serverCheck = new OptionsCheck<ServiceOptions>(invalidNodeOption, serviceKinds, {
+  rejected: { backups: "a coordinator has no scheduled backups; remove it" },
+});
+
 /** Starts coordinators. */
 export const CoordinatorServer = {
   /** Starts a coordinator; see {@link Service.start}. */
   start: (options: ServiceOptions): Promise<CoordinatorServer> =>
-    Service.start(new CoordinatorMachine(), options, { objection: validate }),
+    serverCheck.rejection("CoordinatorServer.start()", options) ??
+      Service.start(new CoordinatorMachine(), options, { objection: validate }),
 };

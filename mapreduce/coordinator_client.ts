@@ -4,7 +4,7 @@
  * @module
  */
 import { coordinatorProtocol } from "./coordinator.ts";
-import { CoordinatorUnreachableError, JobError } from "./errors.ts";
+import { CoordinatorUnreachableError, invalidArgument, JobError } from "./errors.ts";
 import { writeInputs } from "./inputs.ts";
 import { hashModule } from "./job.ts";
 import { maxMessageCharacters } from "./limits.ts";
@@ -14,7 +14,12 @@ import { truncate } from "../raft/encoding/truncate.ts";
 import { realPlatform } from "../raft/embed/open.ts";
 import { CallError } from "../raft/service/client/call_error.ts";
 import { ServiceClient } from "../raft/service/client/client.ts";
-import type { ServiceCallOptions, ServiceClientOptions } from "../raft/service/client/options.ts";
+import {
+  type ServiceCallOptions,
+  serviceClientKinds,
+  type ServiceClientOptions,
+} from "../raft/service/client/options.ts";
+import { type Kinds, OptionsCheck, platformNames } from "../raft/encoding/arguments.ts";
 
 /** Options of a {@link CoordinatorClient}; all have defaults. The default of `timeoutMs` is 30 seconds. */
 export interface CoordinatorClientOptions extends Partial<Omit<ServiceClientOptions, "onWaiting">> {
@@ -23,6 +28,13 @@ export interface CoordinatorClientOptions extends Partial<Omit<ServiceClientOpti
   /** Called once, with the reason, when calls have waited for a while without an answer. It must not throw. */
   readonly onWaiting?: (problem: string) => void;
 }
+
+/** The kinds of {@link CoordinatorClientOptions}. */
+export const coordinatorClientKinds: Kinds<CoordinatorClientOptions> = { ...serviceClientKinds, signal: "signal" };
+
+const clientCheck = new OptionsCheck<CoordinatorClientOptions>(invalidArgument, coordinatorClientKinds, {
+  ignored: [...platformNames, "servers"],
+});
 
 /** Sends commands and queries to the coordinators' leader. */
 export class CoordinatorClient implements AsyncDisposable {
@@ -37,6 +49,7 @@ export class CoordinatorClient implements AsyncDisposable {
    * connects when the first call is made.
    */
   constructor(addresses: readonly string[], options: CoordinatorClientOptions = {}) {
+    clientCheck.assert("new CoordinatorClient()", options, { addresses: [addresses, "strings"] });
     if (addresses.length === 0) throw new JobError("Cannot find the coordinators: give at least one HOST:PORT");
     const { timeoutMs = 30_000, network = realPlatform.network, signal, onWaiting } = options;
     this.#addresses = addresses.join(", ");
@@ -61,16 +74,18 @@ export class CoordinatorClient implements AsyncDisposable {
    * Executes a command; its `message`, if any, is truncated to what the coordinator accepts. Rejects with a {@link JobError} or a
    * {@link CoordinatorUnreachableError}.
    */
-  command(command: Command): Promise<CommandResult> {
+  async command(command: Command): Promise<CommandResult> {
+    clientCheck.assertArguments("command()", { command: [command, "object"] });
     const bounded = "message" in command
       ? { ...command, message: truncate(command.message, maxMessageCharacters) }
       : command;
-    return this.#call((options) => this.#client.execute(bounded, options));
+    return await this.#call((options) => this.#client.execute(bounded, options));
   }
 
   /** Returns the status of jobs and workers, limited to one job if `job` is given. Rejects like {@link command}. */
-  status(job: string | null = null): Promise<MapReduceStatus> {
-    return this.#call((options) => this.#client.read({ job }, options));
+  async status(job: string | null = null): Promise<MapReduceStatus> {
+    clientCheck.assertArguments("status()", { job: [job ?? "", "string"] });
+    return await this.#call((options) => this.#client.read({ job }, options));
   }
 
   /** Closes the connection. Unfinished calls are rejected. */
@@ -104,8 +119,25 @@ export type JobDescription = Omit<JobSettings, "moduleHash"> & {
   readonly inputs: readonly (readonly string[])[];
 };
 
+const jobKinds: Kinds<JobDescription> = {
+  job: "string",
+  module: "string",
+  inputs: "array",
+  inputDirectory: "string",
+  workDirectory: "string",
+  outputDirectory: "string",
+  reduces: "number",
+  parameters: "array",
+  leaseMs: "number",
+};
+const jobCheck = new OptionsCheck<JobDescription>(invalidArgument, jobKinds, { required: Object.keys(jobKinds) });
+
 /** Submits a job and creates its work directory. Rejects with {@link JobError} if the coordinator refuses the job. */
 export async function submitJob(client: CoordinatorClient, description: JobDescription): Promise<void> {
+  jobCheck.assert("submitJob()", description, { client: [client, "object"] });
+  for (const paths of description.inputs) {
+    jobCheck.assertArguments("submitJob()", { "an item of inputs": [paths, "strings"] });
+  }
   const { inputs, ...settings } = description;
   await writeInputs(settings.workDirectory, inputs);
   const moduleHash = await hashModule(settings.module);

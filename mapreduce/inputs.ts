@@ -17,7 +17,7 @@
  *
  * @module
  */
-import { JobError } from "./errors.ts";
+import { argumentsCheck, JobError } from "./errors.ts";
 import { isGzip } from "./input_text.ts";
 import { maxMaps, openingBytes, tasksPerWorker, usualMapBytes } from "./limits.ts";
 
@@ -87,6 +87,7 @@ export function examineInput(path: string): InputFile {
  * of similar size. Creates more tasks if each task would otherwise be large.
  */
 export function groupInputs(files: readonly InputFile[], workers: number): string[][] {
+  argumentsCheck.assertArguments("groupInputs()", { files: [files, "array"], workers: [workers, "number"] });
   const cost = ({ textBytes }: InputFile): number => textBytes + openingBytes;
   const total = files.reduce((sum, file) => sum + cost(file), 0);
   const count = Math.min(maxMaps, Math.max(tasksPerWorker * workers, Math.ceil(total / usualMapBytes)));

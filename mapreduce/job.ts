@@ -19,7 +19,7 @@
  *
  * @module
  */
-import { errorText, JobError } from "./errors.ts";
+import { argumentsCheck, errorText, JobError } from "./errors.ts";
 import { createHash } from "node:crypto";
 
 /** A pair that a map function returns. */
@@ -96,6 +96,7 @@ export interface Job {
  * module in messages.
  */
 export function jobFromModule(module: Readonly<Record<string, unknown>>, where: string): Job {
+  argumentsCheck.assertArguments("jobFromModule()", { module: [module, "object"] });
   const cannot = (problem: string): JobError => new JobError(`Cannot run the job ${where}: ${problem}`);
   for (const name of ["mapLine", "map", "reduce", "combine", "partition"]) {
     const value = module[name];

@@ -8,7 +8,7 @@
  * @module
  */
 import { Progress, TaskContext } from "./context.ts";
-import { JobError } from "./errors.ts";
+import { invalidArgument, JobError } from "./errors.ts";
 import { GroupBuffer } from "./group_buffer.ts";
 import { outputName, reduceDirectory, runPath, syncDirectory } from "./inputs.ts";
 import type { Job, JobContext, ReduceFunction } from "./job.ts";
@@ -17,6 +17,7 @@ import { fewerRuns, mergeRuns } from "./merge.ts";
 import type { TaskGrant } from "./protocol.ts";
 import { ByteBuffer, eachValue, type Group } from "./run_file.ts";
 import { truncate } from "../raft/encoding/truncate.ts";
+import { OptionsCheck } from "../raft/encoding/arguments.ts";
 
 /** How many characters to collect before writing them. */
 const writeCharacters = 64 * 1024;
@@ -143,6 +144,7 @@ export async function runSequential(
   inputs: readonly string[],
   options: { readonly inputDirectory?: string; readonly parameters?: Readonly<Record<string, string>> } = {},
 ): Promise<string> {
+  sequentialCheck.assert("runSequential()", options, { job: [job, "object"], inputs: [inputs, "strings"] });
   const { inputDirectory = ".", parameters = {} } = options;
   const progress = new Progress();
   const context = new TaskContext(parameters, progress);
@@ -157,3 +159,8 @@ export async function runSequential(
   }
   return lines.join("");
 }
+
+const sequentialCheck = new OptionsCheck<Parameters<typeof runSequential>[2]>(invalidArgument, {
+  inputDirectory: "string",
+  parameters: "object",
+});

@@ -8,8 +8,8 @@
  *
  * @module
  */
-import { CoordinatorClient, type CoordinatorClientOptions } from "./coordinator_client.ts";
-import { errorText, StuckError } from "./errors.ts";
+import { CoordinatorClient, coordinatorClientKinds, type CoordinatorClientOptions } from "./coordinator_client.ts";
+import { errorText, invalidArgument, StuckError } from "./errors.ts";
 import { mapDirectory, placeName, readInputs, reduceDirectory } from "./inputs.ts";
 import { JobThread, type ThreadReport } from "./job_thread.ts";
 import { defaultBufferBytes, idlePollMs, maxMessageCharacters, stuckLeases } from "./limits.ts";
@@ -17,6 +17,7 @@ import { type TaskGrant, taskName } from "./protocol.ts";
 import { runPublishTask } from "./publish_task.ts";
 import { type Clock, realClock, sleep, type Timer } from "../raft/ports/clock.ts";
 import { truncate } from "../raft/encoding/truncate.ts";
+import { OptionsCheck, platformNames } from "../raft/encoding/arguments.ts";
 
 /** Options of {@link runWorker}. */
 export interface WorkerOptions extends CoordinatorClientOptions {
@@ -42,6 +43,17 @@ export interface WorkerOptions extends CoordinatorClientOptions {
   readonly onEvent?: (text: string) => void;
 }
 
+const workerCheck = new OptionsCheck<WorkerOptions>(invalidArgument, {
+  servers: "strings",
+  worker: "string",
+  job: "string",
+  bufferBytes: "number",
+  exitWhenIdle: "boolean",
+  threadScript: "unchecked",
+  onEvent: "function",
+  ...coordinatorClientKinds,
+}, { required: ["servers", "worker"], ignored: platformNames });
+
 const ownThreadScript = new URL("./task_thread.ts", import.meta.url);
 
 /** The outcome of an attempt: the thread's report, or why the worker aborted it. */
@@ -53,8 +65,10 @@ type Outcome = ThreadReport | { readonly kind: "unwanted" } | { readonly kind: "
  * job's code blocks a thread that cannot be terminated. After a `StuckError`, exit the process and start a new one.
  */
 export async function runWorker(options: WorkerOptions): Promise<void> {
-  const { servers, worker, job = null, exitWhenIdle = job !== null, signal, onEvent } = options;
-  await using client = new CoordinatorClient(servers, { ...(onEvent && { onWaiting: onEvent }), ...options });
+  workerCheck.assert("runWorker()", options);
+  const { servers, worker, job = null, exitWhenIdle = job !== null, onEvent, ...rest } = options;
+  const { bufferBytes: _bufferBytes, threadScript: _threadScript, ...clientOptions } = rest;
+  await using client = new CoordinatorClient(servers, { ...(onEvent && { onWaiting: onEvent }), ...clientOptions });
   await using tasks = new Tasks(client, options);
   for (;;) {
     const result = await client.command({ kind: "claim", worker, job });
@@ -63,7 +77,7 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
       continue;
     }
     if (result.kind === "noJob" && exitWhenIdle) return;
-    await sleep(options.clock ?? realClock, idlePollMs, signal);
+    await sleep(options.clock ?? realClock, idlePollMs, options.signal);
   }
 }
 

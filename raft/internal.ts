@@ -35,5 +35,5 @@ export {
 } from "./mod.ts";
 export { decodeText, eachLine, TextError } from "./encoding/text.ts";
 export { slowLookupMs } from "./ports/resolver.ts";
-export { truncate } from "./encoding/truncate.ts";
+export { quote, truncate } from "./encoding/truncate.ts";
 export { isLoopback, parseAddress } from "./ports/network.ts";

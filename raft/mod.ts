@@ -103,7 +103,7 @@ export { connect, type Connected, type ConnectOptions } from "./replicate/connec
 export { Service, type ServiceOptions } from "./service/server/server.ts";
 export { ServiceClient } from "./service/client/client.ts";
 export { exposureProblem, type KeptToken, type Token, tokenProblem, type TokenRights } from "./service/tokens.ts";
-export { TokensClient } from "./service/client/tokens_client.ts";
+export { TokensClient, type TokensClientOptions } from "./service/client/tokens_client.ts";
 export type {
   ServiceCallOptions,
   ServiceClientOptions,

@@ -49,8 +49,9 @@ const mayImport: ImportRules = {
   // Clock, random numbers, network and files: the interfaces to the outside world.
   "raft/ports/": [],
   // Metrics and events. Every layer may emit them, without knowing who listens.
-  "raft/monitoring/": ["raft/ports/"],
+  "raft/monitoring/": ["raft/ports/", "raft/encoding/arguments.ts"],
   "raft/encoding/": ["raft/core/types.ts"],
+  "raft/encoding/arguments.ts": ["raft/encoding/", "raft/ports/tls_files.ts"],
   "raft/collections/": [],
   "raft/storage/": [
     "raft/core/types.ts",

@@ -13,12 +13,14 @@
  *
  * @module
  */
+import { checks } from "./checks.ts";
 import type { Clerk } from "./clerk.ts";
 import { ClerkError } from "./errors.ts";
 import type { CallOptions } from "./options.ts";
 import { poll } from "./shared_time.ts";
 import { key as keyLimits } from "../operations/operation.ts";
 import { textProblem } from "../../raft/encoding/fields.ts";
+import { quote } from "../../raft/encoding/truncate.ts";
 
 /** Timeout, in milliseconds, for deleting the participant's key after {@link Barrier.enter} has failed. */
 const withdrawTimeoutMs = 5_000;
@@ -57,6 +59,7 @@ export class Barrier {
 
   /** Creates a participant of the barrier `name`. The barrier opens when `participants` participants have entered. */
   constructor(clerk: Clerk, name: string, participants: number) {
+    checks.call.assertArguments("new Barrier()", { clerk: [clerk, "object"] });
     const problem = textProblem(name, { ...keyLimits, name: "the name" });
     if (problem !== null) throw new ClerkError("invalid", `Cannot create a barrier: ${problem}`);
     if (!Number.isSafeInteger(participants) || participants < 1) {
@@ -76,8 +79,9 @@ export class Barrier {
    * participant may have entered. With any other code, it has not entered.
    */
   async enter(options: CallOptions = {}): Promise<void> {
+    checks.call.assert("enter()", options);
     if (this.#round !== null) throw this.#invalid("enter", "this participant has already entered; leave first");
-    const attempt = `enter barrier ${JSON.stringify(this.name)}`;
+    const attempt = `enter barrier ${quote(this.name)}`;
     const timeoutReason = "the other participants have not entered";
     let hasEntered = false;
     try {
@@ -96,9 +100,10 @@ export class Barrier {
    * method rejects, call it again.
    */
   async leave(options: CallOptions = {}): Promise<void> {
+    checks.call.assert("leave()", options);
     const round = this.#round;
     if (round === null) throw this.#invalid("leave", "this participant has not entered");
-    const attempt = `leave barrier ${JSON.stringify(this.name)}`;
+    const attempt = `leave barrier ${quote(this.name)}`;
     const timeoutReason = "the other participants have not left";
     let hasLeft = false;
     await poll(this.#clerk, { ...options, attempt, timeoutReason }, async (limits) => {
@@ -120,6 +125,7 @@ export class Barrier {
    * new round opens.
    */
   async clear(options: CallOptions = {}): Promise<void> {
+    checks.call.assert("clear()", options);
     await this.#clerk.deletePrefix(this.#prefix, options);
     this.#round = null;
   }
@@ -178,15 +184,13 @@ export class Barrier {
       const { version } = await this.#clerk.getWithVersion(this.#ownKey, limits);
       if (round !== "" && version > 0) return round;
     } catch (error) {
-      const text = `Cannot enter barrier ${
-        JSON.stringify(this.name)
-      }: it is unknown whether this participant has entered`;
+      const text = `Cannot enter barrier ${quote(this.name)}: it is unknown whether this participant has entered`;
       throw new ClerkError("unknown", text, { cause: error });
     }
     throw failure;
   }
 
   #invalid(attempt: string, reason: string): ClerkError {
-    return new ClerkError("invalid", `Cannot ${attempt} barrier ${JSON.stringify(this.name)}: ${reason}`);
+    return new ClerkError("invalid", `Cannot ${attempt} barrier ${quote(this.name)}: ${reason}`);
   }
 }

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { checks } from "./checks.ts";
 import { Election } from "./election.ts";
 import { callFailure, ClerkError, type ClerkErrorCode } from "./errors.ts";
 import { KeyCalls } from "./key_calls.ts";
@@ -111,12 +112,14 @@ export class StoreCalls extends KeyCalls {
    * renew the lease with {@link keepLeaseAlive}, or use {@link lease}, which renews automatically.
    */
   grantLease(ttlMs: number, options: CallOptions = {}): Promise<number> {
-    return this.execute({ kind: "grantLease", ttlMs }, options, numberOf);
+    return checks.call.rejection("grantLease()", options) ??
+      this.execute({ kind: "grantLease", ttlMs }, options, numberOf);
   }
 
   /** Renews a lease. Fails with "unknownLease" if it does not exist, has expired or was revoked. */
   keepLeaseAlive(lease: number, options: CallOptions = {}): Promise<void> {
-    return this.execute({ kind: "keepLeaseAlive", lease }, options, done);
+    return checks.call.rejection("keepLeaseAlive()", options) ??
+      this.execute({ kind: "keepLeaseAlive", lease }, options, done);
   }
 
   /**
@@ -124,16 +127,19 @@ export class StoreCalls extends KeyCalls {
    * does not exist, has expired or was revoked.
    */
   revokeLease(lease: number, options: CallOptions = {}): Promise<number> {
-    return this.execute({ kind: "revokeLease", lease }, options, numberOf);
+    return checks.call.rejection("revokeLease()", options) ??
+      this.execute({ kind: "revokeLease", lease }, options, numberOf);
   }
 
   /** Returns the state of a lease; null if it does not exist, has expired or was revoked. */
   timeToLive(lease: number, options: GetOptions = {}): Promise<LeaseState | null> {
-    return this.ask({ kind: "lease", lease }, options, (answer) => expectAnswer("leases", answer).leases[0] ?? null);
+    return checks.get.rejection("timeToLive()", options) ??
+      this.ask({ kind: "lease", lease }, options, (answer) => expectAnswer("leases", answer).leases[0] ?? null);
   }
 
   /** Yields all leases, in the order in which they were granted. */
   async *leases(options: GetOptions = {}): AsyncIterableIterator<LeaseState> {
+    checks.get.assert("leases()", options);
     for (let after = 0;;) {
       const query = { kind: "leases", after, limit: maxPageLeases } as const;
       const leases = await this.ask(query, options, (answer) => expectAnswer("leases", answer).leases);
@@ -173,6 +179,7 @@ export class StoreCalls extends KeyCalls {
    * ```
    */
   async lease(options: LeaseOptions = {}): Promise<HeldLease> {
+    checks.lease.assert("lease()", options);
     const { ttlMs = defaultTtlMs, ...limits } = options;
     const sentAtMs = this.clock.monotonicMs();
     const scope = new ClusterScope();
@@ -334,6 +341,7 @@ export class Clerk extends StoreCalls implements AsyncDisposable {
    * Connects lazily, on the first call.
    */
   constructor(addresses: readonly string[], options: ClerkOptions = {}) {
+    checks.clerk.assert("new Clerk()", options);
     const network = networkWith(options.tls, options.network ?? realPlatform.network);
     const { clock = realClock, random = realRandom, clusterName = "" } = options;
     const timeoutMs = checkedTimeout(options.timeoutMs ?? defaultTimeoutMs);
@@ -355,7 +363,9 @@ export class Clerk extends StoreCalls implements AsyncDisposable {
    * snapshot after 30 seconds without a request for more data. If the cluster uses access tokens, this call requires
    * the `read` right for the prefix.
    */
-  async *snapshot({ prefix = "", ttls, signal, onOpenKvEntry }: SnapshotOptions = {}): AsyncGenerator<SnapshotEntry> {
+  async *snapshot(options: SnapshotOptions = {}): AsyncGenerator<SnapshotEntry> {
+    checks.snapshot.assert("snapshot()", options);
+    const { prefix = "", ttls, signal, onOpenKvEntry } = options;
     const limits = { signal: anyOf(this.#closing.signal, signal), clusterName: this.#clusterName, token: this.#token };
     const query = {
       kind: "range",
@@ -387,6 +397,8 @@ export class Clerk extends StoreCalls implements AsyncDisposable {
    * entries and 800 KiB. Use this method to import the entries of a {@link snapshot}.
    */
   putOpenKvEntries(entries: readonly OpenKvEntry[], options: CallOptions = {}): Promise<void> {
+    const rejection = checks.call.rejection("putOpenKvEntries()", options, { entries: [entries, "array"] });
+    if (rejection !== null) return rejection;
     const mutations = entries.map(setMutationOf);
     return this.execute({ kind: "connectWrite", checks: [], mutations }, options, (outcome, operation) => {
       if (typeof outcome !== "number" && outcome.kind === "refused") {
@@ -401,13 +413,14 @@ export class Clerk extends StoreCalls implements AsyncDisposable {
    * not answer.
    */
   async status(address: string, options: CallOptions = {}): Promise<KvStatus> {
+    checks.call.assert("status()", options);
     if (typeof address !== "string" || address === "") {
       const given = address === "" ? "empty" : describeType(address);
       throw new ClerkError("invalid", `Cannot get the status: the address is ${given}; give a HOST:PORT`);
     }
     const { timeoutMs = Math.min(this.#timeoutMs, this.#attemptTimeoutMs), signal } = options;
     const lookupTimeoutMs = options.timeoutMs === undefined ? Math.min(this.#timeoutMs, slowLookupMs) : undefined;
-    const timing = { timeoutMs, lookupTimeoutMs };
+    const timing = { timeoutMs: checkedTimeout(timeoutMs), lookupTimeoutMs };
     const ask = { network: this.#network, clock: this.clock, clusterName: this.#clusterName, ...timing };
     try {
       return kvStatusOf(await askStatus(address, { ...ask, signal: anyOf(this.#closing.signal, signal) }));

@@ -7,6 +7,7 @@
  *
  * @module
  */
+import { callKinds, checkOf, checks } from "./checks.ts";
 import { ClerkError } from "./errors.ts";
 import type { KeyCalls } from "./key_calls.ts";
 import { type HeldLock, Lock, type LockClerk, type LockOptions } from "./lock.ts";
@@ -14,6 +15,7 @@ import { anyOf, type CallOptions } from "./options.ts";
 import { poll } from "./shared_time.ts";
 import { key as keyLimits } from "../operations/operation.ts";
 import { describeType, textProblem } from "../../raft/encoding/fields.ts";
+import { quote } from "../../raft/encoding/truncate.ts";
 
 /** The prefix that is added to an election's name to form its lock name and its key. */
 const prefix = "election/";
@@ -42,6 +44,9 @@ export interface LeadOptions extends CallOptions {
   /** The value to proclaim, such as an address; "" by default. */
   readonly value?: string;
 }
+
+const electionCheck = checkOf<LockOptions>({ leaseMs: "number" });
+const leadCheck = checkOf<LeadOptions>({ value: "unchecked", ...callKinds });
 
 /**
  * A named election. Its key and its lock are called `election/NAME`. Most programs need only {@link lead}; use
@@ -75,6 +80,7 @@ export class Election {
    * `leaseMs` loses leadership.
    */
   constructor(clerk: ElectionClerk, name: string, options: LockOptions = {}) {
+    electionCheck.assert("new Election()", options, { clerk: [clerk, "object"] });
     const problem = textProblem(name, { ...keyLimits, name: "the name" });
     if (problem !== null) throw new ClerkError("invalid", `Cannot create an election: ${problem}`);
     this.#clerk = clerk;
@@ -89,6 +95,7 @@ export class Election {
    * the work.
    */
   async lead<Result>(work: (lead: Lead) => Result | Promise<Result>, options: LeadOptions = {}): Promise<Result> {
+    leadCheck.assert("lead()", options, { work: [work, "function"] });
     const { value = "", ...limits } = options;
     await using leadership = await this.campaign(value, limits);
     return await work({ signal: anyOf(leadership.signal, limits.signal), token: leadership.token });
@@ -100,6 +107,7 @@ export class Election {
    * errors as `Lock.acquire`, or with "lockLost" if the lock was lost before `value` was proclaimed.
    */
   async campaign(value: string, options: CallOptions = {}): Promise<Leadership> {
+    checks.call.assert("campaign()", options);
     checkProclamation(this.name, value);
     const { clock } = this.#clerk;
     const { timeoutMs = Infinity } = options;
@@ -108,7 +116,8 @@ export class Election {
     const leadership = new Leadership(this.#clerk, this.name, held);
     try {
       // A campaign that succeeds just before its deadline still gets 100 ms to proclaim.
-      await leadership.proclaim(value, { ...options, timeoutMs: Math.max(100, deadlineMs - clock.monotonicMs()) });
+      const remainingMs = Math.max(100, deadlineMs - clock.monotonicMs());
+      await leadership.proclaim(value, { signal: options.signal, timeoutMs: remainingMs });
       return leadership;
     } catch (error) {
       await leadership[Symbol.asyncDispose]();
@@ -121,6 +130,7 @@ export class Election {
    * crashed is still returned until its lease expires.
    */
   async leader(options: CallOptions = {}): Promise<ElectionLeader | null> {
+    checks.get.assert("leader()", options);
     const { name } = this.#lock;
     for (let former = await this.#clerk.lockState(name, options); former.token !== 0;) {
       const proclaimed = parse((await this.#clerk.getValue(name, options)).value);
@@ -137,7 +147,8 @@ export class Election {
    * when `signal` is aborted.
    */
   async *observe(options: { readonly signal?: AbortSignal } = {}): AsyncIterableIterator<ElectionLeader | null> {
-    const attempt = `observe election ${JSON.stringify(this.name)}`;
+    checks.signal.assert("observe()", options);
+    const attempt = `observe election ${quote(this.name)}`;
     for (let last: string | null = null;;) {
       const known = last;
       const current = await poll(this.#clerk, { ...options, attempt, timeoutReason: "" }, async (limits) => {
@@ -209,6 +220,7 @@ export class Leadership implements AsyncDisposable {
    * same reasons as any other write.
    */
   async proclaim(value: string, options: CallOptions = {}): Promise<void> {
+    checks.write.assert("proclaim()", options);
     checkProclamation(this.#name, value);
     const key = prefix + this.#name;
     for (;;) {
@@ -222,7 +234,7 @@ export class Leadership implements AsyncDisposable {
       if (kind === "maybe") {
         throw new ClerkError(
           "unknown",
-          `Cannot proclaim in election ${JSON.stringify(this.#name)}: the outcome is unknown; proclaim again`,
+          `Cannot proclaim in election ${quote(this.#name)}: the outcome is unknown; proclaim again`,
         );
       }
       if (kind !== "ok") continue;
@@ -247,7 +259,7 @@ export class Leadership implements AsyncDisposable {
   #lost(): ClerkError {
     return new ClerkError(
       "lockLost",
-      `Cannot proclaim in election ${JSON.stringify(this.#name)}: this client no longer leads`,
+      `Cannot proclaim in election ${quote(this.#name)}: this client no longer leads`,
     );
   }
 }
@@ -255,9 +267,7 @@ export class Leadership implements AsyncDisposable {
 /** Throws a {@link ClerkError} unless the value is a string. A template literal would silently convert other types. */
 function checkProclamation(name: string, value: unknown): void {
   if (typeof value === "string") return;
-  const text = `Cannot proclaim in election ${JSON.stringify(name)}: the value is ${
-    describeType(value)
-  }; give a string`;
+  const text = `Cannot proclaim in election ${quote(name)}: the value is ${describeType(value)}; give a string`;
   throw new ClerkError("invalid", text);
 }
 

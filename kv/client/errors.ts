@@ -73,6 +73,9 @@ export class ClerkError extends Error {
   }
 }
 
+/** Creates the error for an invalid argument. */
+export const invalidArgument = (message: string): ClerkError => new ClerkError("invalid", message);
+
 /**
  * A watch cannot continue, because all servers have discarded the changes that it needs next, or because the cluster
  * was replaced.

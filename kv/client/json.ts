@@ -6,18 +6,19 @@
 import { ClerkError } from "./errors.ts";
 import type { ReadResult } from "../state/store.ts";
 import { describeType } from "../../raft/encoding/fields.ts";
+import { quote } from "../../raft/encoding/truncate.ts";
 
 /**
  * Serializes `value` as JSON. `key` is only used in error messages. Throws a {@link ClerkError} if JSON cannot
  * represent the value.
  */
 export function toJson(key: string, value: unknown): string {
-  const attempt = `Cannot put ${typeof key === "string" ? `${JSON.stringify(key)} ` : ""}as JSON`;
+  const attempt = `Cannot put ${typeof key === "string" ? `${quote(key)} ` : ""}as JSON`;
   // A replacer for JSON.stringify: `this` is the object or array that contains `part`.
   function checked(this: unknown, name: string, part: unknown): unknown {
     const problem = problemOf(part, Array.isArray(this));
     if (problem === null) return part;
-    const what = name === "" ? "the value" : JSON.stringify(name);
+    const what = name === "" ? "the value" : quote(name);
     throw new ClerkError("invalid", `${attempt}: ${what} is ${problem}, which JSON cannot represent`);
   }
   let text: string | undefined;
@@ -54,7 +55,7 @@ function problemOf(part: unknown, isInArray: boolean): string | null {
  */
 export function fromJson<Type>(key: string, { value, version }: ReadResult): Type | null {
   if (version === 0) return null;
-  const attempt = `Cannot get ${JSON.stringify(key)} as JSON`;
+  const attempt = `Cannot get ${quote(key)} as JSON`;
   if (typeof value !== "string") throw new ClerkError("wrongType", `${attempt}: it holds bytes; use getBytes`);
   try {
     return JSON.parse(value);

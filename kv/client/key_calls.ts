@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { checks } from "./checks.ts";
 import { ClerkError } from "./errors.ts";
 import { follow } from "./follow.ts";
 import { fromJson, toJson } from "./json.ts";
@@ -20,7 +21,6 @@ import {
   selectionOf,
   type SizesOptions,
   type Transaction,
-  transactionOf,
   type TtlOptions,
 } from "./options.ts";
 import {
@@ -35,6 +35,7 @@ import {
   readResult,
   type ToResult,
 } from "./results.ts";
+import { transactionOf } from "./transaction.ts";
 import { Watch, type WatchOptions, type WatchSource, type WatchTarget } from "./watch.ts";
 import { defaultPageKeys, deletedKeysPerCommand } from "../limits.ts";
 import type { ReadResult } from "../state/store.ts";
@@ -44,6 +45,7 @@ import { type Operation, operationText } from "../operations/mod.ts";
 import type { KvQuery } from "../operations/queries.ts";
 import type { Clock } from "../../raft/ports/clock.ts";
 import type { ServiceWaitOptions } from "../../raft/service/client/options.ts";
+import { quote } from "../../raft/encoding/truncate.ts";
 
 /** Calls for keys and locks. */
 export abstract class KeyCalls {
@@ -117,6 +119,8 @@ export abstract class KeyCalls {
    * ```
    */
   put(key: string, value: string | Uint8Array, options: PutOptions = {}): Promise<void> {
+    const rejection = checks.put.rejection("put()", options);
+    if (rejection !== null) return rejection;
     const { lease, ttlMs } = options;
     if (ttlMs !== undefined) {
       if (lease === undefined) return this.execute({ kind: "putWithTtl", key, value, ttlMs }, options, done);
@@ -153,7 +157,7 @@ export abstract class KeyCalls {
    * bytes to a string.
    */
   append(key: string, value: string | Uint8Array, options: CallOptions = {}): Promise<void> {
-    return this.execute({ kind: "append", key, value }, options, done);
+    return checks.write.rejection("append()", options) ?? this.execute({ kind: "append", key, value }, options, done);
   }
 
   /**
@@ -189,6 +193,8 @@ export abstract class KeyCalls {
     version: number,
     options: TtlOptions = {},
   ): Promise<PutIfVersionResult> {
+    const rejection = checks.replace.rejection("putIfVersion()", options);
+    if (rejection !== null) return rejection;
     const { ttlMs } = options;
     const operation: Operation = ttlMs === undefined
       ? { kind: "putIfVersion", key, value, version }
@@ -204,7 +210,8 @@ export abstract class KeyCalls {
    * A TTL or a lease moves with the value. Returns whether `key` existed.
    */
   rename(key: string, to: string, options: CallOptions = {}): Promise<boolean> {
-    return this.execute({ kind: "rename", key, to }, options, keyExisted);
+    return checks.write.rejection("rename()", options) ??
+      this.execute({ kind: "rename", key, to }, options, keyExisted);
   }
 
   /**
@@ -212,7 +219,7 @@ export abstract class KeyCalls {
    * version that it had before.
    */
   delete(key: string, options: CallOptions = {}): Promise<boolean> {
-    return this.execute({ kind: "delete", key }, options, isOne);
+    return checks.delete.rejection("delete()", options) ?? this.execute({ kind: "delete", key }, options, isOne);
   }
 
   /**
@@ -221,6 +228,7 @@ export abstract class KeyCalls {
    * call fails, some keys may already have been deleted.
    */
   async deletePrefix(prefix: string, options: CallOptions = {}): Promise<number> {
+    checks.deletePrefix.assert("deletePrefix()", options);
     const limit = deletedKeysPerCommand;
     for (let total = 0;;) {
       const deleted = await this.execute({ kind: "deletePrefix", prefix, limit }, options, numberOf);
@@ -235,7 +243,8 @@ export abstract class KeyCalls {
    * would exceed 2^48.
    */
   increment(key: string, by = 1, options: CallOptions = {}): Promise<number> {
-    return this.execute({ kind: "increment", key, by }, options, numberOf);
+    return checks.write.rejection("increment()", options) ??
+      this.execute({ kind: "increment", key, by }, options, numberOf);
   }
 
   /**
@@ -247,10 +256,13 @@ export abstract class KeyCalls {
     key: string,
     expected: string | Uint8Array | null,
     value: string | Uint8Array,
-    { ttlMs, ...options }: TtlOptions = {},
+    options: TtlOptions = {},
   ): Promise<boolean> {
+    const rejection = checks.replace.rejection("compareAndSet()", options);
+    if (rejection !== null) return rejection;
+    const { ttlMs, ...limits } = options;
     const comparison = expected === null ? { key, absent: true as const } : { key, value: expected };
-    return this.transaction({ compare: [comparison], then: [{ kind: "put", key, value, ttlMs }] }, options);
+    return this.transaction({ compare: [comparison], then: [{ kind: "put", key, value, ttlMs }] }, limits);
   }
 
   /**
@@ -277,6 +289,7 @@ export abstract class KeyCalls {
    * ```
    */
   async transaction(transaction: Transaction, options: CallOptions = {}): Promise<boolean> {
+    checks.write.assert("transaction()", options);
     return await this.execute(transactionOf(transaction), options, isOne);
   }
 
@@ -286,17 +299,19 @@ export abstract class KeyCalls {
    * UTF-16 code units.
    */
   range(options: RangeOptions = {}): Promise<Page<RangeEntry>> {
-    return this.#page(options, false);
+    return checks.range.rejection("range()", options) ?? this.#page(options, false);
   }
 
   /** Returns a page of keys and versions, like {@link range} without the values. */
   async keys(options: RangeOptions = {}): Promise<Page<KeyAndVersion>> {
+    checks.range.assert("keys()", options);
     const { entries, cursor, index } = await this.#page(options, true);
     return { entries: entries.map(({ key, version }) => ({ key, version })), cursor, index };
   }
 
   /** Yields the entries of all pages of a {@link range}; `limit` is the size of a page. */
   async *scan(options: RangeOptions = {}): AsyncIterableIterator<RangeEntry> {
+    checks.range.assert("scan()", options);
     for (let cursor = options.cursor ?? null;;) {
       const page = await this.range({ ...options, cursor });
       yield* page.entries;
@@ -307,7 +322,7 @@ export abstract class KeyCalls {
 
   /** Returns the number of keys. */
   count(options: CountOptions = {}): Promise<number> {
-    return this.ask(
+    return checks.count.rejection("count()", options) ?? this.ask(
       { kind: "count", ...selectionOf(options) },
       options,
       (answer) => expectAnswer("count", answer).count,
@@ -330,7 +345,9 @@ export abstract class KeyCalls {
    * for (const { prefix, keys } of await clerk.sizes()) console.log(prefix, keys); // photos/ 1, then users/ 1
    * ```
    */
-  async sizes({ prefix = "", separators = "/:", ...options }: SizesOptions = {}): Promise<PrefixSize[]> {
+  async sizes(options: SizesOptions = {}): Promise<PrefixSize[]> {
+    checks.sizes.assert("sizes()", options);
+    const { prefix = "", separators = "/:" } = options;
     const lists: (readonly PrefixSize[])[] = [];
     let cursor: string | null = null;
     do {
@@ -350,22 +367,25 @@ export abstract class KeyCalls {
    * unknown token until the lease expires.
    */
   acquireLock(name: string, leaseMs: number, options: CallOptions = {}): Promise<AcquireResult> {
-    return this.execute({ kind: "acquireLock", name, leaseMs }, options, acquireResult);
+    return checks.call.rejection("acquireLock()", options) ??
+      this.execute({ kind: "acquireLock", name, leaseMs }, options, acquireResult);
   }
 
   /** Renews a lock's lease; returns false if the lock is not held under this token. */
   renewLock(name: string, token: number, options: CallOptions = {}): Promise<boolean> {
-    return this.execute({ kind: "renewLock", name, token }, options, isHeld);
+    return checks.call.rejection("renewLock()", options) ??
+      this.execute({ kind: "renewLock", name, token }, options, isHeld);
   }
 
   /** Releases a lock; returns false if it is not held under this token. */
   releaseLock(name: string, token: number, options: CallOptions = {}): Promise<boolean> {
-    return this.execute({ kind: "releaseLock", name, token }, options, isHeld);
+    return checks.call.rejection("releaseLock()", options) ??
+      this.execute({ kind: "releaseLock", name, token }, options, isHeld);
   }
 
   /** Returns the state of the lock `name`. */
   lockState(name: string, options: GetOptions = {}): Promise<LockState> {
-    return this.ask({ kind: "lock", name }, options, (answer) => {
+    return checks.get.rejection("lockState()", options) ?? this.ask({ kind: "lock", name }, options, (answer) => {
       const { token, remainingMs } = expectAnswer("lock", answer);
       return { token, remainingMs };
     });
@@ -376,7 +396,8 @@ export abstract class KeyCalls {
    * not expire, and 1 if its deletion is overdue.
    */
   ttl(key: string, options: GetOptions = {}): Promise<number | null> {
-    return this.ask({ kind: "ttl", key }, options, (answer) => expectAnswer("ttl", answer).remainingMs || null);
+    return checks.get.rejection("ttl()", options) ??
+      this.ask({ kind: "ttl", key }, options, (answer) => expectAnswer("ttl", answer).remainingMs || null);
   }
 
   /** Same as {@link getValue}. */
@@ -388,7 +409,7 @@ export abstract class KeyCalls {
   async get(key: string, options: GetOptions = {}): Promise<string> {
     const { value } = await this.getValue(key, options);
     if (typeof value === "string") return value;
-    throw new ClerkError("wrongType", `Cannot get ${JSON.stringify(key)} as text: it holds bytes; use getBytes`);
+    throw new ClerkError("wrongType", `Cannot get ${quote(key)} as text: it holds bytes; use getBytes`);
   }
 
   /**
@@ -406,14 +427,14 @@ export abstract class KeyCalls {
     const { value, version } = await this.getValue(key, options);
     if (typeof value !== "string") return value;
     if (version === 0) return new Uint8Array();
-    throw new ClerkError("wrongType", `Cannot get ${JSON.stringify(key)} as bytes: it holds text; use get`);
+    throw new ClerkError("wrongType", `Cannot get ${quote(key)} as bytes: it holds text; use get`);
   }
 
   /**
    * Returns a key's value (a string or bytes) and its version. For a missing key, the value is "" and the version is 0.
    */
   getValue(key: string, options: GetOptions = {}): Promise<ReadResult> {
-    return this.ask({ kind: "get", key }, options, readResult);
+    return checks.get.rejection("get()", options) ?? this.ask({ kind: "get", key }, options, readResult);
   }
 
   /**
@@ -480,7 +501,10 @@ export abstract class KeyCalls {
    * ```
    */
   follow(key: string, options: Pick<WatchOptions, "signal"> = {}): AsyncIterableIterator<ReadResult> {
-    return follow(() => this.watch({ key }, { ...options, snapshot: "first" }));
+    return follow(() => {
+      checks.signal.assert("follow()", options);
+      return this.watch({ key }, { ...options, snapshot: "first" });
+    });
   }
 
   #page(options: RangeOptions, keysOnly: boolean): Promise<Page<RangeEntry>> {

@@ -13,6 +13,7 @@
  *
  * @module
  */
+import { callKinds, checkOf, checks } from "./checks.ts";
 import { ClerkError } from "./errors.ts";
 import type { KeyCalls } from "./key_calls.ts";
 import type { AcquireResult, CallOptions } from "./options.ts";
@@ -20,6 +21,8 @@ import { RenewedLease } from "./renewed_lease.ts";
 import { poll } from "./shared_time.ts";
 import type { Random } from "../../raft/ports/clock.ts";
 import { ClusterScope } from "../../raft/service/client/cluster_scope.ts";
+import { quote } from "../../raft/encoding/truncate.ts";
+import { type Kinds } from "../../raft/encoding/arguments.ts";
 
 /** The part of a `Clerk` or `ShardClerk` that a lock uses. A lock whose client lacks `lockQueue` polls. */
 export type LockClerk =
@@ -35,6 +38,10 @@ export interface LockOptions {
 
 /** Settings of `Clerk.lock`. By default, the call waits indefinitely. */
 export interface AcquireOptions extends LockOptions, CallOptions {}
+
+const lockKinds: Kinds<LockOptions> = { leaseMs: "number" };
+const lockCheck = checkOf<LockOptions>(lockKinds);
+const acquireCheck = checkOf<AcquireOptions>({ ...lockKinds, ...callKinds });
 
 const defaultLeaseMs = 10_000;
 
@@ -66,6 +73,7 @@ export class Lock {
 
   /** Creates a handle for the lock `name` in the cluster of `clerk`. */
   constructor(clerk: LockClerk, name: string, options: LockOptions = {}) {
+    lockCheck.assert("new Lock()", options, { clerk: [clerk, "object"] });
     this.#clerk = clerk;
     this.name = name;
     this.#leaseMs = options.leaseMs ?? defaultLeaseMs;
@@ -81,8 +89,9 @@ export class Lock {
    * becomes free when its lease expires.
    */
   async acquire(options: CallOptions = {}): Promise<HeldLock> {
+    checks.call.assert("acquire()", options);
     const { clock } = this.#clerk;
-    const attempt = `acquire lock ${JSON.stringify(String(this.name))}`;
+    const attempt = `acquire lock ${quote(this.name)}`;
     let heldUntilMs = 0;
     const pollOptions = { ...options, attempt, timeoutReason: "another client holds it", nextMs: () => heldUntilMs };
     return await poll(this.#clerk, pollOptions, async (limits) => {
@@ -103,6 +112,7 @@ export class Lock {
 
   /** Takes the lock if it is free; returns null if another client holds it or waits for it. */
   async tryAcquire(options: CallOptions = {}): Promise<HeldLock | null> {
+    checks.call.assert("tryAcquire()", options);
     const attempt = await this.#attempt(options);
     return attempt instanceof HeldLock ? attempt : null;
   }
@@ -156,13 +166,14 @@ export class Lock {
   }
 
   #aborted(signal: AbortSignal): ClerkError {
-    const text = `Cannot acquire lock ${JSON.stringify(this.name)}: the signal was aborted`;
+    const text = `Cannot acquire lock ${quote(this.name)}: the signal was aborted`;
     return new ClerkError("aborted", text, { cause: signal.reason });
   }
 }
 
 /** Waits until the lock `name` is free and acquires it; see `Clerk.lock`. */
 export async function lock(clerk: LockClerk, name: string, options: AcquireOptions): Promise<HeldLock> {
+  acquireCheck.assert("lock()", options);
   const { leaseMs = defaultLeaseMs, ...limits } = options;
   return await new Lock(clerk, name, { leaseMs }).acquire(limits);
 }
@@ -183,7 +194,7 @@ export class HeldLock extends RenewedLease {
       scope,
       renew: (options) => clerk.renewLock(name, token, options),
       end: (options) => clerk.releaseLock(name, token, options),
-      lost: (reason) => new ClerkError("lockLost", `Lock ${JSON.stringify(name)} is lost: ${reason}`),
+      lost: (reason) => new ClerkError("lockLost", `Lock ${quote(name)} is lost: ${reason}`),
     });
     this.name = name;
     this.token = token;

@@ -24,6 +24,7 @@ import type { KvQuery } from "../operations/queries.ts";
 import { type Clock, sleep } from "../../raft/ports/clock.ts";
 import { ClusterScope } from "../../raft/service/client/cluster_scope.ts";
 import type { ServiceWaitOptions } from "../../raft/service/client/options.ts";
+import { quote } from "../../raft/encoding/truncate.ts";
 
 /** How long a waiter that gives up waits for the cluster to confirm that it has left the queue, in milliseconds. */
 const leaveWaitMs = 500;
@@ -78,7 +79,7 @@ export class LockQueue {
     try {
       const outcome = this.#isClosed ? left : await this.#run(name, leaseMs, stop, signal);
       if (!this.#isClosed) return outcome;
-      throw new ClerkError("closed", `Cannot acquire lock ${JSON.stringify(name)}: the client was closed`);
+      throw new ClerkError("closed", `Cannot acquire lock ${quote(name)}: the client was closed`);
     } finally {
       timer?.cancel();
       // Cancels the long-poll query.

@@ -1,5 +1,5 @@
 /**
- * The options and results of a Clerk's calls, and their validation.
+ * The options and results of a Clerk's calls. `checks.ts` lists each option for the check at run time.
  *
  * @module
  */
@@ -7,8 +7,8 @@ import { ClerkError } from "./errors.ts";
 import type { OpenKvEntry } from "../state/open_kv/table.ts";
 import type { Put } from "../operations/keys.ts";
 import type { KeySelection } from "../operations/queries.ts";
-import type { Comparison, KeyWrite, Transaction as TransactionOperation } from "../operations/transaction.ts";
-import { describeNumber, describeType } from "../../raft/encoding/fields.ts";
+import type { KeyWrite } from "../operations/transaction.ts";
+import { describeNumber } from "../../raft/encoding/fields.ts";
 import type { Consistency } from "../../raft/embed/replicated_state_machine.ts";
 import type { Clock, Random } from "../../raft/ports/clock.ts";
 import type { Network } from "../../raft/ports/network.ts";
@@ -240,50 +240,6 @@ export type AcquireResult =
   | { readonly kind: "acquired"; readonly token: number }
   /** Another client holds the lock, or is next in its queue. Its lease expires after `remainingMs` of cluster time unless it is renewed. */
   | { readonly kind: "held"; readonly remainingMs: number };
-
-/** Converts a transaction to its operation. Throws a {@link ClerkError} if it is malformed. */
-export function transactionOf(transaction: Transaction): TransactionOperation {
-  const isObject = (item: unknown): boolean => typeof item === "object" && item !== null;
-  if (!isObject(transaction)) {
-    const given = describeType(transaction);
-    throw new ClerkError(
-      "invalid",
-      `Cannot run the transaction: it is ${given}; give an object with the fields compare and then`,
-    );
-  }
-  const { compare = [], then = [], else: otherwise = [] } = transaction;
-  for (const [name, part] of Object.entries({ compare, then, else: otherwise })) {
-    if (Array.isArray(part) && part.every(isObject)) continue;
-    throw new ClerkError(
-      "invalid",
-      `Cannot run the transaction: ${name} is ${describeType(part)}; give an array of objects`,
-    );
-  }
-  return {
-    kind: "transaction",
-    comparisons: compare.map(comparisonOf),
-    then: then.map(writeOf),
-    else: otherwise.map(writeOf),
-  };
-}
-
-function writeOf(write: TransactionWrite): KeyWrite {
-  if (write.kind === "putWithTtl" || !("ttlMs" in write) || write.ttlMs === undefined) return write;
-  if (write.kind === "put") return { ...write, kind: "putWithTtl", ttlMs: write.ttlMs };
-  throw new ClerkError("invalid", "Cannot run the transaction: only a put without a lease can have a ttlMs");
-}
-
-function comparisonOf(comparison: TransactionComparison): Comparison {
-  if ("lock" in comparison || "token" in comparison) {
-    if (!("key" in comparison)) return { kind: "lock", lock: comparison.lock, token: comparison.token };
-    const problem =
-      "a comparison has a key as well as a lock or a token; give { lock, token } as a separate comparison";
-    throw new ClerkError("invalid", `Cannot run the transaction: ${problem}`);
-  }
-  const { key } = comparison;
-  if ("value" in comparison) return { kind: "value", key, value: comparison.value };
-  return { kind: "version", key, version: "version" in comparison ? comparison.version : 0 };
-}
 
 /** Converts a range of keys to the form that queries use. */
 export function selectionOf({ prefix = "", from = "", to }: KeyRange): KeySelection {

@@ -6,6 +6,7 @@
  *
  * @module
  */
+import { checks } from "./checks.ts";
 import { ClerkError } from "./errors.ts";
 import type { CallOptions } from "./options.ts";
 import type { Clock, Timer } from "../../raft/ports/clock.ts";
@@ -80,6 +81,7 @@ export abstract class RenewedLease implements AsyncDisposable {
    * time.
    */
   async release(options: CallOptions = {}): Promise<boolean> {
+    checks.call.assert("release()", options);
     if (this.#isReleased || this.#lost.signal.aborted) return false;
     this.#isReleased = true;
     this.#timer?.cancel();

@@ -9,6 +9,7 @@
  *
  * @module
  */
+import { checkOf } from "./checks.ts";
 import { ClerkError, CompactedError } from "./errors.ts";
 import { anyOf, type Page, type RangeOptions } from "./options.ts";
 import { clerkWatchWaitMs, maxKeyBytes, maxPageKeys } from "../limits.ts";
@@ -38,6 +39,15 @@ export interface WatchOptions {
   /** Cancels the watch when aborted; the iteration rejects with "aborted". */
   readonly signal?: AbortSignal;
 }
+
+const secondArgument = "give it in the second argument";
+const targetCheck = checkOf<WatchTarget>({ key: "unchecked", prefix: "unchecked" }, {
+  rejected: { fromIndex: secondArgument, snapshot: secondArgument },
+});
+const watchCheck = checkOf<WatchOptions>(
+  { fromIndex: "unchecked", snapshot: ["never", "ifCompacted", "first"], signal: "signal" },
+  { rejected: { prefix: "give it in the first argument, as in watch({ prefix })" } },
+);
 
 /**
  * An event of a watch. Each change is reported once, in log order. One log entry has several changes if it holds a
@@ -124,8 +134,10 @@ export class Watch implements AsyncIterableIterator<WatchEvent>, AsyncDisposable
    * @internal
    */
   constructor(sourceOf: (selection: WatchSelection) => WatchSource, target: WatchTarget, options: WatchOptions) {
-    const { fromIndex, snapshot = "never", signal } = options;
     const selection = selectionOf(target);
+    // One object may serve as both arguments.
+    if (options !== target) watchCheck.assert("watch()", options, { target: [target, targetCheck] });
+    const { fromIndex, snapshot = "never", signal } = options;
     this.#snapshot = snapshot;
     const problem = problemOf(selection, fromIndex);
     if (problem !== null) throw new ClerkError("invalid", `Cannot watch: ${problem}`);
@@ -221,6 +233,9 @@ function eventOf({ key, value, version, index }: KeyChange, isLast: boolean): Wa
 function selectionOf(target: WatchTarget): WatchSelection {
   if (typeof target !== "object" || target === null) {
     throw new ClerkError("invalid", `Cannot watch ${describeType(target)}: give an object with a key or a prefix`);
+  }
+  if ("key" in target && "prefix" in target && target.key !== undefined && target.prefix !== undefined) {
+    throw new ClerkError("invalid", "Cannot watch both a key and a prefix: give one of them, as a string");
   }
   return "key" in target ? { isPrefix: false, key: target.key } : { isPrefix: true, key: target.prefix };
 }

@@ -14,6 +14,7 @@ import type { NumericOutcome, Outcome, Store, ValueResult } from "../state/store
 import type { Definition } from "../../raft/encoding/shape.ts";
 import { type IntegerLimits, maxCounter, type TextLimits } from "../../raft/encoding/fields.ts";
 import type { CommandContext } from "../../raft/service/served_machine.ts";
+import { quote } from "../../raft/encoding/truncate.ts";
 
 /** The state that operations change. */
 export interface KvState {
@@ -41,7 +42,7 @@ export interface Described {
 export function describe({ verb, names = "key" }: Described, item: { readonly kind: string }): string {
   const named: unknown = Reflect.get(item, names);
   const text = verb ?? String(item.kind);
-  if (typeof named === "string") return `${text} ${JSON.stringify(named)}`;
+  if (typeof named === "string") return `${text} ${quote(named)}`;
   return typeof named === "number" ? `${text} ${named}` : text;
 }
 

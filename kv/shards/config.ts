@@ -34,6 +34,7 @@ import {
   textFrom,
 } from "../../raft/encoding/fields.ts";
 import { type KeptToken, type TokenCommand, TokenTable } from "../../raft/service/tokens.ts";
+import { quote } from "../../raft/encoding/truncate.ts";
 
 /** Number of a group: 1 to 2^31; 0 means no group. */
 export type GroupId = number;
@@ -292,9 +293,7 @@ function joinProblem({ groups }: Placement, group: GroupId, servers: readonly st
     };
   }
   const bad = servers.find((server) => server.length === 0 || server.length > maxAddressLength);
-  return bad === undefined
-    ? null
-    : { kind: "invalidGroup", group, problem: `${JSON.stringify(bad)} is not an address` };
+  return bad === undefined ? null : { kind: "invalidGroup", group, problem: `${quote(bad)} is not an address` };
 }
 
 /** Returns why a group cannot rejoin under a number that was used before; null if it can. */

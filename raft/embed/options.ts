@@ -9,6 +9,8 @@ import { defaultTiming, type Timing } from "../node/timing.ts";
 import type { Platform } from "./platform.ts";
 import { type Address, isLoopback, isUnspecified, parseAddress } from "../ports/network.ts";
 import type { TlsOptions } from "../ports/tls_files.ts";
+import { type Kinds, OptionsCheck, tlsKind } from "../encoding/arguments.ts";
+import { quote } from "../encoding/truncate.ts";
 
 /** Options of one node of a cluster. */
 export interface NodeOptions {
@@ -76,6 +78,40 @@ export class NodeOptionsError extends Error {
   override readonly name = "NodeOptionsError";
 }
 
+/** Creates the error for an invalid option of a node. */
+export const invalidNodeOption = (message: string): Error => new NodeOptionsError(message);
+
+/** The kinds of {@link NodeOptions}. */
+export const nodeKinds: Kinds<NodeOptions> = {
+  id: "unchecked",
+  listen: "unchecked",
+  dataDir: "unchecked",
+  advertise: "string",
+  peers: "object",
+  join: "strings",
+  clusterName: "string",
+  tls: tlsKind,
+  insecure: "boolean",
+  timing: new OptionsCheck<Timing>(invalidNodeOption, {
+    tickMs: "number",
+    heartbeatTicks: "number",
+    electionTimeoutTicks: "number",
+    clockDriftBound: "number",
+  }),
+  limits: new OptionsCheck<RaftLimits>(invalidNodeOption, {
+    maxAppendBytes: "number",
+    maxAppendEntries: "number",
+    maxInflightAppends: "number",
+    maxUncommittedBytes: "number",
+    maxApplyBytes: "number",
+    maxRetainedBytes: "number",
+  }),
+  platform: "object",
+  http: "string",
+  maxConnections: "number",
+  onEvent: "function",
+};
+
 /** Throws a {@link NodeOptionsError} unless a node can start with these options. */
 export function validateNodeOptions(options: NodeOptions): void {
   const { id, listen, peers = {}, join, dataDir, clusterName = "balsa" } = options;
@@ -91,7 +127,7 @@ export function validateNodeOptions(options: NodeOptions): void {
   const names = Object.keys(peers);
   for (const name of [id, ...names]) {
     if (!/^[\x21\x22\x24-\x7e]{1,48}$/.test(name)) {
-      fail(`the name ${JSON.stringify(name)} must consist of 1 to 48 visible ASCII characters other than "#"`);
+      fail(`the name ${quote(name)} must consist of 1 to 48 visible ASCII characters other than "#"`);
     }
   }
   if (join !== undefined) {
@@ -101,7 +137,7 @@ export function validateNodeOptions(options: NodeOptions): void {
     if (join.length === 0) fail("`join` is empty; give the address of at least one node of the cluster");
     for (const address of join) {
       if ((tryParse(address)?.port ?? 0) === 0) {
-        fail(`the address ${JSON.stringify(address)} in \`join\` is not HOST:PORT`);
+        fail(`the address ${quote(address)} in \`join\` is not HOST:PORT`);
       }
     }
   } else if (!names.includes(id)) {
@@ -116,7 +152,7 @@ export function validateNodeOptions(options: NodeOptions): void {
     const parsed = tryParse(address);
     // A node never dials itself, so its own port may be 0, as in `listen`.
     if (parsed === null || (parsed.port === 0 && name !== id)) {
-      fail(`the address ${JSON.stringify(address)} of peer ${name} is not HOST:PORT with a port from 1 to 65535`);
+      fail(`the address ${quote(address)} of peer ${name} is not HOST:PORT with a port from 1 to 65535`);
     }
   }
   if (clusterName.length === 0 || clusterName.length > 64) fail("the cluster's name must have 1 to 64 characters");
@@ -124,14 +160,14 @@ export function validateNodeOptions(options: NodeOptions): void {
   const { advertise } = options;
   if (advertise !== undefined) {
     const { hostname } = tryParse(advertise) ??
-      fail(`\`advertise\` is ${JSON.stringify(advertise)}, which is not HOST:PORT, such as n1.example.com:7001`);
+      fail(`\`advertise\` is ${quote(advertise)}, which is not HOST:PORT, such as n1.example.com:7001`);
     if (isUnspecified(hostname)) {
       fail(`\`advertise\` is ${advertise}, which cannot be dialled; give this machine's name or IP address`);
     }
   }
   const { http, maxConnections = 1 } = options;
   if (http !== undefined && tryParse(http) === null) {
-    fail(`\`http\` is ${JSON.stringify(http)}, which is not HOST:PORT, such as 127.0.0.1:7080`);
+    fail(`\`http\` is ${quote(http)}, which is not HOST:PORT, such as 127.0.0.1:7080`);
   }
   if (!(Number.isInteger(maxConnections) && maxConnections >= 1)) {
     fail(`\`maxConnections\` is ${maxConnections}; it must be a positive integer`);
@@ -157,7 +193,7 @@ function validateListen(listen: string, isAllowed: boolean): void {
   const address = tryParse(listen);
   if (address === null) {
     throw new NodeOptionsError(
-      `Cannot listen on ${JSON.stringify(listen)}: it is not HOST:PORT, such as 127.0.0.1:7001`,
+      `Cannot listen on ${quote(listen)}: it is not HOST:PORT, such as 127.0.0.1:7001`,
     );
   }
   if (!isAllowed && !isLoopback(address.hostname)) {

@@ -8,6 +8,7 @@ import type { FileSystem } from "../ports/file_system.ts";
 import { MemoryFileSystem, MemoryNetwork } from "../ports/memory.ts";
 import type { Network } from "../ports/network.ts";
 import type { WalLimits } from "../storage/wal.ts";
+import { OptionsCheck } from "../encoding/arguments.ts";
 
 /** The machine that a node runs on. */
 export interface Platform {
@@ -77,6 +78,7 @@ export class MemoryPlatform implements Platform {
 
   /** Creates a platform with no files and no listeners. */
   constructor(options: { readonly clock?: Clock; readonly random?: Random } = {}) {
+    memoryPlatformCheck.assert("new MemoryPlatform()", options);
     this.clock = options.clock ?? realClock;
     this.random = options.random ?? realRandom;
   }
@@ -88,3 +90,8 @@ export class MemoryPlatform implements Platform {
     return fileSystem;
   }
 }
+
+const memoryPlatformCheck = new OptionsCheck<ConstructorParameters<typeof MemoryPlatform>[0]>(TypeError, {
+  clock: "object",
+  random: "object",
+});

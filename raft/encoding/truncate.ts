@@ -25,3 +25,12 @@ export function truncatedMessageOf(error: unknown, maxLength: number): string | 
     return undefined;
   }
 }
+
+const maxQuotedLength = 100;
+
+/** Quotes a caller's input for a message. Long input is shortened, and followed by its length. */
+export function quote(input: unknown): string {
+  const text = String(input);
+  if (text.length <= maxQuotedLength) return JSON.stringify(text);
+  return `${JSON.stringify(`${truncate(text, maxQuotedLength)}…`)} (${text.length} characters)`;
+}

@@ -11,6 +11,7 @@ import { expectAddresses, type Network } from "../ports/network.ts";
 import type { TlsOptions } from "../ports/tls_files.ts";
 import { networkWith } from "../ports/tls_network.ts";
 import { anonymousHello } from "../wire/hello.ts";
+import { OptionsCheck, platformNames, tlsKind } from "../encoding/arguments.ts";
 
 /** One member of a cluster. */
 export interface Member {
@@ -78,6 +79,18 @@ export class MembersError extends Error {
   }
 }
 
+const membersCheck = new OptionsCheck<MembersClientOptions>((message) => new MembersError(message), {
+  timeoutMs: "number",
+  tls: tlsKind,
+  token: "string",
+  clusterName: "string",
+  signal: "signal",
+  network: "object",
+  clock: "object",
+  onProgress: "function",
+  onWaiting: "function",
+}, { ignored: platformNames });
+
 /** Timeout for reaching one node, in milliseconds. */
 const askTimeoutMs = 1_000;
 /** Polling interval while a change is in progress, in milliseconds. */
@@ -118,6 +131,7 @@ export class MembersClient {
 
   /** `addresses` lists at least one node of the cluster, as `HOST:PORT`. The client connects on the first call. */
   constructor(addresses: readonly string[], options: MembersClientOptions = {}) {
+    membersCheck.assert("new MembersClient()", options);
     expectAddresses(addresses);
     const { network = realNetwork, clock = realClock, tls } = options;
     this.#addresses = addresses;
@@ -131,11 +145,13 @@ export class MembersClient {
 
   /** Adds the new node that runs at `address`. Resolves when it is a voter in a committed configuration. */
   async add(name: string, address: string): Promise<void> {
+    membersCheck.assertArguments("add()", { name: [name, "string"], address: [address, "string"] });
     await this.#change({ action: "add", name, address });
   }
 
   /** Removes a member. Resolves when the change is committed. */
   async remove(name: string): Promise<void> {
+    membersCheck.assertArguments("remove()", { name: [name, "string"] });
     await this.#change({ action: "remove", name, address: "" });
   }
 
@@ -145,11 +161,13 @@ export class MembersClient {
    * committed configuration.
    */
   async move(name: string, address: string): Promise<void> {
+    membersCheck.assertArguments("move()", { name: [name, "string"], address: [address, "string"] });
     await this.#change({ action: "move", name, address });
   }
 
   /** Transfers leadership to the member `name`. If no name is given, any other voter may take over. */
   async lead(name = ""): Promise<void> {
+    membersCheck.assertArguments("lead()", { name: [name, "string"] });
     const attempt = `transfer leadership${name === "" ? "" : ` to ${name}`}`;
     await this.#retryAtLeader(attempt, async (node) => {
       const answer = await node.request({ kind: "change", change: { action: "lead", name, address: "" } });

@@ -5,6 +5,7 @@
  * @module
  */
 import type { Clock } from "../ports/clock.ts";
+import { OptionsCheck } from "../encoding/arguments.ts";
 
 /** "info": normal operation. "warn": the node works, but should be checked. "error": the node needs intervention. */
 export type EventLevel = "info" | "warn" | "error";
@@ -192,6 +193,11 @@ export interface ConsoleLogOptions {
   readonly level?: EventLevel | undefined;
 }
 
+const consoleLogCheck = new OptionsCheck<ConsoleLogOptions>(TypeError, {
+  format: ["text", "json"],
+  level: eventLevels,
+});
+
 /**
  * Returns a function that writes events to the console, one per line: "info" to standard output, the other levels to
  * standard error. A line that cannot be written is dropped. With `OTEL_DENO=true`, OpenTelemetry exports the lines with
@@ -210,7 +216,9 @@ export interface ConsoleLogOptions {
  * });
  * ```
  */
-export function consoleLog({ format = "text", level = "info" }: ConsoleLogOptions = {}): (event: NodeEvent) => void {
+export function consoleLog(options: ConsoleLogOptions = {}): (event: NodeEvent) => void {
+  consoleLogCheck.assert("consoleLog()", options);
+  const { format = "text", level = "info" } = options;
   return (event) => {
     if (eventLevels.indexOf(event.level) < eventLevels.indexOf(level)) return;
     writeLine(event.level, format === "json" ? jsonLine(event) : textLine(event));

@@ -98,7 +98,10 @@ export class NotDoneError extends Error {
 
   /** Created by the replicated state machine. */
   constructor(reason: NotDoneReason, leader: NodeId | null, options?: ErrorOptions) {
-    const hint = leader === null ? "" : `; the leader is ${leader}`;
+    const leaderless = reason === "notLeader"
+      ? ", and knows of no leader; check that a majority of the nodes is running"
+      : "";
+    const hint = leader === null ? leaderless : `; the leader is ${leader}`;
     super(`Not done: ${notDoneMessages[reason]}${hint}`, options);
     this.reason = reason;
     this.leader = leader;

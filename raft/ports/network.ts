@@ -141,8 +141,9 @@ export function parseAddress(text: string): Address {
  * by accident.
  */
 export function expectAddresses(addresses: readonly string[]): void {
-  if (Array.isArray(addresses) && addresses.length > 0) return;
-  const given = JSON.stringify(addresses);
+  if (Array.isArray(addresses) && addresses.length > 0 && addresses.every((one) => typeof one === "string")) return;
+  const text = String(JSON.stringify(addresses));
+  const given = text.length > 100 ? `${text.slice(0, 100).toWellFormed()}…` : text;
   throw new AddressError(`Cannot use ${given} as addresses: give an array of HOST:PORT, such as ["127.0.0.1:7001"]`);
 }
 

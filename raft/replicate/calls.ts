@@ -9,7 +9,14 @@ import { StateError } from "./copy.ts";
 import { keyProblem, needsUpgrade, type ObjectCall, type ObjectResult } from "./object_protocol.ts";
 import { systemVersion } from "./system_area.ts";
 import { CallError } from "../service/client/call_error.ts";
-import type { ServiceCallOptions } from "../service/client/options.ts";
+import {
+  consistencies,
+  invalidCall,
+  serviceCallKinds,
+  type ServiceCallOptions,
+  type ServiceReadOptions,
+} from "../service/client/options.ts";
+import { OptionsCheck } from "../encoding/arguments.ts";
 
 /** Thrown to the caller when a command threw an error. The state is unchanged. */
 export class CommandError extends Error {
@@ -33,6 +40,17 @@ export interface ReplicatedCallOptions extends ServiceCallOptions {
    */
   readonly idempotencyKey?: string | null | undefined;
 }
+
+const callCheck = new OptionsCheck<ReplicatedCallOptions>(invalidCall, {
+  ...serviceCallKinds,
+  idempotencyKey: "unchecked",
+}, { ignored: ["consistency"] });
+
+/** Checks the arguments of `read`. */
+export const readCheck: OptionsCheck<ServiceReadOptions> = new OptionsCheck<ServiceReadOptions>(invalidCall, {
+  ...serviceCallKinds,
+  consistency: consistencies,
+});
 
 /** A command as callers see it. Per-call options can follow the argument. */
 export interface ReplicatedCall<Argument extends readonly unknown[], Result> {
@@ -80,11 +98,14 @@ async function executeWithKey(
 export function callsOf<Commands>(execute: Execute): ReplicatedCalls<Commands> {
   // Arguments are copied in the caller's process, which may have no node and therefore no event log.
   const observer = new AlterationFinder(warnOnce((_, message) => console.warn(message)), false);
-  const call = async (name: string, argument: unknown, given: unknown): Promise<unknown> => {
+  const call = async (name: string, argument: unknown, options: ReplicatedCallOptions): Promise<unknown> => {
+    if (typeof options !== "object") {
+      throw invalidCall(
+        `Cannot call ${name}(): a command takes one argument, and then options; give several values in one object`,
+      );
+    }
+    callCheck.assert("a command", options);
     const command = { kind: "call", name, argument: encodeArgument(argument, observer) } as const;
-    // Ignore the options unless they are an object, because `numbers.map(app.call.add)` passes an index as the second
-    // argument.
-    const options: ReplicatedCallOptions = typeof given === "object" && given !== null ? given : {};
     const key = options.idempotencyKey ?? null;
     const problem = key === null ? null : keyProblem(key);
     if (problem !== null) throw new StateError(`Cannot use the idempotency key: ${problem}`);
@@ -100,7 +121,9 @@ export function callsOf<Commands>(execute: Execute): ReplicatedCalls<Commands> {
     // An object with the property "then" is treated as a promise.
     get: (_, name) =>
       typeof name === "string" && name !== "then"
-        ? (argument: unknown, options: unknown) => call(name, argument, options)
+        // `numbers.map(app.call.add)` passes an index and the array, which are not options.
+        ? (argument: unknown, options?: ReplicatedCallOptions, collection?: unknown) =>
+          call(name, argument, typeof options !== "object" && typeof collection === "object" ? {} : options ?? {})
         : undefined,
   }) as ReplicatedCalls<Commands>;
 }

@@ -27,13 +27,13 @@
  */
 import { Follow } from "./follow.ts";
 import { objectProtocol } from "./object_protocol.ts";
-import { callsOf } from "./calls.ts";
+import { callsOf, readCheck } from "./calls.ts";
 import type { Replicated } from "./replicate.ts";
 import { StateCopy } from "./state_copy.ts";
 import { Viewers } from "./viewers.ts";
 import { realPlatform } from "../embed/open.ts";
 import { ServiceClient } from "../service/client/client.ts";
-import { type ServiceClientOptions, settingsOf } from "../service/client/options.ts";
+import { serviceClientCheck, type ServiceClientOptions, settingsOf } from "../service/client/options.ts";
 
 /** Options of {@link connect}. */
 export type ConnectOptions =
@@ -53,6 +53,7 @@ export function connect<App extends { readonly call: unknown }>(
   addresses: readonly string[],
   options: ConnectOptions = {},
 ): Connected<App> {
+  serviceClientCheck.assert("connect()", options);
   const { network = realPlatform.network, clock = realPlatform.clock, random = realPlatform.random } = options;
   const settings = settingsOf({ ...options, network, clock, random });
   const client = new ServiceClient(addresses, objectProtocol, settings);
@@ -67,6 +68,7 @@ export function connect<App extends { readonly call: unknown }>(
   const connected: Connected<Replicated<unknown, unknown>> = {
     call: callsOf((call, callOptions) => client.execute(call, callOptions)),
     read: async (selector, readOptions) => {
+      readCheck.assert("read()", readOptions ?? {}, { selector: [selector, "function"] });
       if (readOptions?.consistency !== "stale" || !copy.hasState) await copy.update(readOptions);
       return copy.read(selector) as never;
     },

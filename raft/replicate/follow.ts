@@ -13,6 +13,8 @@ import { NotDoneError } from "../node/errors.ts";
 import { CallError } from "../service/client/call_error.ts";
 import { StateError } from "./copy.ts";
 import { type Selector, Viewer, type Viewers } from "./viewers.ts";
+import { OptionsCheck } from "../encoding/arguments.ts";
+import { invalidCall } from "../service/client/options.ts";
 
 /** Options of `follow`. */
 export interface FollowOptions {
@@ -24,6 +26,8 @@ export interface FollowOptions {
    */
   readonly onStale?: ((error: Error) => void) | undefined;
 }
+
+const followCheck = new OptionsCheck<FollowOptions>(invalidCall, { signal: "signal", onStale: "unchecked" });
 
 /** The pause between attempts to catch up during an outage, in milliseconds. */
 const retryMs = 250;
@@ -43,7 +47,9 @@ export class Follow<Answer> implements AsyncIterableIterator<Answer, undefined>,
    *
    * @internal
    */
-  constructor(viewers: Viewers, selector: Selector, { signal, onStale }: FollowOptions = {}) {
+  constructor(viewers: Viewers, selector: Selector, options: FollowOptions = {}) {
+    followCheck.assert("follow()", options, { selector: [selector, "function"] });
+    const { signal, onStale } = options;
     if (onStale !== undefined && typeof onStale !== "function") {
       throw new StateError("Cannot follow the state: `onStale` must be a function");
     }

@@ -20,6 +20,7 @@ import { warnOnce } from "./alterations.ts";
 import { type Alteration, StateError } from "./copy.ts";
 import type { PlainState } from "./state.ts";
 import { type SystemArea, systemVersion, tables } from "./system_area.ts";
+import { quote } from "../encoding/truncate.ts";
 
 /** The context that a command receives as its third parameter, after the state and the argument. */
 export interface ReplicatedContext {
@@ -185,7 +186,7 @@ export class Program<State extends object> {
 
   /** Returns the message for a command that this program lacks. */
   lacks(who: string, name: string): string {
-    return `${who} has no command ${JSON.stringify(name)}; it has ${Object.keys(this.commands).join(", ") || "none"}`;
+    return `${who} has no command ${quote(name)}; it has ${Object.keys(this.commands).join(", ") || "none"}`;
   }
 
   /** Returns why the versions do not let this program run commands, or null. */

@@ -33,7 +33,7 @@
  * @module
  */
 import { assignedVariable } from "./assigned_variable.ts";
-import { callsOf, type ReplicatedCalls } from "./calls.ts";
+import { callsOf, readCheck, type ReplicatedCalls } from "./calls.ts";
 import { ContactMonitor } from "./contact_monitor.ts";
 import { StateError, withPrototypes } from "./copy.ts";
 import { Follow, type FollowOptions } from "./follow.ts";
@@ -47,12 +47,13 @@ import type { CommandState, CopiedAnswer, ReadFunction, StorableState } from "./
 import { Viewers } from "./viewers.ts";
 import { EventLog, type NodeEvent } from "../monitoring/events.ts";
 import { defaultUpgradeAfterMs } from "../node/members_port.ts";
-import { realPlatform } from "../embed/open.ts";
+import { invalidNodeOption, realPlatform } from "../embed/open.ts";
 import { CallError } from "../service/client/call_error.ts";
 import { changesVersion } from "../service/server/changes_entry.ts";
 import type { ServiceReadOptions } from "../service/client/options.ts";
-import { Service, type ServiceOptions } from "../service/server/server.ts";
+import { Service, serviceKinds, type ServiceOptions } from "../service/server/server.ts";
 import type { ServiceStatus } from "../service/status.ts";
+import { OptionsCheck } from "../encoding/arguments.ts";
 
 export {
   CommandError,
@@ -104,6 +105,22 @@ export interface ReplicateOptions<State extends object, Commands>
   readonly upgradeAfterMs?: number | undefined;
 }
 
+const replicateCheck = new OptionsCheck<ReplicateOptions<object, unknown>>(invalidNodeOption, {
+  ...serviceKinds,
+  state: "unchecked",
+  commands: "unchecked",
+  upgradeAfterMs: "number",
+  version: "unchecked",
+  migrate: "unchecked",
+  effects: "unchecked",
+  effectTimeoutMs: "unchecked",
+  every: "unchecked",
+  idempotency: new OptionsCheck<ProgramOptions<object>["idempotency"]>(invalidNodeOption, {
+    retentionMs: "unchecked",
+    maxBytes: "unchecked",
+  }),
+}, { rejected: { backups: "run balsa snapshot save on a schedule" } });
+
 /** One node of a replicated state. */
 export interface Replicated<State, Commands> extends AsyncDisposable {
   /**
@@ -148,6 +165,7 @@ export async function replicate<
     readonly commands: ThisType<Commands>;
   },
 ): Promise<Replicated<State, Commands>> {
+  replicateCheck.assert("replicate()", options);
   const { state, commands, platform } = options;
   if (typeof state !== "function" || typeof commands !== "object" || commands === null) {
     throw new StateError(
@@ -235,6 +253,7 @@ export async function serveObject<State extends object, Commands>(
       return await client.execute(call, callOptions);
     }),
     async read(selector, readOptions) {
+      readCheck.assert("read()", readOptions ?? {}, { selector: [selector, "function"] });
       await readiness.upToDate(readOptions);
       return withPrototypes(read(selector));
     },

@@ -20,6 +20,7 @@ import { closeCopy, lateChange } from "./closed_copies.ts";
 import { bytesOfText, decodeOrdinary, decodePlain, encodePlain, textOfBytes } from "./codec.ts";
 import { entriesOf } from "./container.ts";
 import { current, isOldRun, isOpaque, LargeCollection, type Place, StateError } from "./copy.ts";
+import { OptionsCheck } from "../encoding/arguments.ts";
 
 // An order-preserving encoding of keys as strings. Numbers sort before strings. A number becomes the 8 bytes of its
 // float64, one per character, with bits flipped so that greater numbers have greater bytes.
@@ -109,6 +110,14 @@ export interface ReplicatedRange<Key> {
   /** Maximum number of entries, counted in the order of the iteration. */
   readonly limit?: number;
 }
+
+const rangeCheck = new OptionsCheck<ReplicatedRange<string>>((message) => new StateError(message), {
+  prefix: "unchecked",
+  from: "unchecked",
+  to: "unchecked",
+  reverse: "boolean",
+  limit: "unchecked",
+});
 
 /**
  * An ordered map for a replicated state. It scales to a million entries. Number keys sort before string keys. Keys of
@@ -312,6 +321,8 @@ export class ReplicatedMap<Key extends string | number, Value> extends LargeColl
   }
 
   #range(range: ReplicatedRange<Key> = {}): Iterable<readonly [text: string, value: string]> {
+    // A command in the log of an earlier release must have the same effect when it is replayed.
+    if (!isOldRun()) rangeCheck.assert("entries(), keys() or values()", range);
     const { reverse = false, limit = Infinity } = range;
     const [first, end] = boundsOf(range);
     const entries = this.#entries.snapshotView();

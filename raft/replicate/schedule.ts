@@ -23,6 +23,7 @@ import { current, StateError } from "./copy.ts";
 import { encodedUndefined, keyProblem, maxResultBytes } from "./object_protocol.ts";
 import { maxDelayMs, type Program, type ReplicatedContext } from "./program.ts";
 import { sortable, type SystemArea, tables, timeOf } from "./system_area.ts";
+import { OptionsCheck } from "../encoding/arguments.ts";
 
 /** Limits of the schedule: the number of jobs, their memory in bytes, and the size of one argument in bytes. */
 const maxJobs = 1_000_000;
@@ -113,6 +114,7 @@ export class Schedule {
     if (options !== undefined && typeof options !== "object") {
       throw new StateError(`Cannot schedule ${name}: the options must be an object, as in { key }`);
     }
+    afterCheck.assert("after()", options ?? {});
     const index = options?.key === undefined ? "" : indexOf(options.key);
     const bytes = encodeArgument(argument, current.run?.valueObserver);
     if (bytes.length > maxArgumentBytes) {
@@ -243,3 +245,9 @@ function indexOf(key: string): string {
   if (problem !== null) throw new StateError(`Cannot use the key of a timer: ${problem}`);
   return tables.timerKeys + key;
 }
+
+const afterCheck = new OptionsCheck<Parameters<ReplicatedContext["after"]>[3]>((message) => new StateError(message), {
+  key: "unchecked",
+}, {
+  rejected: { every: "use the option every of replicate()" },
+});

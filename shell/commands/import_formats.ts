@@ -20,8 +20,8 @@
 import { decodeBase64 } from "jsr:@std/encoding@^1.0.0/base64";
 import { decodeHex, encodeHex } from "jsr:@std/encoding@^1.0.0/hex";
 import type { SnapshotEntry } from "../../mod.ts";
-import { maxKeyTtlMs, type OpenKvEntry } from "../../kv/internal.ts";
-import { truncate } from "../../raft/internal.ts";
+import { maxKeyBytes, maxKeyTtlMs, type OpenKvEntry } from "../../kv/internal.ts";
+import { quote, truncate } from "../../raft/internal.ts";
 import { CommandFailed, didYouMean } from "../common/failure.ts";
 
 /** Known binary formats: their magic bytes, and advice for the user. */
@@ -321,7 +321,7 @@ class JsonReader implements ImportReader {
     if (typeof value !== "string" && !(value instanceof Uint8Array)) {
       throw lineError(
         line,
-        `the value of ${JSON.stringify(key)} is not base64${
+        `the value of ${quote(key)} is not base64${
           form.name === "base64" ? "" : `, although ${form.name} exports values in base64`
         }`,
       );
@@ -341,7 +341,7 @@ class JsonReader implements ImportReader {
       const what = value === null ? "null" : Array.isArray(value) ? "an array" : "an object";
       throw lineError(
         found.line,
-        `the value of ${JSON.stringify(key)} is ${what}; write it as a string, for example with jq's tojson`,
+        `the value of ${quote(key)} is ${what}; write it as a string, for example with jq's tojson`,
       );
     });
   }
@@ -376,7 +376,7 @@ function checkMembers(members: Members, known: readonly string[], line: number):
   const hint = /ttl|expir/i.test(unknown)
     ? ' give the TTL of an expiring key in milliseconds as "ttlMs"'
     : didYouMean(unknown, known) || ` the allowed fields are ${known.join(", ")}`;
-  throw lineError(line, `the field "${unknown}" is unknown, and its data would be lost;${hint}`);
+  throw lineError(line, `the field ${quote(unknown)} is unknown, and its data would be lost;${hint}`);
 }
 
 function ownEntry(members: Members, found: RawValue): ImportedKey {
@@ -393,13 +393,20 @@ function ownEntry(members: Members, found: RawValue): ImportedKey {
 function keyAndValue(members: Members, { text, line }: RawValue): ImportedKey {
   const { key, value, bytes } = members;
   if (typeof key !== "string" || (value === undefined) === (bytes === undefined)) throw lineError(line, ownForm);
-  if (key === "") throw lineError(line, "the key is empty");
+  checkKey(key, line);
   if (typeof value === "string") return { key, value };
   if (typeof value === "number" || typeof value === "boolean") {
     return { key, value: String(withNumbersAsWritten(text)["value"]) };
   }
   if (isHex(bytes)) return { key, value: decodeHex(bytes) };
   throw lineError(line, ownForm);
+}
+
+function checkKey(key: string, line: number): void {
+  if (key === "") throw lineError(line, "the key is empty");
+  // A code unit takes at most three bytes, so short keys need no encoding.
+  if (3 * key.length <= maxKeyBytes || new TextEncoder().encode(key).length <= maxKeyBytes) return;
+  throw lineError(line, `the key ${quote(key)} is too long; use at most ${maxKeyBytes} bytes`);
 }
 
 /** Returns whether `text` is lower-case hex, as `export` writes it. */
@@ -488,7 +495,7 @@ class CsvReader implements ImportReader {
       throw lineError(this.#firstLine, `it has ${cells.length} columns; keep two, the key and the value`);
     }
     const [key = "", value = ""] = this.#columns.map((column) => cells[column]);
-    if (key === "") throw lineError(this.#firstLine, "the key is empty");
+    checkKey(key, this.#firstLine);
     return [{ key, value }];
   }
 

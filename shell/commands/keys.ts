@@ -314,7 +314,7 @@ async function scan(context: ShellContext, flags: Flags): Promise<void> {
       context,
       "scan",
       range.prefix ?? "",
-      (options) => context.clerk.count({ ...range, ...options }),
+      (options) => context.clerk.count({ ...rangeOf(flags), ...options }),
     );
     return context.output.result(flags.isSet("json") ? JSON.stringify({ count }) : String(count));
   }

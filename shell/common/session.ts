@@ -145,7 +145,7 @@ export async function withShell<T>(target: ClusterTarget, body: (context: ShellC
     tokens: () =>
       target.isSharded === true
         ? new ShardTokens(target.servers, { tls, token })
-        : new TokensClient(target.servers, { ...realPlatform, tls, token, clusterName }),
+        : new TokensClient(target.servers, { tls, token, clusterName }),
     askServers: (signal, timeoutMs) =>
       Promise.all(target.servers.map((address) => askServer(clerk, address, signal, timeoutMs))),
     output: target.output,

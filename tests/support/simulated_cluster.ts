@@ -100,8 +100,9 @@ export class SimulatedCluster<S extends Server, Options, Client, ClientOptions> 
    * include `join`.
    */
   async start(machine: string, overrides?: StartOptions<Options> | Pick<NodeOptions, "join">): Promise<S> {
-    const options = { ...this.#defaults, ...overrides } as StartOptions<Options>;
-    const { version, listen = this.address(machine) } = options;
+    const { version, ...rest } = { ...this.#defaults, ...overrides } as StartOptions<Options>;
+    const options = rest as StartOptions<Options>;
+    const { listen = this.address(machine) } = options;
     this.#addresses.set(machine, listen);
     const platform = { ...this.simulation.process(machine).start(), ...(version === undefined ? {} : { version }) };
     const peers = options.join === undefined ? this.peers : undefined;

@@ -6,6 +6,7 @@
  *
  * @module
  */
+import { checks } from "../../client/checks.ts";
 import { Clerk, StoreCalls, type StoreCallsOptions } from "../../client/clerk.ts";
 import { Election } from "../../client/election.ts";
 import { ClerkError, isUnknownKind, operationError } from "../../client/errors.ts";
@@ -99,6 +100,7 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
   /** `controllers` are the servers of the controller, `HOST:PORT`. Connects on the first call. */
   constructor(controllers: readonly string[], options: ClerkOptions = {}) {
     super();
+    checks.clerk.assert("new ShardClerk()", options);
     const { network: below = realPlatform.network, tls, clock = realClock, random = realRandom, signal, ...rest } =
       options;
     const network = networkWith(tls, below);
@@ -133,6 +135,7 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
 
   /** Returns the newest configuration. */
   async configuration(options: CallOptions = {}): Promise<ShardConfiguration> {
+    checks.call.assert("configuration()", options);
     return await this.#router.latest(sharedDeadline(options, this.clock, this.#options.timeoutMs));
   }
 
@@ -141,7 +144,7 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
    * limit.
    */
   override range(options: RangeOptions = {}): Promise<Page<RangeEntry>> {
-    return this.#page(options, (shard, rest) => shard.range(rest));
+    return checks.range.rejection("range()", options) ?? this.#page(options, (shard, rest) => shard.range(rest));
   }
 
   /**
@@ -155,12 +158,12 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
 
   /** See {@link KeyCalls.keys}; the class comment describes its consistency. */
   override keys(options: RangeOptions = {}): Promise<Page<KeyAndVersion>> {
-    return this.#page(options, (shard, rest) => shard.keys(rest));
+    return checks.range.rejection("keys()", options) ?? this.#page(options, (shard, rest) => shard.keys(rest));
   }
 
   /** See {@link KeyCalls.count}; the class comment describes its consistency. */
   override count(options: CountOptions = {}): Promise<number> {
-    return this.#sum(options, (shard, rest) => shard.count(rest));
+    return checks.count.rejection("count()", options) ?? this.#sum(options, (shard, rest) => shard.count(rest));
   }
 
   /**
@@ -174,12 +177,14 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
 
   /** See {@link KeyCalls.sizes}; the class comment describes its consistency. */
   override async sizes(options: SizesOptions = {}): Promise<PrefixSize[]> {
+    checks.sizes.assert("sizes()", options);
     return mergedSizes(await this.#callAllShards(options, (shard, rest) => shard.sizes(rest)));
   }
 
   /** See {@link KeyCalls.deletePrefix}. Each shard deletes its keys separately. */
   override deletePrefix(prefix: string, options: CallOptions = {}): Promise<number> {
-    return this.#sum(options, (shard, rest) => shard.deletePrefix(prefix, rest));
+    return checks.deletePrefix.rejection("deletePrefix()", options) ??
+      this.#sum(options, (shard, rest) => shard.deletePrefix(prefix, rest));
   }
 
   /**
@@ -193,7 +198,7 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
    * `fromIndex` is invalid, and a snapshot may show each shard at a different point in time.
    */
   override watch(target: WatchTarget, options: WatchOptions = {}): Watch {
-    if (options.fromIndex !== undefined && !("key" in target)) {
+    if (options?.fromIndex !== undefined && "prefix" in Object(target)) {
       const problem = "Cannot watch a prefix from an index: each shard has its own indexes; request a snapshot";
       throw new ClerkError("invalid", problem);
     }
@@ -206,6 +211,8 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
    * id.
    */
   lease(options: Pick<LeaseOptions, "ttlMs"> = {}): Promise<ShardsLease> {
+    const rejection = checks.lease.rejection("lease()", options);
+    if (rejection !== null) return rejection;
     const { ttlMs = defaultTtlMs } = options;
     const problem = integerProblem(ttlMs, { name: "ttlMs", least: minTtlMs, most: maxTtlMs });
     if (problem !== null) return Promise.reject(new ClerkError("invalid", `Cannot grant a lease: ${problem}`));
@@ -539,6 +546,7 @@ export class ShardsLease implements AsyncDisposable {
    * in time.
    */
   async release(options: CallOptions = {}): Promise<boolean> {
+    checks.call.assert("release()", options);
     const { isHeld } = this;
     this.#end();
     const results = await Promise.all([...this.#leases.values()].map((lease) => lease.release(options)));

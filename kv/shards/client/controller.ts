@@ -64,6 +64,8 @@ import { realPlatform } from "../../../raft/embed/open.ts";
 import { type Clock, sleep } from "../../../raft/ports/clock.ts";
 import { networkWith } from "../../../raft/ports/tls_network.ts";
 import { type TokenCommand } from "../../../raft/service/tokens.ts";
+import { callKinds, checkOf, checks, clerkKinds } from "../../client/checks.ts";
+import { platformNames } from "../../../raft/encoding/arguments.ts";
 
 /** Settings of a {@link ShardController}. */
 export interface ShardControllerOptions extends ClerkOptions {
@@ -99,6 +101,16 @@ export interface SettleOptions extends CallOptions {
   /** Called about once a second with the groups that are waiting, and what they are waiting for. */
   readonly onWaiting?: (waits: readonly GroupWait[]) => void;
 }
+
+const controllerCheck = checkOf<ShardControllerOptions>({ shardCount: "number", ...clerkKinds }, {
+  ignored: platformNames,
+});
+/** A change and the wait for its effect usually share their options. */
+const shared = { ignored: ["onWaiting"] };
+const callCheck = checkOf<CallOptions>(callKinds, shared);
+const joinCheck = checkOf<JoinOptions>({ ...callKinds, asksServers: "boolean", onWaiting: "function" });
+const leaveCheck = checkOf<LeaveOptions>({ ...callKinds, needsSuccessor: "boolean" }, shared);
+const settleCheck = checkOf<SettleOptions>({ ...callKinds, shards: "array", onWaiting: "function" });
 
 /** Default timeout of a request for a server's status, in milliseconds. */
 const defaultStatusTimeoutMs = 1_000;
@@ -138,6 +150,7 @@ export class ShardController implements AsyncDisposable {
 
   /** `servers` are the controller's addresses, `HOST:PORT`: at least one, preferably all. */
   constructor(servers: readonly string[], options: ShardControllerOptions = {}) {
+    controllerCheck.assert("new ShardController()", options);
     const { shardCount = defaultShardCount, ...clerkOptions } = options;
     if (!Number.isInteger(shardCount) || shardCount < 1 || shardCount > maxShardCount) {
       throw new ClerkError(
@@ -162,6 +175,10 @@ export class ShardController implements AsyncDisposable {
    * confirmed its identity.
    */
   async join(groups: Groups, options: JoinOptions = {}): Promise<ShardChange> {
+    joinCheck.assert("join()", options, { groups: [groups, "object"] });
+    for (const servers of Object.values(groups)) {
+      joinCheck.assertArguments("join()", { "a group": [servers, "strings"] });
+    }
     const limits = this.#shared(options);
     if (options.asksServers === false) return await this.#change((latest) => join(latest, groups), limits);
     const before = await newestConfiguration(this.#clerk, limits);
@@ -183,7 +200,7 @@ export class ShardController implements AsyncDisposable {
    * until the remaining groups have the data; see {@link passedOn}.
    */
   leave(groups: readonly GroupId[], options: LeaveOptions = {}): Promise<ShardChange> {
-    return this.#change((configuration) => {
+    return leaveCheck.rejection("leave()", options, { groups: [groups, "array"] }) ?? this.#change((configuration) => {
       const change = leave(configuration, groups);
       const isEmpty = change.kind === "changed" && groupsOf(change.configuration).length === 0;
       return isEmpty && options.needsSuccessor === true ? { kind: "noGroups" } : change;
@@ -192,12 +209,13 @@ export class ShardController implements AsyncDisposable {
 
   /** Moves one shard to a group. The assignment lasts until the set of groups changes. */
   move(shard: number, group: GroupId, options: CallOptions = {}): Promise<ShardChange> {
-    return this.#change((configuration) => move(configuration, shard, group), this.#shared(options));
+    return callCheck.rejection("move()", options, { shard: [shard, "number"], group: [group, "number"] }) ??
+      this.#change((configuration) => move(configuration, shard, group), this.#shared(options));
   }
 
   /** Distributes the shards evenly again after manual moves. */
   rebalance(options: CallOptions = {}): Promise<ShardChange> {
-    return this.#change(rebalance, this.#shared(options));
+    return callCheck.rejection("rebalance()", options) ?? this.#change(rebalance, this.#shared(options));
   }
 
   /**
@@ -223,7 +241,8 @@ export class ShardController implements AsyncDisposable {
    * @internal
    */
   changeTokens(command: TokenCommand, options: CallOptions = {}): Promise<ShardChange> {
-    return this.#change((configuration) => changeTokens(configuration, command), this.#shared(options));
+    return callCheck.rejection("changeTokens()", options, { command: [command, "object"] }) ??
+      this.#change((configuration) => changeTokens(configuration, command), this.#shared(options));
   }
 
   /**
@@ -232,6 +251,7 @@ export class ShardController implements AsyncDisposable {
    * group's servers respond.
    */
   async giveUp(group: GroupId, options: CallOptions = {}): Promise<ShardChange> {
+    callCheck.assert("giveUp()", options, { group: [group, "number"] });
     const limits = this.#shared(options);
     const latest = await newestConfiguration(this.#clerk, limits);
     if (latest !== null) {
@@ -255,6 +275,7 @@ export class ShardController implements AsyncDisposable {
 
   /** Returns the shards that would lose data if the group were given up now. */
   async lossOf(group: GroupId, options: CallOptions = {}): Promise<readonly ShardLoss[]> {
+    callCheck.assert("lossOf()", options, { group: [group, "number"] });
     const limits = this.#shared(options);
     const newest = await newestConfiguration(this.#clerk, limits);
     if (newest?.known[group] === undefined || isGivenUp(newest, group)) return [];
@@ -283,6 +304,7 @@ export class ShardController implements AsyncDisposable {
 
   /** Returns the configuration with this number, the newest by default; null if there is none. */
   async query(number?: number, options: CallOptions = {}): Promise<ShardConfiguration | null> {
+    callCheck.assert("query()", options, { number: [number ?? 0, "number"] });
     const limits = this.#shared(options);
     return number === undefined
       ? await newestConfiguration(this.#clerk, limits)
@@ -294,7 +316,7 @@ export class ShardController implements AsyncDisposable {
    * misconfiguration, such as an old store that is still running alongside the restored one.
    */
   stores(options: Pick<CallOptions, "signal"> = {}): Promise<readonly FoundStore[]> {
-    return this.#choice.stores(options.signal);
+    return checks.signal.rejection("stores()", options) ?? this.#choice.stores(options.signal);
   }
 
   /**
@@ -302,6 +324,7 @@ export class ShardController implements AsyncDisposable {
    * groups are waiting for.
    */
   async statuses(configuration?: ShardConfiguration, options: CallOptions = {}): Promise<readonly GroupReport[]> {
+    callCheck.assert("statuses()", options, { configuration: [configuration ?? {}, "object"] });
     const asked = configuration ?? await newestConfiguration(this.#clerk, this.#shared(options));
     return asked === null ? [] : await reportsOf(asked, this.#connections, this.#statusTimeoutMs);
   }
@@ -311,6 +334,7 @@ export class ShardController implements AsyncDisposable {
    * with that configuration. If a group that still has a shard is down, this waits until the timeout or an abort.
    */
   async settled(number = 0, options: SettleOptions = {}): Promise<ShardConfiguration> {
+    settleCheck.assert("settled()", options, { number: [number, "number"] });
     const { clock } = this.#clerk;
     const limits = sharedDeadline(options, clock);
     let noticedMs = clock.monotonicMs();
@@ -341,6 +365,7 @@ export class ShardController implements AsyncDisposable {
    * will resume serving with the newest configuration, but a partitioned group may still be serving with an old one.
    */
   async known(number: number, options: CallOptions = {}): Promise<readonly GroupId[]> {
+    callCheck.assert("known()", options, { number: [number, "number"] });
     const limits = this.#shared(options);
     for (;;) {
       const newest = await newestConfiguration(this.#clerk, limits) ?? this.#first();
@@ -360,6 +385,7 @@ export class ShardController implements AsyncDisposable {
    * reassigned. Fails with "timeout" if another group still needs data from `group`, or if this cannot be determined.
    */
   async passedOn(group: GroupId, options: SettleOptions = {}): Promise<void> {
+    settleCheck.assert("passedOn()", options, { group: [group, "number"] });
     const { clock } = this.#clerk;
     const limits = sharedDeadline(options, clock);
     let noticedMs = clock.monotonicMs();
@@ -399,7 +425,7 @@ export class ShardController implements AsyncDisposable {
    * its disks and there is no backup. Returns false if the controller already has a configuration.
    */
   recover(options: CallOptions = {}): Promise<boolean> {
-    return this.#clerk.transaction(recoveryOf(), this.#shared(options));
+    return callCheck.rejection("recover()", options) ?? this.#clerk.transaction(recoveryOf(), this.#shared(options));
   }
 
   /**
@@ -408,6 +434,7 @@ export class ShardController implements AsyncDisposable {
    * to false on timeout.
    */
   async released(group: GroupId, options: CallOptions = {}): Promise<boolean> {
+    callCheck.assert("released()", options, { group: [group, "number"] });
     const limits = sharedDeadline(options, this.#clerk.clock);
     for (;;) {
       const newest = await newestConfiguration(this.#clerk, limits) ?? this.#first();

@@ -7,6 +7,7 @@ import { ClerkError } from "../../client/errors.ts";
 import type { CallOptions } from "../../client/options.ts";
 import { ShardController, type ShardControllerOptions } from "./controller.ts";
 import { newToken, type Token, type TokenCommand } from "../../../raft/service/tokens.ts";
+import { quote } from "../../../raft/encoding/truncate.ts";
 
 /**
  * Lists and changes the access tokens of a sharded store, as `TokensClient` does for a cluster. The controller and all
@@ -27,7 +28,7 @@ export class ShardTokens implements AsyncDisposable {
 
   /** Adds a token and returns its secret, which the token's user needs. The secret cannot be retrieved later. */
   async add(token: Token, options: CallOptions = {}): Promise<string> {
-    const attempt = `Cannot add the token ${JSON.stringify(token.name)}`;
+    const attempt = `Cannot add the token ${quote(token.name)}`;
     const made = newToken(token, this.#controllers, this.#options.tls);
     if ("problem" in made) throw new ClerkError("invalid", `${attempt}: ${made.problem}`);
     await this.#change(attempt, made.command, options);
@@ -37,7 +38,7 @@ export class ShardTokens implements AsyncDisposable {
   /** Revokes a token, including on connections that already use it. Returns the remaining tokens. */
   async remove(name: string, options: CallOptions = {}): Promise<readonly Token[]> {
     const silent = await this.#change(
-      `Cannot remove the token ${JSON.stringify(name)}`,
+      `Cannot remove the token ${quote(name)}`,
       { kind: "remove", name },
       options,
     );

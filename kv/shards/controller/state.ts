@@ -21,7 +21,7 @@
  *
  * @module
  */
-import { transactionOf } from "../../client/options.ts";
+import { transactionOf } from "../../client/transaction.ts";
 import type { Store } from "../../state/store.ts";
 import { type Operation, operations } from "../../operations/mod.ts";
 import type { KvQuery } from "../../operations/queries.ts";

@@ -21,10 +21,16 @@ import type { GroupCommand } from "../commands.ts";
 import { type GroupAnswer, type GroupQuery, type GroupResult, ShardGroupMachine } from "../machine/machine.ts";
 import { type GroupRequest, type GroupStatus, readGroupRequest } from "../protocol.ts";
 import { NodeOptionsError, type RaftNode } from "../../../raft/mod.ts";
-import { checkNode, type NodeFindings, realPlatform } from "../../../raft/embed/open.ts";
+import { checkNode, invalidNodeOption, type NodeFindings, realPlatform } from "../../../raft/embed/open.ts";
 import type { Clock } from "../../../raft/ports/clock.ts";
 import { networkWith } from "../../../raft/ports/tls_network.ts";
-import { type RequestHandler, type ServiceOptions, ServingNode } from "../../../raft/service/server/server.ts";
+import {
+  type RequestHandler,
+  serviceKinds,
+  type ServiceOptions,
+  ServingNode,
+} from "../../../raft/service/server/server.ts";
+import { OptionsCheck } from "../../../raft/encoding/arguments.ts";
 
 /** Options of a {@link ShardServer}; see `NodeOptions` and `MachineOptions` for the inherited ones. */
 export type ShardServerOptions =
@@ -43,6 +49,19 @@ export type ShardServerOptions =
     /** See `KvServerOptions.upgradeAfterMs`. */
     readonly upgradeAfterMs?: number | undefined;
   };
+
+const shardServerCheck = new OptionsCheck<ShardServerOptions>(invalidNodeOption, {
+  ...serviceKinds,
+  group: "number",
+  controllers: "strings",
+  pollMs: "number",
+  askTimeoutMs: "number",
+  pieceBytes: "number",
+  upgradeAfterMs: "number",
+}, {
+  required: ["controllers"],
+  rejected: { backups: "run balsa snapshot save on a schedule, which saves all groups together" },
+});
 
 const defaultPollMs = 100;
 
@@ -165,6 +184,7 @@ export class ShardServer implements AsyncDisposable {
    * invalid, the directory belongs to another node or process, or the port is in use; the message says what to change.
    */
   static async start(options: ShardServerOptions): Promise<ShardServer> {
+    shardServerCheck.assert("ShardServer.start()", options);
     validateShardOptions(options);
     const { group } = options;
     let machine: ShardGroupMachine;

@@ -10,9 +10,10 @@ import { type Clock, type Random, realClock, realRandom } from "../../ports/cloc
 import type { Network } from "../../ports/network.ts";
 import { defineThresholds } from "../../ports/thresholds.ts";
 import type { TlsOptions } from "../../ports/tls_files.ts";
-import type { CallError } from "./call_error.ts";
+import { CallError } from "./call_error.ts";
 import type { ClusterScope } from "./cluster_scope.ts";
 import type { RpcClient } from "../../wire/rpc_client.ts";
+import { type Kinds, OptionsCheck, platformNames, tlsKind } from "../../encoding/arguments.ts";
 
 /** Maximum size of one call, in bytes. A request and a log entry may be up to 1.5 MiB. */
 export const maxCallBytes: number = 1.25 * 1024 * 1024;
@@ -59,6 +60,20 @@ export interface ServiceReadOptions extends ServiceCallOptions {
   /** Default: "linearizable". */
   readonly consistency?: Consistency;
 }
+
+/** Creates the error for an invalid argument of a call. */
+export const invalidCall = (message: string): Error => new CallError("notDone", "invalid", message);
+
+/** The kinds of {@link ServiceCallOptions}. */
+export const serviceCallKinds: Kinds<ServiceCallOptions> = {
+  timeoutMs: "number",
+  signal: "signal",
+  sinceMs: "unchecked",
+  scope: "unchecked",
+};
+
+/** The values of the option `consistency`. */
+export const consistencies: readonly Consistency[] = ["linearizable", "lease", "stale"];
 
 /** Options of a long-poll query. */
 export interface ServiceWaitOptions extends Pick<ServiceCallOptions, "signal" | "scope"> {
@@ -185,6 +200,32 @@ export interface ServiceClientOptions {
    */
   readonly connectSpare?: Connect | undefined;
 }
+
+/** The kinds of {@link ServiceClientOptions}. */
+export const serviceClientKinds: Kinds<ServiceClientOptions> = {
+  timeoutMs: "unchecked",
+  tls: tlsKind,
+  token: "string",
+  clusterName: "string",
+  attemptTimeoutMs: "unchecked",
+  sessions: "boolean",
+  network: "object",
+  clock: "object",
+  random: "object",
+  onWaiting: "function",
+  explain: "function",
+  sendsTokenCommands: "unchecked",
+  unavailableReason: "unchecked",
+  connect: "unchecked",
+  connectSpare: "unchecked",
+};
+
+/** Checks the options of a client that passes them on to a `ServiceClient`. */
+export const serviceClientCheck: OptionsCheck<ServiceClientOptions> = new OptionsCheck<ServiceClientOptions>(
+  TypeError,
+  serviceClientKinds,
+  { ignored: platformNames },
+);
 
 /** The options of a client, with defaults filled in. */
 export type ClientSettings =

@@ -8,9 +8,18 @@ import { ShapeError } from "../../encoding/fields.ts";
 import type { TlsOptions } from "../../ports/tls_files.ts";
 import { CallError } from "./call_error.ts";
 import { ServiceClient } from "./client.ts";
-import type { ServiceCallOptions, ServiceClientOptions } from "./options.ts";
+import {
+  invalidCall,
+  serviceCallKinds,
+  type ServiceCallOptions,
+  serviceClientCheck,
+  type ServiceClientOptions,
+} from "./options.ts";
 import type { Protocol } from "../served_machine.ts";
 import { newToken, type Token, type TokenCommand, tokenCommands, type TokensResult, tokensResult } from "../tokens.ts";
+import { OptionsCheck } from "../../encoding/arguments.ts";
+import { realPlatform } from "../../embed/open.ts";
+import { quote } from "../../encoding/truncate.ts";
 
 const nothing: Shape<never> = {
   write() {},
@@ -27,6 +36,17 @@ export const tokensProtocol: Protocol<TokenCommand, TokensResult, never, never> 
   answer: nothing,
 };
 
+/** Options of a {@link TokensClient}; all have defaults. */
+export type TokensClientOptions = Partial<Omit<ServiceClientOptions, "sessions" | "explain">>;
+
+const callCheck = new OptionsCheck<ServiceCallOptions>(invalidCall, serviceCallKinds, { ignored: ["consistency"] });
+
+const tokenKind = new OptionsCheck<Token>(
+  invalidCall,
+  { name: "string", read: "boolean", write: "boolean", admin: "boolean", prefix: "string" },
+  { required: ["name"], rejected: { ttlMs: "a token does not expire; remove it when it is no longer needed" } },
+);
+
 /**
  * Lists and changes the access tokens of a cluster. While a cluster has no tokens, every client that can connect has
  * full access. The first token must have the `admin` right. Once a token exists, every call must be authorized by a
@@ -34,15 +54,15 @@ export const tokensProtocol: Protocol<TokenCommand, TokensResult, never, never> 
  *
  * @example A key/value store with a read-only client
  * ```ts
- * import { Clerk, KvServer, realPlatform, TokensClient } from "@balsa/balsa";
+ * import { Clerk, KvServer, TokensClient } from "@balsa/balsa";
  *
  * const dataDir = await Deno.makeTempDir();
  * await using server = await KvServer.start({ id: "n1", listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" }, dataDir });
  * const rights = { read: false, write: false, admin: false, prefix: null };
  *
- * await using first = new TokensClient([server.address], realPlatform);
+ * await using first = new TokensClient([server.address]);
  * const token = await first.add({ ...rights, name: "ops", admin: true });
- * await using tokens = new TokensClient([server.address], { ...realPlatform, token });
+ * await using tokens = new TokensClient([server.address], { token });
  * const reader = await tokens.add({ ...rights, name: "reader", read: true, prefix: "public/" });
  *
  * await using clerk = new Clerk([server.address], { token: reader });
@@ -56,19 +76,22 @@ export class TokensClient implements AsyncDisposable {
   readonly #tls: TlsOptions | undefined;
 
   /** `addresses` lists at least one node of the cluster, as `HOST:PORT`. The client connects at the first call. */
-  constructor(addresses: readonly string[], options: Omit<ServiceClientOptions, "sessions" | "explain">) {
+  constructor(addresses: readonly string[], options: TokensClientOptions = {}) {
+    serviceClientCheck.assert("new TokensClient()", options);
     this.#addresses = addresses;
     this.#tls = options.tls;
     this.#client = new ServiceClient(addresses, tokensProtocol, {
       ...options,
+      network: options.network ?? realPlatform.network,
       sessions: false,
       sendsTokenCommands: true,
     });
   }
 
   /** Adds a token and returns the secret string that clients present. That string is not stored anywhere. */
-  async add(token: Token, options?: ServiceCallOptions): Promise<string> {
-    const attempt = `Cannot add the token ${JSON.stringify(token.name)}`;
+  async add(token: Token, options: ServiceCallOptions = {}): Promise<string> {
+    callCheck.assert("add()", options, { token: [token, tokenKind] });
+    const attempt = `Cannot add the token ${quote(token.name)}`;
     const created = newToken(token, this.#addresses, this.#tls);
     if ("problem" in created) throw new CallError("notDone", "invalid", `${attempt}: ${created.problem}`);
     await this.#execute(attempt, created.command, options);
@@ -79,12 +102,14 @@ export class TokensClient implements AsyncDisposable {
    * Removes a token and returns the remaining tokens. The removed token loses its rights immediately, even on open
    * connections.
    */
-  async remove(name: string, options?: ServiceCallOptions): Promise<readonly Token[]> {
-    return await this.#execute(`Cannot remove the token ${JSON.stringify(name)}`, { kind: "remove", name }, options);
+  async remove(name: string, options: ServiceCallOptions = {}): Promise<readonly Token[]> {
+    callCheck.assert("remove()", options, { name: [name, "string"] });
+    return await this.#execute(`Cannot remove the token ${quote(name)}`, { kind: "remove", name }, options);
   }
 
   /** Returns the tokens in the order in which they were added. */
-  async list(options?: ServiceCallOptions): Promise<readonly Token[]> {
+  async list(options: ServiceCallOptions = {}): Promise<readonly Token[]> {
+    callCheck.assert("list()", options);
     return await this.#execute("Cannot list the tokens", { kind: "list" }, options);
   }
 
@@ -93,7 +118,7 @@ export class TokensClient implements AsyncDisposable {
     return this.#client[Symbol.asyncDispose]();
   }
 
-  async #execute(attempt: string, command: TokenCommand, options: ServiceCallOptions = {}): Promise<readonly Token[]> {
+  async #execute(attempt: string, command: TokenCommand, options: ServiceCallOptions): Promise<readonly Token[]> {
     try {
       return await this.#client.execute(command, options, ({ problem, tokens }, _command, isRepeated) => {
         const isGone = command.kind === "remove" && isRepeated && tokens.every(({ name }) => name !== command.name);

@@ -11,7 +11,14 @@ import type { VersionObstacle } from "../../node/members_port.ts";
 import type { MachineOptions } from "../../node/options.ts";
 import { type ReadOptions, ReplicatedStateMachine } from "../../embed/replicated_state_machine.ts";
 import { sourceOf, type StateMachine } from "../../node/state_machine.ts";
-import { type NodeOptions, type OpenedRaft, openRaft, type OperatorRefusal, realPlatform } from "../../embed/open.ts";
+import {
+  nodeKinds,
+  type NodeOptions,
+  type OpenedRaft,
+  openRaft,
+  type OperatorRefusal,
+  realPlatform,
+} from "../../embed/open.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { Access, type AccessOptions } from "./access.ts";
 import { ServiceClient } from "../client/client.ts";
@@ -29,6 +36,7 @@ import { askCluster, type ClusterStatus, type ServiceStatus, serviceStatusOf } f
 import { type TakenView, Views } from "../views.ts";
 import type { BodyReader } from "../../wire/rpc.ts";
 import type { Caller, RpcHandler } from "../../wire/rpc_server.ts";
+import { type Kinds } from "../../encoding/arguments.ts";
 
 /** Restrictions for a service whose clients may not use every feature of its machine. */
 export interface ServiceRules<Command, Query>
@@ -367,6 +375,16 @@ export type ServiceOptions =
     readonly token?: string | undefined;
   }
   & Pick<MachineOptions<never, unknown>, "maxRaftState" | "timeoutMs" | "onStatus" | "onStopped">;
+
+/** The kinds of {@link ServiceOptions}. */
+export const serviceKinds: Kinds<ServiceOptions> = {
+  ...nodeKinds,
+  token: "string",
+  maxRaftState: "number",
+  timeoutMs: "number",
+  onStatus: "function",
+  onStopped: "function",
+};
 
 /** Handles the client requests of a node. */
 export interface RequestHandler<Request> {

@@ -36,7 +36,8 @@ const fillKeys = 1000;
 
 /** Fills the log of a stopped node, with one put per entry. */
 async function fillLog(settings: NodeSettings, entries: number): Promise<void> {
-  await using server = await KvServer.start(settings);
+  const { isInsecure: insecure, log: _log, shards: _shards, ...options } = settings;
+  await using server = await KvServer.start({ ...options, insecure });
   await until("a leader", () => server.status().role === "leader");
   let serial = 0;
   const operation: Operation = (done) => {

@@ -5,7 +5,6 @@
  * @module
  */
 import { Barrier } from "../../../kv/client/barrier.ts";
-import { Election } from "../../../kv/client/election.ts";
 import { expectAnswer } from "../../../kv/client/results.ts";
 import { Lock } from "../../../kv/client/lock.ts";
 import { maxLeaseMs, maxPageLeases, maxTtlMs, minLeaseMs, minTtlMs } from "../../../kv/limits.ts";
@@ -171,7 +170,7 @@ export function lockQueue(client: Client): Promise<void> {
 /** Tests `Lock` and `HeldLock`. */
 export function lock(client: Client): Promise<void> {
   const lock = new Lock(client.clerk, client.args.key(), { leaseMs: longMs });
-  return client.call(() => lock.acquire(), async (acquired) => {
+  return client.call(() => client.clerk.lock(lock.name, { leaseMs: longMs }), async (acquired) => {
     await using first = acquired;
     const found = [await lock.tryAcquire(), await first.release()];
     await using second = await lock.tryAcquire();
@@ -183,7 +182,7 @@ export function lock(client: Client): Promise<void> {
 /** Tests `Election` and `Leadership`. */
 export function election(client: Client): Promise<void> {
   const { args, clerk, random } = client;
-  const election = new Election(clerk, client.prefix + random.pick(["", "📁\0"]), { leaseMs: longMs });
+  const election = clerk.election(client.prefix + random.pick(["", "📁\0"]), { leaseMs: longMs });
   args.needsAllKeys();
   return client.call(() => election.campaign(""), async (won) => {
     await using leadership = won;

@@ -37,6 +37,8 @@ export const methodGenerators: Readonly<Record<string, Readonly<Record<string, G
     renewLock: lockCalls,
     releaseLock: lockCalls,
     lockState: lockCalls,
+    lock,
+    election,
     close: status,
     "Symbol.asyncDispose": status,
   },

@@ -4,7 +4,7 @@
  * @module
  */
 import { expectAnswer } from "../../../kv/client/results.ts";
-import type { Page } from "../../../kv/client/options.ts";
+import type { Page, RangeOptions } from "../../../kv/client/options.ts";
 import { maxPageKeys } from "../../../kv/limits.ts";
 import type { ReadResult } from "../../../kv/state/store.ts";
 import { mergedSizes, type PrefixSize, type RangeEntry } from "../../../kv/operations/answers.ts";
@@ -29,7 +29,7 @@ export function drawRange({ args, random }: Client): RangeQuery {
 }
 
 /** Returns the options with which a Clerk reads a range. */
-function optionsOf(client: Client, { to, ...range }: RangeQuery): Omit<RangeQuery, "to"> & { to?: string } {
+function optionsOf(client: Client, { kind: _kind, keysOnly: _keysOnly, to, ...range }: RangeQuery): RangeOptions {
   return { ...range, ...client.readOptions(), ...to === null ? {} : { to } };
 }
 

@@ -149,10 +149,9 @@ export const clerkWrites = {
   },
   async transaction(client) {
     const operation = await drawTransaction(client);
-    await client.write(
-      operation,
-      () => client.clerk.transaction({ ...operation, compare: operation.comparisons }).then(Number),
-    );
+    const compare = operation.comparisons.map(({ kind: _kind, ...comparison }) => comparison);
+    const transaction = { compare, then: operation.then, else: operation.else };
+    await client.write(operation, () => client.clerk.transaction(transaction).then(Number));
   },
 } satisfies Record<string, Generator>;
 

@@ -1,0 +1,108 @@
+/**
+ * Validates a caller's transaction, and converts it to its operation.
+ *
+ * @module
+ */
+import { checkOf } from "./checks.ts";
+import { ClerkError } from "./errors.ts";
+import type { Transaction, TransactionComparison, TransactionWrite, TtlOptions } from "./options.ts";
+import type { Comparison, KeyWrite, Transaction as TransactionOperation } from "../operations/transaction.ts";
+import type { Kinds, OptionsCheck } from "../../raft/encoding/arguments.ts";
+import { describeType } from "../../raft/encoding/fields.ts";
+import { quote } from "../../raft/encoding/truncate.ts";
+
+const transactionKinds: Kinds<Transaction> = { compare: "unchecked", then: "unchecked", else: "unchecked" };
+const transactionCheck = checkOf<Transaction>(transactionKinds);
+
+const equality = "a comparison can only test for equality; put the writes for the other case in else";
+const comparisonCheck = checkOf<TransactionComparison>(
+  {
+    key: "unchecked",
+    version: "unchecked",
+    value: "unchecked",
+    absent: "boolean",
+    lock: "unchecked",
+    token: "unchecked",
+  },
+  { rejected: { op: equality, operator: equality, result: equality, not: equality } },
+);
+
+const permanent = { rejected: { lease: 'use the kind "putWithLease"', ttlMs: 'give "ttlMs" to the kind "put"' } };
+const keyKinds = { kind: "unchecked", key: "unchecked" } as const;
+const writeChecks: Readonly<Record<KeyWrite["kind"], OptionsCheck<unknown>>> = {
+  put: checkOf<WriteOf<"put">>({ ...keyKinds, value: "unchecked", ttlMs: "unchecked" }, permanent),
+  append: checkOf<WriteOf<"append">>({ ...keyKinds, value: "unchecked" }, permanent),
+  increment: checkOf<WriteOf<"increment">>({ ...keyKinds, by: "unchecked" }, permanent),
+  delete: checkOf<WriteOf<"delete">>(keyKinds, {
+    rejected: { prefix: "a transaction deletes single keys; use deletePrefix" },
+  }),
+  putWithTtl: checkOf<WriteOf<"putWithTtl">>({ ...keyKinds, value: "unchecked", ttlMs: "unchecked" }, permanent),
+  putWithLease: checkOf<WriteOf<"putWithLease">>({ ...keyKinds, value: "unchecked", lease: "unchecked" }),
+};
+
+type WriteOf<Kind> = Extract<TransactionWrite, { readonly kind: Kind }>;
+
+/** Converts a transaction to its operation. Throws a {@link ClerkError} if it is malformed. */
+export function transactionOf(transaction: Transaction): TransactionOperation {
+  const isObject = (item: unknown): boolean => typeof item === "object" && item !== null;
+  if (!isObject(transaction)) {
+    const given = describeType(transaction);
+    throw new ClerkError(
+      "invalid",
+      `Cannot run the transaction: it is ${given}; give an object with the fields compare and then`,
+    );
+  }
+  transactionCheck.assert("transaction()", transaction);
+  for (const [name, part] of Object.entries(transaction)) {
+    // Under whatever name, a list or an object holds comparisons or writes, which must not be dropped.
+    if (!isObject(part) || Object.hasOwn(transactionKinds, name)) continue;
+    const problem = `the field ${quote(name)} is unknown; use "compare", "then" and "else"`;
+    throw new ClerkError("invalid", `Cannot run the transaction: ${problem}`);
+  }
+  const { compare = [], then = [], else: otherwise = [] } = transaction;
+  for (const [name, part] of Object.entries({ compare, then, else: otherwise })) {
+    if (Array.isArray(part) && part.every(isObject)) continue;
+    throw new ClerkError(
+      "invalid",
+      `Cannot run the transaction: ${name} is ${describeType(part)}; give an array of objects`,
+    );
+  }
+  return {
+    kind: "transaction",
+    comparisons: compare.flatMap(comparisonsOf),
+    then: then.map(writeOf),
+    else: otherwise.map(writeOf),
+  };
+}
+
+function writeOf(write: TransactionWrite): KeyWrite {
+  if (write.kind !== "put" && write.kind !== "putWithTtl" && "ttlMs" in write && write.ttlMs !== undefined) {
+    throw new ClerkError("invalid", "Cannot run the transaction: only a put without a lease can have a ttlMs");
+  }
+  // An unknown kind is rejected when the transaction is encoded.
+  if (Object.hasOwn(writeChecks, write.kind)) writeChecks[write.kind].assert("transaction()", write);
+  if (write.kind !== "put") return write;
+  const { key, value, ttlMs }: WriteOf<"put"> & Pick<TtlOptions, "ttlMs"> = write;
+  return ttlMs === undefined ? write : { kind: "putWithTtl", key, value, ttlMs };
+}
+
+/** Returns one comparison for each condition, so that `{ key, value, version }` requires both to match. */
+function comparisonsOf(comparison: TransactionComparison): Comparison[] {
+  comparisonCheck.assert("transaction()", comparison);
+  if ("lock" in comparison || "token" in comparison) {
+    if (!("key" in comparison)) return [{ kind: "lock", lock: comparison.lock, token: comparison.token }];
+    const problem =
+      "a comparison has a key as well as a lock or a token; give { lock, token } as a separate comparison";
+    throw new ClerkError("invalid", `Cannot run the transaction: ${problem}`);
+  }
+  const { key } = comparison;
+  const found: Comparison[] = [];
+  if ("value" in comparison) found.push({ kind: "value", key, value: comparison.value });
+  if ("version" in comparison && (found.length === 0 || comparison.version !== undefined)) {
+    found.push({ kind: "version", key, version: comparison.version });
+  }
+  if ("absent" in comparison && comparison.absent) found.push({ kind: "version", key, version: 0 });
+  if (found.length > 0) return found;
+  const problem = `the comparison of ${quote(key)} has no condition; give version, value or absent: true`;
+  throw new ClerkError("invalid", `Cannot run the transaction: ${problem}`);
+}

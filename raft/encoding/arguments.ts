@@ -1,0 +1,279 @@
+/**
+ * Checks the arguments of public functions at run time, because JavaScript and `deno run` do not check types.
+ *
+ * An argument of the wrong kind is rejected. So is an unknown option whose loss would change what the call does. Any
+ * other unknown option causes one warning, because programs share option objects between calls.
+ *
+ * Each option type has an {@link OptionsCheck} beside it. Its table must name every option, or it does not compile.
+ * A valid call costs one map lookup for each option that it gives.
+ *
+ * @module
+ */
+import { describeType } from "./fields.ts";
+import { quote } from "./truncate.ts";
+import type { TlsOptions } from "../ports/tls_files.ts";
+
+/** The kind of value that an option or argument takes. The ranges of values are checked where they are used. */
+export type Kind =
+  | keyof typeof kindNames
+  /** Anything passes here, because the function validates the value itself. */
+  | "unchecked"
+  /** One of these strings. */
+  | readonly string[]
+  /** Nested options. */
+  | OptionsCheck<unknown>;
+
+const kindNames = {
+  string: "a string",
+  number: "a number",
+  boolean: "true or false",
+  function: "a function",
+  object: "an object",
+  array: "an array",
+  strings: "an array of strings",
+  signal: "an AbortSignal",
+} as const;
+
+type NamesOf<Options> = Options extends unknown ? keyof Options & string : never;
+
+/** The kind of every option of a type. */
+export type Kinds<Options> = Readonly<Record<NamesOf<Options>, Kind>>;
+
+/** Positional arguments by name, each with the kind that it must have. */
+export type Arguments = Readonly<Record<string, readonly [value: unknown, kind: Kind]>>;
+
+/** Exceptions to the rule that an unknown option causes a warning, and a missing option has a default. */
+export interface OptionRules {
+  /** Options that must be given. */
+  readonly required?: readonly string[];
+  /** Unknown options that are rejected in any spelling, each with advice. */
+  readonly rejected?: Readonly<Record<string, string>>;
+  /** Unknown options that cause no warning, because they are commonly spread into these options. */
+  readonly ignored?: readonly string[];
+}
+
+/** The members of a `Platform`. Programs spread a platform into the options of a client, which needs only a part. */
+export const platformNames: readonly string[] = [
+  "clock",
+  "random",
+  "network",
+  "fileSystem",
+  "walLimits",
+  "version",
+  "heapLimitBytes",
+  "freeDescriptors",
+];
+
+/** Options whose loss changes what a call does. A misspelling of one of them is rejected. */
+const essential = new Set([
+  ...["prefix", "from", "to", "reverse", "cursor", "fromIndex", "lease", "ttlMs", "leaseMs"],
+  ...["compare", "then", "else", "key", "version", "absent", "idempotencyKey"],
+  ...["tls", "backups", "migrate", "effects", "every", "shardCount"],
+]);
+
+const expiry = ["ttl", "expire", "expires", "expiry", "expireIn", "expiresIn", "expireAt", "expiresAt", "ex", "px"];
+
+/** What other stores and libraries call an option. */
+const synonyms: Readonly<Record<string, readonly string[]>> = {
+  ttlMs: [...expiry, "ttlSeconds", "expirationTtl"],
+  leaseMs: expiry,
+  lease: ["leaseId"],
+  version: ["ifVersion", "expectedVersion", "versionstamp", "revision", "cas"],
+  absent: ["nx", "ifAbsent", "ifNotExists"],
+  compare: ["if", "when", "check", "condition", "comparisons"],
+  then: ["success", "ops", "operations", "writes", "mutations"],
+  else: ["failure", "otherwise"],
+  prefix: ["startsWith", "match", "pattern", "recursive"],
+  from: ["start", "gte", "gt", "after", "startAfter"],
+  to: ["end", "lt", "lte", "before", "rangeEnd"],
+  reverse: ["descending", "desc"],
+  fromIndex: ["from", "index", "since", "revision", "startRevision"],
+  idempotencyKey: ["idempotency"],
+  migrate: ["migration"],
+  tls: ["ssl"],
+  dataDir: ["dir", "data", "directory", "dataDirectory"],
+  directory: ["dir", "path"],
+  clusterName: ["cluster"],
+  shardCount: ["shards"],
+};
+
+/** The unknown names that have been reported. The set is bounded, because names may come from a program's users. */
+const reported = new Set<string>();
+const maxWarnings = 256;
+
+/** Longer names are not misspellings. */
+const maxNameLength = 64;
+
+/** Checks the arguments of the functions that take one type of options. */
+export class OptionsCheck<Options> {
+  readonly #toError: (message: string) => Error;
+  readonly #kinds: ReadonlyMap<string, Kind>;
+  readonly #required: readonly string[];
+  readonly #rejected: ReadonlyMap<string, string>;
+  readonly #ignored: ReadonlySet<string>;
+  /** Caches what unknown names stand for, so that repeated calls with such a name stay fast. */
+  readonly #meanings = new Map<string, string>();
+
+  /** `toError` creates the error that a caller gets. */
+  constructor(toError: (message: string) => Error, kinds: Kinds<Options>, rules: OptionRules = {}) {
+    this.#toError = toError;
+    this.#kinds = new Map(Object.entries<Kind>(kinds));
+    this.#required = rules.required ?? [];
+    this.#rejected = new Map(Object.entries(rules.rejected ?? {}));
+    this.#ignored = new Set(rules.ignored);
+  }
+
+  /** Throws unless the arguments are valid. `call` names the function, as in "put()". */
+  assert(call: string, options: unknown, positional?: Arguments): void {
+    const error = this.#errorOf(call, options, positional);
+    if (error !== null) throw error;
+  }
+
+  /** Like {@link assert}, for a function that has only positional arguments. */
+  assertArguments(call: string, positional: Arguments): void {
+    const problem = this.#argumentsProblem(call, positional);
+    if (problem !== null) throw this.#toError(`Cannot call ${call}: ${problem}`);
+  }
+
+  /** Like {@link assert}, for a function that returns a promise without being async. Returns null for a valid call. */
+  rejection(call: string, options: unknown, positional?: Arguments): Promise<never> | null {
+    const error = this.#errorOf(call, options, positional);
+    return error === null ? null : Promise.reject(error);
+  }
+
+  #errorOf(call: string, options: unknown, positional: Arguments | undefined): Error | null {
+    const problem = (positional === undefined ? null : this.#argumentsProblem(call, positional)) ??
+      this.#optionsProblem(call, options, "");
+    return problem === null ? null : this.#toError(`Cannot call ${call}: ${problem}`);
+  }
+
+  #argumentsProblem(call: string, positional: Arguments): string | null {
+    for (const [name, [value, kind]] of Object.entries(positional)) {
+      const problem = this.#valueProblem(call, "", name, value, kind);
+      if (problem !== null) return problem;
+    }
+    return null;
+  }
+
+  /** `path` is "" for the options of the call, and "name." for nested options. */
+  #optionsProblem(call: string, options: unknown, path: string): string | null {
+    if (!isRecord(options)) {
+      const names = [...this.#kinds.keys()].slice(0, 3).join(", ");
+      const what = path === "" ? "the options are" : `${path.slice(0, -1)} is`;
+      return `${what} ${describeValue(options)}; give an object, as in { ${names} }`;
+    }
+    for (const name in options) {
+      const value = options[name];
+      if (value === undefined || value === null) continue;
+      const kind = this.#kinds.get(name);
+      const problem = kind === undefined
+        ? this.#unknownProblem(call, options, path, name)
+        : this.#valueProblem(call, path, name, value, kind);
+      if (problem !== null) return problem;
+    }
+    for (const name of this.#required) {
+      if ((options[name] ?? null) === null) return `${path}${name} is missing; give it a value`;
+    }
+    return null;
+  }
+
+  #valueProblem(call: string, path: string, name: string, value: unknown, kind: Kind): string | null {
+    if (typeof kind === "string") {
+      if (kind === "unchecked" || hasKind(value, kind)) return null;
+      return `${path}${name} is ${describeValue(value)}; give ${kindNames[kind]}`;
+    }
+    if (kind instanceof OptionsCheck) return kind.#optionsProblem(call, value, `${path}${name}.`);
+    if (kind.includes(value as string)) return null;
+    const given = typeof value === "string" ? quote(value) : describeValue(value);
+    return `${path}${name} is ${given}; use one of ${kind.map(quote).join(", ")}`;
+  }
+
+  /** Returns why an unknown option is rejected. Otherwise warns about it, once, and returns null. */
+  #unknownProblem(call: string, options: Record<string, unknown>, path: string, name: string): string | null {
+    // `sinceMs` is internal. It marks one step of a longer call, which has already checked its own options.
+    if (this.#ignored.has(name) || options["sinceMs"] !== undefined) return null;
+    const meant = this.#meaningOf(name);
+    // Beside the right spelling, a similar name is something else.
+    const isMisspelled = this.#kinds.has(meant) && (options[meant] ?? null) === null;
+    const advice = isMisspelled ? `use ${quote(path + meant)}` : this.#rejected.get(meant);
+    if (isMisspelled ? essential.has(meant) : advice !== undefined && !this.#kinds.has(meant)) {
+      return `the option ${quote(path + name)} is unknown; ${advice}`;
+    }
+    // Keyed by the name alone, because a function may pass its options on to another one.
+    const shown = quote(path + name);
+    if (reported.size >= maxWarnings || reported.has(shown)) return null;
+    reported.add(shown);
+    console.warn(`Balsa: ${call} ignores the unknown option ${shown}; ${isMisspelled ? advice : "remove it"}`);
+    return null;
+  }
+
+  /** Returns the known or rejected option that an unknown name stands for, or "" if there is none. */
+  #meaningOf(name: string): string {
+    if (this.#rejected.has(name)) return name;
+    if (name.length > maxNameLength) return "";
+    let meant = this.#meanings.get(name);
+    if (meant !== undefined) return meant;
+    const given = normalized(name);
+    const candidates = [...this.#kinds.keys(), ...this.#rejected.keys()];
+    const spellings = (option: string): string[] => [option, ...synonyms[option] ?? []].map(normalized);
+    meant = candidates.find((option) => spellings(option).includes(given)) ??
+      candidates.find((option) => isTypo(given, normalized(option))) ?? "";
+    if (this.#meanings.size < maxWarnings) this.#meanings.set(name, meant);
+    return meant;
+  }
+}
+
+/** The kind of the option `tls`, which nodes and clients share. The paths are checked when the files are read. */
+export const tlsKind: Kind = new OptionsCheck<TlsOptions>(TypeError, {
+  cert: "unchecked",
+  key: "unchecked",
+  ca: "unchecked",
+}, { required: ["cert", "key", "ca"] });
+
+/** Whether a value can hold options. An array, an AbortSignal, a Map or a promise cannot. */
+function isRecord(value: unknown): value is Record<string, unknown> {
+  if (typeof value !== "object" || value === null) return false;
+  return value.constructor === Object || ["Object", "Module"].includes(tagOf(value));
+}
+
+function tagOf(value: object): string {
+  return Object.prototype.toString.call(value).slice("[object ".length, -1);
+}
+
+function hasKind(value: unknown, kind: keyof typeof kindNames): boolean {
+  switch (kind) {
+    case "object":
+      return isRecord(value);
+    case "array":
+      return Array.isArray(value);
+    case "strings":
+      return Array.isArray(value) && value.every((item) => typeof item === "string");
+    case "signal":
+      // Not `instanceof`: a signal may come from a polyfill or another realm.
+      return typeof (value as Partial<AbortSignal> | undefined)?.addEventListener === "function";
+    default: {
+      const type: string = typeof value;
+      return type === kind;
+    }
+  }
+}
+
+function describeValue(value: unknown): string {
+  const isInstance = typeof value === "object" && value !== null && !Array.isArray(value) && !isRecord(value);
+  return isInstance ? `an instance of ${tagOf(value)}` : describeType(value);
+}
+
+/** Removes case, separators, the unit "Ms" and a plural from a name. */
+function normalized(name: string): string {
+  return name.replace(/[-_]/g, "").toLowerCase().replace(/(?<=.{3})m?s$/, "");
+}
+
+/** Whether two names differ by one letter, or by two swapped letters. Short names are too alike to tell. */
+function isTypo(given: string, option: string): boolean {
+  let start = 0;
+  while (start < given.length && given[start] === option[start]) start++;
+  const [a, b] = [given.slice(start), option.slice(start)];
+  const isSwap = a[0] === b[1] && a[1] === b[0] && a.slice(2) === b.slice(2);
+  if (option.length <= 5) return option.length > 3 && isSwap;
+  return isSwap || a.slice(1) === b.slice(1) || a.slice(1) === b || a === b.slice(1);
+}

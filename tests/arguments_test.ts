@@ -1,0 +1,378 @@
+/** Every public function obeys its arguments or objects to them. */
+import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import * as mapreduce from "../mapreduce/mod.ts";
+import * as balsa from "../mod.ts";
+import { releases } from "./releases/releases.ts";
+
+const { Barrier, Clerk, Election, KvServer, Lock, ShardClerk, ShardController } = balsa;
+
+/** Passes a value as a program without a type checker would. */
+const untyped = (value: unknown): never => value as never;
+
+const address = "127.0.0.1:1";
+const addresses = [address];
+const node = { id: "n1", listen: address, peers: { n1: "127.0.0.1:0" }, dataDir: "n1", onEvent() {} };
+const token = { name: "ops", read: true, write: true, admin: true, prefix: null };
+const job = mapreduce.jobFromModule({ map: () => [], reduce: () => "" }, "job.ts");
+
+/** One of each object that has public methods, all in memory. Nothing listens on the network of the idle clients. */
+async function open() {
+  const stack = new AsyncDisposableStack();
+  const server = stack.use(await KvServer.inMemory(untyped({ onEvent() {} })));
+  const clerk = stack.use(server.clerk());
+  const idle = { network: new balsa.MemoryPlatform().network, timeoutMs: 1 };
+  const shards = stack.use(new ShardClerk(addresses, idle));
+  const platform = new balsa.MemoryPlatform();
+  const app = stack.use(
+    await balsa.replicate({
+      ...node,
+      platform,
+      state: () => ({ count: 0 }),
+      commands: {
+        add: (state, by: number) => state.count += by,
+        later: (_state, options: unknown, { after }) => after(60_000, "add", 1, untyped(options)),
+      },
+    }),
+  );
+  const election = clerk.election("e");
+  return {
+    server,
+    clerk,
+    shards,
+    app,
+    election,
+    idle,
+    network: platform.network,
+    connected: stack.use(balsa.connect<typeof app>(addresses, { network: platform.network })),
+    controller: stack.use(new ShardController(addresses, idle)),
+    tokens: stack.use(new balsa.TokensClient(addresses, idle)),
+    members: new balsa.MembersClient(addresses, idle),
+    coordinator: stack.use(new mapreduce.CoordinatorClient(addresses, idle)),
+    lease: stack.use(await clerk.lease({ ttlMs: 600_000 })),
+    shardsLease: stack.use(await shards.lease()),
+    held: stack.use(await clerk.lock("held", { leaseMs: 600_000 })),
+    leadership: stack.use(await clerk.election("won", { leaseMs: 600_000 }).campaign("v")),
+    barrier: new Barrier(clerk, "b", 1),
+    [Symbol.asyncDispose]: () => stack.disposeAsync(),
+  };
+}
+
+type World = Awaited<ReturnType<typeof open>>;
+type Call = (world: World, it: never) => unknown;
+type ClerkCall<Client> = (clerk: Client, it: never) => unknown;
+
+/** The methods of both `Clerk` and `ShardClerk`. `it` stands for the options. */
+const keyCalls: Record<string, ClerkCall<balsa.Clerk | balsa.ShardClerk>> = {
+  put: (clerk, it) => clerk.put("k", "v", it),
+  putJson: (clerk, it) => clerk.putJson("k", 1, it),
+  append: (clerk, it) => clerk.append("k", "v", it),
+  putIfVersion: (clerk, it) => clerk.putIfVersion("k", "v", 0, it),
+  rename: (clerk, it) => clerk.rename("k", "l", it),
+  delete: (clerk, it) => clerk.delete("k", it),
+  deletePrefix: (clerk, it) => clerk.deletePrefix("k", it),
+  increment: (clerk, it) => clerk.increment("n", 1, it),
+  compareAndSet: (clerk, it) => clerk.compareAndSet("k", null, "v", it),
+  transaction: (clerk, it) => clerk.transaction({}, it),
+  range: (clerk, it) => clerk.range(it),
+  keys: (clerk, it) => clerk.keys(it),
+  scan: (clerk, it) => clerk.scan(it).next(),
+  count: (clerk, it) => clerk.count(it),
+  sizes: (clerk, it) => clerk.sizes(it),
+  acquireLock: (clerk, it) => clerk.acquireLock("l", 1000, it),
+  renewLock: (clerk, it) => clerk.renewLock("l", 1, it),
+  releaseLock: (clerk, it) => clerk.releaseLock("l", 1, it),
+  lockState: (clerk, it) => clerk.lockState("l", it),
+  ttl: (clerk, it) => clerk.ttl("k", it),
+  get: (clerk, it) => clerk.get("k", it),
+  getJson: (clerk, it) => clerk.getJson("k", it),
+  getBytes: (clerk, it) => clerk.getBytes("k", it),
+  getValue: (clerk, it) => clerk.getValue("k", it),
+  getWithVersion: (clerk, it) => clerk.getWithVersion("k", it),
+  watch: (clerk, it) => clerk.watch({ key: "k" }, it),
+  follow: (clerk, it) => clerk.follow("k", it).next(),
+  lease: (clerk, it) => clerk.lease(it),
+  lock: (clerk, it) => clerk.lock("l", it),
+  election: (clerk, it) => clerk.election("e", it),
+  status: (clerk, it) => clerk.status(address, it),
+};
+
+/** The functions that take options, by published name. `it` stands for the options. */
+const withOptions: Record<string, Call> = {
+  ...Object.fromEntries(
+    Object.entries(keyCalls).flatMap(([name, call]): [string, Call][] => [
+      [`Clerk.${name}`, ({ clerk }, it) => call(clerk, it)],
+      [`ShardClerk.${name}`, ({ shards }, it) => call(shards, it)],
+    ]),
+  ),
+  "new Clerk": (_, it) => new Clerk(addresses, it),
+  "Clerk.grantLease": ({ clerk }, it) => clerk.grantLease(1000, it),
+  "Clerk.keepLeaseAlive": ({ clerk }, it) => clerk.keepLeaseAlive(1, it),
+  "Clerk.revokeLease": ({ clerk }, it) => clerk.revokeLease(1, it),
+  "Clerk.timeToLive": ({ clerk }, it) => clerk.timeToLive(1, it),
+  "Clerk.leases": ({ clerk }, it) => clerk.leases(it).next(),
+  "Clerk.snapshot": ({ clerk }, it) => clerk.snapshot(it).next(),
+  "Clerk.putOpenKvEntries": ({ clerk }, it) => clerk.putOpenKvEntries([], it),
+  "new Lock": ({ clerk }, it) => new Lock(clerk, "l", it),
+  "Lock.acquire": ({ clerk }, it) => new Lock(clerk, "l").acquire(it),
+  "Lock.tryAcquire": ({ clerk }, it) => new Lock(clerk, "l").tryAcquire(it),
+  "HeldLock.release": ({ held }, it) => held.release(it),
+  "HeldLease.release": ({ lease }, it) => lease.release(it),
+  "new Election": ({ clerk }, it) => new Election(clerk, "e", it),
+  "Election.lead": ({ election }, it) => election.lead(() => {}, it),
+  "Election.campaign": ({ election }, it) => election.campaign("v", it),
+  "Election.leader": ({ election }, it) => election.leader(it),
+  "Election.observe": ({ election }, it) => election.observe(it).next(),
+  "Leadership.proclaim": ({ leadership }, it) => leadership.proclaim("v", it),
+  "Leadership.resign": ({ leadership }, it) => leadership.resign(it),
+  "Barrier.enter": ({ barrier }, it) => barrier.enter(it),
+  "Barrier.leave": ({ barrier }, it) => barrier.leave(it),
+  "Barrier.clear": ({ barrier }, it) => barrier.clear(it),
+  "KvServer.start": (_, it) => KvServer.start(it),
+  "KvServer.inMemory": (_, it) => KvServer.inMemory(it),
+  "KvServer.clerk": ({ server }, it) => server.clerk(it),
+  "ShardServer.start": (_, it) => balsa.ShardServer.start(it),
+  "new ShardClerk": (_, it) => new ShardClerk(addresses, it),
+  "ShardClerk.configuration": ({ shards }, it) => shards.configuration(it),
+  "new ShardController": (_, it) => new ShardController(addresses, it),
+  "ShardController.join": ({ controller }, it) => controller.join({ 1: addresses }, it),
+  "ShardController.leave": ({ controller }, it) => controller.leave([1], it),
+  "ShardController.move": ({ controller }, it) => controller.move(0, 1, it),
+  "ShardController.rebalance": ({ controller }, it) => controller.rebalance(it),
+  "ShardController.changeTokens": ({ controller }, it) => controller.changeTokens({ kind: "list" }, it),
+  "ShardController.giveUp": ({ controller }, it) => controller.giveUp(1, it),
+  "ShardController.lossOf": ({ controller }, it) => controller.lossOf(1, it),
+  "ShardController.query": ({ controller }, it) => controller.query(1, it),
+  "ShardController.stores": ({ controller }, it) => controller.stores(it),
+  "ShardController.statuses": ({ controller }, it) => controller.statuses(undefined, it),
+  "ShardController.settled": ({ controller }, it) => controller.settled(1, it),
+  "ShardController.known": ({ controller }, it) => controller.known(1, it),
+  "ShardController.passedOn": ({ controller }, it) => controller.passedOn(1, it),
+  "ShardController.recover": ({ controller }, it) => controller.recover(it),
+  "ShardController.released": ({ controller }, it) => controller.released(1, it),
+  "ShardsLease.release": ({ shardsLease }, it) => shardsLease.release(it),
+  "new MembersClient": (_, it) => new balsa.MembersClient(addresses, it),
+  "new TokensClient": (_, it) => new balsa.TokensClient(addresses, it),
+  "TokensClient.add": ({ tokens }, it) => tokens.add(token, it),
+  "TokensClient.remove": ({ tokens }, it) => tokens.remove("ops", it),
+  "TokensClient.list": ({ tokens }, it) => tokens.list(it),
+  "new MemoryPlatform": (_, it) => new balsa.MemoryPlatform(it),
+  "consoleLog": (_, it) => balsa.consoleLog(it),
+  "replicate": (_, it) => balsa.replicate(it),
+  "Replicated.call": ({ app }, it) => app.call.add(1, it),
+  "Replicated.read": ({ app }, it) => app.read(() => 0, it),
+  "Replicated.follow": ({ app }, it) => app.follow(() => 0, it),
+  "ReplicatedMap.entries": (_, it) => [...new balsa.ReplicatedMap().entries(it)],
+  "ReplicatedMap.keys": (_, it) => [...new balsa.ReplicatedMap().keys(it)],
+  "ReplicatedMap.values": (_, it) => [...new balsa.ReplicatedMap().values(it)],
+  "connect": (_, it) => balsa.connect(addresses, it),
+  "Connected.call": ({ connected }, it) => connected.call.add(1, it),
+  "Connected.read": ({ connected }, it) => connected.read(() => 0, it),
+  "Connected.follow": ({ connected }, it) => connected.follow(() => 0, it),
+  "CoordinatorServer.start": (_, it) => mapreduce.CoordinatorServer.start(it),
+  "new CoordinatorClient": (_, it) => new mapreduce.CoordinatorClient(addresses, it),
+  "submitJob": ({ coordinator }, it) => mapreduce.submitJob(coordinator, it),
+  "runWorker": (_, it) => mapreduce.runWorker(it),
+  "runSequential": (_, it) => mapreduce.runSequential(job, [], it),
+};
+
+/** Calls with one mistake each, and the advice that they get. A name may be followed by a colon and the mistake. */
+const mistakes: Record<string, readonly [call: (world: World) => unknown, advice: string]> = {
+  "Clerk.put: version": [({ clerk }) => clerk.put("k", "v", untyped({ version: 1 })), "use putIfVersion"],
+  "Clerk.put: ttl": [({ clerk }) => clerk.put("k", "v", untyped({ ttl: 1 })), 'use "ttlMs"'],
+  "Clerk.put: expireIn": [({ clerk }) => clerk.put("k", "v", untyped({ expireIn: 1 })), 'use "ttlMs"'],
+  "Clerk.append: lease": [({ clerk }) => clerk.append("k", "v", untyped({ lease: 1 })), "give the option to put"],
+  "Clerk.delete: version": [({ clerk }) => clerk.delete("k", untyped({ ifVersion: 1 })), "compare of a transaction"],
+  "Clerk.deletePrefix: to": [({ clerk }) => clerk.deletePrefix("k", untyped({ end: "k5" })), "use scan and delete"],
+  "Clerk.lease: ttl": [({ clerk }) => clerk.lease(untyped({ ttl: 500 })), 'use "ttlMs"'],
+  "Clerk.lock: ttl": [({ clerk }) => clerk.lock("l", untyped({ ttl: 500 })), 'use "leaseMs"'],
+  "Clerk.count: typo": [({ clerk }) => clerk.count(untyped({ prefx: "a" })), 'use "prefix"'],
+  "Clerk.range: start": [({ clerk }) => clerk.range(untyped({ start: "a" })), 'use "from"'],
+  "Clerk.get: choice": [({ clerk }) => clerk.get("k", untyped({ consistency: "strong" })), 'one of "linearizable"'],
+  "Clerk.get: controller": [({ clerk }) => clerk.get("k", untyped({ signal: new AbortController() })), "AbortSignal"],
+  "Clerk.watch: prefix": [({ clerk }) => clerk.watch({ key: "k" }, untyped({ prefix: true })), "first argument"],
+  "Clerk.watch: both": [({ clerk }) => clerk.watch(untyped({ key: "k", prefix: true })), "give one of them"],
+  "Clerk.watch: index": [({ clerk }) => clerk.watch(untyped({ key: "k", fromIndex: 1 })), "second argument"],
+  "Clerk.transaction: if": [({ clerk }) => clerk.transaction(untyped({ if: [] })), 'use "compare"'],
+  "Clerk.transaction: success": [({ clerk }) => clerk.transaction(untyped({ success: [] })), 'use "then"'],
+  "Clerk.transaction: array": [({ clerk }) => clerk.transaction(untyped([])), "give an object"],
+  "Clerk.transaction: typo": [
+    ({ clerk }) => clerk.transaction({ compare: [untyped({ key: "k", verison: 1 })] }),
+    'use "version"',
+  ],
+  "Clerk.transaction: no condition": [
+    ({ clerk }) => clerk.transaction({ compare: [untyped({ key: "k", absent: false })] }),
+    "has no condition",
+  ],
+  "Clerk.transaction: lease": [
+    ({ clerk }) => clerk.transaction({ then: [untyped({ kind: "put", key: "k", value: "v", lease: 1 })] }),
+    "putWithLease",
+  ],
+  "Election.lead: work": [({ election }) => election.lead(untyped("me")), "give a function"],
+  "new Barrier": [() => new Barrier(untyped("b"), "b", 2), "clerk is a string"],
+  "new Clerk: ssl": [({ idle }) => new Clerk(addresses, untyped({ ...idle, ssl: {} })), 'use "tls"'],
+  "new Clerk: tls": [({ idle }) => new Clerk(addresses, { ...idle, tls: untyped({}) }), "tls.cert is missing"],
+  "KvServer.inMemory: backup": [() => KvServer.inMemory(untyped({ backup: {} })), 'use "backups"'],
+  "KvServer.inMemory: nested": [() => KvServer.inMemory(untyped({ timing: { tickMs: "1" } })), "timing.tickMs is a"],
+  "ShardServer.start: backups": [() => balsa.ShardServer.start(untyped({ backups: {} })), "snapshot save"],
+  "ShardController.join: group": [({ controller }) => controller.join(untyped({ 1: address })), "array of strings"],
+  "ShardController.settled: number": [({ controller }) => controller.settled(untyped({})), "give a number"],
+  "MembersClient.add": [({ members }) => members.add("n2", untyped(7002)), "address is a number"],
+  "MembersClient.move": [({ members }) => members.move("n2", untyped(undefined)), "address is undefined"],
+  "MembersClient.remove": [({ members }) => members.remove(untyped({ name: "n2" })), "name is an object"],
+  "MembersClient.lead": [({ members }) => members.lead(untyped(2)), "name is a number"],
+  "TokensClient.add: typo": [({ tokens }) => tokens.add(untyped({ ...token, prefx: "a" })), 'use "token.prefix"'],
+  "TokensClient.add: ttl": [({ tokens }) => tokens.add(untyped({ ...token, ttl: 1 })), "does not expire"],
+  "replicate: migrations": [() => balsa.replicate(untyped({ migrations: [] })), 'use "migrate"'],
+  "Replicated.call: key": [({ app }) => app.call.add(1, untyped({ idempotency_key: "a" })), 'use "idempotencyKey"'],
+  "Replicated.read: selector": [({ app }) => app.read(untyped("count")), "give a function"],
+  "ReplicatedContext.after": [({ app }) => app.call.later({ Key: "a" }), 'use "key"'],
+  "CoordinatorClient.command": [({ coordinator }) => coordinator.command(untyped("claim")), "give an object"],
+  "CoordinatorClient.status": [({ coordinator }) => coordinator.status(untyped({ job: "j" })), "give a string"],
+  "groupInputs": [() => mapreduce.groupInputs([], untyped("2")), "give a number"],
+  "jobFromModule": [() => mapreduce.jobFromModule(untyped("job.ts"), "job.ts"), "give an object"],
+};
+
+/** The functions with parameters that are in neither table. */
+const exempt: readonly RegExp[] = [
+  // Balsa creates these objects; programs only receive them.
+  /^new (?:\w+Error|HeldLease|HeldLock|Leadership|ShardsLease|Watch)$/,
+  // Balsa calls these.
+  /^(?:MemoryPlatform\.fileSystem|ReplicatedMap\.(?:assign|repeat)|hashPartition)$/,
+  // A coordinator is a `Service`, whose methods belong to the low-level API.
+  /^CoordinatorServer\.(?!start)/,
+  // These take one key or path, and report a wrong one when they use it.
+  /^(?:ReplicatedContext\.cancel|examineInput|loadJob)$/,
+  // These take no options, and validate keys and values when they encode them.
+  /^(?:new ReplicatedMap|ReplicatedMap\.(?:get|has|set|delete|update))$/,
+];
+
+/** Returns the message of the error that a call throws or rejects with. */
+async function failureOf(call: () => unknown): Promise<string> {
+  try {
+    await call();
+    return "no error";
+  } catch (error) {
+    return error instanceof Error ? error.message : String(error);
+  }
+}
+
+/** Collects what is written with `console.warn`. */
+function captureWarnings(): Disposable & { readonly lines: string[] } {
+  const { warn } = console;
+  const lines: string[] = [];
+  console.warn = (line) => lines.push(String(line));
+  return { lines, [Symbol.dispose]: () => console.warn = warn };
+}
+
+Deno.test("arguments: the tables cover every published function that has parameters", async () => {
+  const lists = [...releases.map(({ name }) => name), "next"].map((name) =>
+    Deno.readTextFile(new URL(`releases/${name}.txt`, import.meta.url))
+  );
+  const owners = new Set([...Object.keys(balsa), ...Object.keys(mapreduce), "Replicated", "ReplicatedContext"]);
+  const published = [...(await Promise.all(lists)).join("\n").matchAll(/^((?:new )?(\w+)[.\w]*)\(.+\)$/gm)]
+    .filter(([, , owner = ""]) => owners.has(owner)).map(([, name = ""]) => name);
+  assert(published.includes("Clerk.put") && published.includes("runWorker"));
+  const covered = new Set([...Object.keys(withOptions), ...Object.keys(mistakes)]);
+  assertEquals(published.filter((name) => !covered.has(name) && !exempt.some((pattern) => pattern.test(name))), []);
+});
+
+Deno.test("arguments: options that are not an object are rejected", async () => {
+  await using world = await open();
+  for (const [name, call] of Object.entries(withOptions)) {
+    for (const options of ["svc/", 500, ["svc"], new AbortController().signal]) {
+      const message = await failureOf(() => call(world, untyped(options)));
+      assertMatch(message, /^Cannot call .*(?:the options are .*; give an object|takes one argument)/, name);
+    }
+  }
+});
+
+Deno.test("arguments: every function finds an unknown option, and an option of the wrong kind", async () => {
+  await using world = await open();
+  using warnings = captureWarnings();
+  // Each function has one of these options, so no call is executed.
+  const wrong = { signal: 1, leaseMs: "1", level: 1, parameters: 1, platform: 1, clock: 1, reverse: 1 };
+  for (const [name, call] of Object.entries(withOptions)) {
+    const unknown = `unknown${name.replace(/\W/g, "")}`;
+    const message = await failureOf(() => call(world, untyped({ [unknown]: 1, ...wrong })));
+    assertMatch(message, /^Cannot call .*(?: is a \w+; (?:give|use)|"leaseMs" is unknown)/, name);
+    assertEquals(warnings.lines.filter((line) => line.includes(`"${unknown}"`)).length, 1, name);
+  }
+});
+
+Deno.test("arguments: a mistake that changes the meaning is rejected with advice, and nothing is written", async () => {
+  await using world = await open();
+  await world.clerk.put("k", "before");
+  for (const [name, [call, advice]] of Object.entries(mistakes)) {
+    assertStringIncludes(await failureOf(() => call(world)), advice, name);
+  }
+  assertEquals(await world.clerk.get("k"), "before");
+});
+
+Deno.test("arguments: a harmless unknown option warns once with its spelling, and the call is executed", async () => {
+  await using world = await open();
+  using warnings = captureWarnings();
+  for (const value of ["1", "2"]) await world.clerk.put("k", value, untyped({ timeout: 5000 }));
+  assertEquals(await world.clerk.get("k"), "2");
+  assertEquals(warnings.lines, [
+    'Balsa: put() ignores the unknown option "timeout"; use "timeoutMs"',
+  ]);
+});
+
+Deno.test("arguments: options that programs share between calls are accepted", async () => {
+  await using world = await open();
+  const { clerk, app, network } = world;
+  using warnings = captureWarnings();
+  const limits = { timeoutMs: 60_000, consistency: "linearizable", ttl: undefined } as const;
+  await clerk.put("k", "v", limits);
+  await clerk.election("shared").lead(() => {}, limits);
+  await clerk.sizes({ ...limits, prefix: "k" });
+  assertEquals(await Promise.all([1, 2].map(app.call.add)), [1, 3]);
+  await using tokens = new balsa.TokensClient(addresses, { ...balsa.realPlatform, network });
+  assertEquals(await tokens.list(limits), []);
+  assertEquals(warnings.lines, []);
+
+  const everything = { ...node, network, backups: { directory: "backups" }, timeoutMs: 60_000 };
+  await using _clerk = new Clerk(addresses, everything);
+  await using connected = balsa.connect<typeof app>(addresses, everything);
+  assertEquals(await connected.read(({ count }) => count), 3);
+  const lockOptions = { leaseMs: 60_000, timeoutMs: 60_000 };
+  await using _leadership = await clerk.election("shared", lockOptions).campaign("v", lockOptions);
+});
+
+Deno.test("arguments: a comparison with a value and a version requires both", async () => {
+  await using world = await open();
+  const { clerk } = world;
+  await clerk.put("k", "same");
+  const compare = [{ key: "k", ...await clerk.getWithVersion("k") }];
+  assertEquals(await clerk.transaction({ compare }), true);
+  await clerk.put("k", "same");
+  assertEquals(await clerk.transaction({ compare }), false);
+});
+
+Deno.test("arguments: messages shorten long input", async () => {
+  await using world = await open();
+  const { clerk, tokens } = world;
+  const long = "k".repeat(100_000);
+  const calls = [
+    () => clerk.put(long, "v"),
+    () => clerk.get(long),
+    () => clerk.putJson(long, undefined),
+    () => clerk.lock(long),
+    () => clerk.get("k", untyped({ consistency: long })),
+    () => clerk.transaction(untyped({ [long]: [] })),
+    () => tokens.add({ ...token, name: long }),
+  ];
+  for (const call of calls) {
+    const message = await failureOf(call);
+    assert(message.includes('kkk…" (100000 characters)') && message.length < 400, message.slice(0, 400));
+  }
+});
+
+Deno.test("arguments: a TokensClient needs no options", async () => {
+  const dataDir = await Deno.makeTempDir();
+  await using cleanup = new AsyncDisposableStack();
+  cleanup.defer(() => Deno.remove(dataDir, { recursive: true }));
+  await using server = await KvServer.start({ ...node, listen: "127.0.0.1:0", dataDir });
+  await using tokens = new balsa.TokensClient([server.address]);
+  assertEquals(await tokens.list({ timeoutMs: 60_000 }), []);
+});
