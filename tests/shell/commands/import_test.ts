@@ -138,6 +138,7 @@ const refused: readonly (readonly [text: string | Uint8Array, problem: string])[
   ["key\tvalue\na\tb", "line 1: its columns are separated by tabs; save it as CSV"],
   ["key,value,notes\na,b,c", 'line 1: it has 3 columns: "key,value,notes"; keep two'],
   ["key,value\n,b", "line 2: the key is empty"],
+  [`key,value\n${"k".repeat(5000)},b`, `line 2: the key "${"k".repeat(100)}…" (5000 characters) is too long`],
   ["a,b;c", "the delimiter could be a comma or a semicolon"],
   ["key,value\na,1,2", "line 2: it has 3 columns"],
   ['key,value\npipe,5" wide\n', "line 2: a quote that is opened there is never closed"],
