@@ -89,7 +89,7 @@ const invalid: [commandLine: string, message: string][] = [
   ["disk check", "Missing argument(s): dir"],
   ["get -- k", "Missing argument(s): key"],
   ["many", "Missing argument(s): keys"],
-  ["get k x y", "Too many arguments: x y"],
+  ["get k x", "Too many arguments: x"],
   ["node --id n1 more", 'No arguments allowed for command "balsa node".'],
   ["get k --jsn", 'Unknown option "--jsn". Did you mean option "--json"?'],
   ["--hlp", 'Unknown option "--hlp". Did you mean option "--help"?'],

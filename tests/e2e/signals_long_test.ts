@@ -69,12 +69,11 @@ Deno.test({
     await Deno.writeTextFile(
       preload,
       `
-      const timer = setInterval(() => {
-        if (!process.stdin.isRaw) return;
-        clearInterval(timer);
-        Deno.kill(Deno.pid, "SIGTERM");
-      }, 10);
-      Deno.unrefTimer(timer);`,
+      const setRaw = Deno.stdin.setRaw.bind(Deno.stdin);
+      Deno.stdin.setRaw = (isRaw) => {
+        setRaw(isRaw);
+        if (isRaw) Deno.kill(Deno.pid, "SIGTERM");
+      };`,
     );
     const words = [
       Deno.execPath(),
