@@ -103,7 +103,7 @@ export {
   saveShardsBackup,
   type ShardsBackup,
 } from "./shards/client/backup.ts";
-export { defaultShardCount, shardOf } from "./shards/config.ts";
+export { defaultShardCount, shardIn, shardOf } from "./shards/config.ts";
 export type {
   GroupId,
   Groups,

@@ -32,6 +32,7 @@ import {
   type ShardConfiguration,
   type ShardCopy,
 } from "./config.ts";
+import { hashTagsSince } from "./hash_tags.ts";
 import { scopedShardsSince } from "./store_identity.ts";
 import { type CborValue, decodeCbor } from "../../raft/encoding/cbor.ts";
 import { CborReader } from "../../raft/encoding/cbor_reader.ts";
@@ -299,6 +300,7 @@ export const groupCommandCodec: CommandCodec<GroupCommand> = {
 
   sinceOf(command) {
     if (command.kind === "shard") return shardProtocol.sinceOf(command.command);
+    if (command.kind === "configure" && command.configuration.hashTags) return hashTagsSince;
     if (command.kind === "configure") return command.isScoped ? scopedShardsSince : 0;
     if (command.kind === "countMemory") return countMemorySince;
     return command.kind === "versions" || command.kind === "close" ? keepVersionsSince : 0;

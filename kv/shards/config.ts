@@ -23,6 +23,7 @@
  * @module
  */
 import { continueHash, emptyHash } from "../values.ts";
+import { tagOf } from "./hash_tags.ts";
 import type { CborValue } from "../../raft/encoding/cbor.ts";
 import {
   arrayFrom,
@@ -88,6 +89,8 @@ export interface ShardConfiguration extends Placement {
   readonly number: number;
   /** Identifies the sharded store and the stores that it was restored from. The same in all of its configurations. */
   readonly store: string;
+  /** Present if the `{tag}` in a key selects its shard. The same in all configurations of a store. */
+  readonly hashTags?: true;
   /** All groups that have ever joined, including those in `groups`. */
   readonly known: Readonly<Record<GroupId, KnownGroup>>;
   /** The access tokens. If the list is empty, all clients have all rights. */
@@ -157,14 +160,34 @@ export function clusterNameOf(group: GroupId): string {
 }
 
 /** Returns configuration 0. */
-export function firstConfiguration(shardCount: number, store = ""): ShardConfiguration {
+export function firstConfiguration(shardCount: number, store = "", hashTags = false): ShardConfiguration {
   const shards = new Array<GroupId>(shardCount).fill(noGroup);
-  return { number: 0, store, shards, groups: {}, known: {}, tokens: [], abandoned: null };
+  return { number: 0, store, shards, groups: {}, known: {}, tokens: [], abandoned: null, ...hashTags && { hashTags } };
 }
 
-/** Returns the shard of a key: FNV-1a over its UTF-16 code units, modulo the number of shards. */
+/**
+ * Returns the shard of a key: FNV-1a over its UTF-16 code units, modulo the number of shards. For a store that may have
+ * hash tags, use {@link shardIn}.
+ */
 export function shardOf(key: string, shardCount: number): number {
   return (continueHash(emptyHash, key) >>> 0) % shardCount;
+}
+
+/** Returns the shard of a key in the store with this configuration. */
+export function shardIn(configuration: ShardConfiguration, key: string): number {
+  const { shards, hashTags } = configuration;
+  return shardOf(hashTags ? tagOf(key) ?? key : key, shards.length);
+}
+
+/** Returns the shards that can have keys with this prefix, ascending. */
+export function shardsWithPrefix(configuration: ShardConfiguration, prefix: string): number[] {
+  const hasTag = configuration.hashTags && typeof prefix === "string" && tagOf(prefix) !== null;
+  return hasTag ? [shardIn(configuration, prefix)] : [...configuration.shards.keys()];
+}
+
+/** Returns whether two configurations have the same store, and put each key into the same shard. */
+export function isSameStore(left: ShardConfiguration, right: ShardConfiguration): boolean {
+  return left.store === right.store && left.shards.length === right.shards.length && left.hashTags === right.hashTags;
 }
 
 /** Returns the numbers of all groups, ascending. */
@@ -332,7 +355,7 @@ const maxConfigurationItems = 60_000;
  * controller.
  */
 export function successorProblem(previous: ShardConfiguration | null, next: ShardConfiguration): string | null {
-  const { number, store, shards, groups, abandoned } = next;
+  const { number, shards, groups, abandoned } = next;
   const items = itemsOf(configurationToCbor(next));
   if (items > maxConfigurationItems) {
     return `configuration ${number} has ${items} items, and ${maxConfigurationItems} is the limit: too many groups have joined`;
@@ -340,7 +363,7 @@ export function successorProblem(previous: ShardConfiguration | null, next: Shar
   const hasGroups = Object.keys(groups).length > 0;
   if (number === 0) return hasGroups || abandoned !== null ? "configuration 0 must have no groups" : null;
   if (previous === null) return null;
-  if (store !== previous.store || shards.length !== previous.shards.length) {
+  if (!isSameStore(previous, next)) {
     return `configuration ${number} belongs to another sharded store`;
   }
   const isValid = hasGroups
@@ -390,6 +413,7 @@ function balanced(shards: readonly GroupId[], groups: Groups): readonly GroupId[
 //   tokens     the access tokens, as in a snapshot: [name, hash in hexadecimal, read, write, admin, prefix | null]
 //   abandoned  in a configuration without groups, the last owner of each shard, encoded like `shards`;
 //              null if the configuration has groups, or if no group has ever joined
+// In a store with hash tags, `true` is appended.
 // ```
 
 /** Encodes a configuration. */
@@ -398,12 +422,21 @@ export function configurationToCbor(configuration: ShardConfiguration): CborValu
   const rows = Object.entries(known).map((
     [group, { servers, clusterId, givenUpAt }],
   ): CborValue => [Number(group), servers, clusterId, Object.hasOwn(groups, group), givenUpAt]);
-  return [number, store, shards, rows, new TokenTable(tokens).toCbor(), abandoned];
+  return [
+    number,
+    store,
+    shards,
+    rows,
+    new TokenTable(tokens).toCbor(),
+    abandoned,
+    ...configuration.hashTags ? [true] : [],
+  ];
 }
 
 /** Decodes a configuration; throws {@link ShapeError} if it is invalid. */
 export function configurationFromCbor(cbor: CborValue | undefined): ShardConfiguration {
-  const [number, store, shards, rows, tokens, abandoned] = arrayOf(cbor, 6, "a configuration");
+  const hashTags = arrayFrom(cbor, "a configuration")[6] === true;
+  const [number, store, shards, rows, tokens, abandoned] = arrayOf(cbor, hashTags ? 7 : 6, "a configuration");
   const groups: Record<GroupId, readonly string[]> = {};
   const known: Record<GroupId, KnownGroup> = {};
   for (const row of arrayFrom(rows, "the groups")) {
@@ -424,6 +457,7 @@ export function configurationFromCbor(cbor: CborValue | undefined): ShardConfigu
     known,
     tokens: TokenTable.fromCbor(tokens).tokens,
     abandoned: abandoned === null ? null : ownersFrom(abandoned, known),
+    ...hashTags && { hashTags },
   };
 }
 

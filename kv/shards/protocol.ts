@@ -28,6 +28,10 @@
  * belongs to the shard of its name. For ranges, counts and watches of a prefix, the client asks every shard and merges
  * the answers.
  *
+ * **In a store with hash tags**, each configuration has `true` as a seventh item. If a key has a "{", and there is text
+ * between the first "{" and the next "}", then only that text is hashed. The controller of such a store refuses clients
+ * whose hello has a version below 7.
+ *
  * **A call** is a request for one shard, sent to the leader of the group that owns the shard. The reply `[1, …]` names
  * the leader, as in any cluster. The reply `[9, number]` means that the group does not serve the shard as of the
  * configuration with that number. The client must then read the newest configuration, and send the same bytes to the

@@ -42,6 +42,8 @@ export interface RpcServerConnection {
   readonly remoteAddress: string;
   /** Identity and token of the client. */
   readonly caller: Caller;
+  /** The version in the client's hello; see `core/version.ts`. */
+  readonly version?: number;
   /** Whether replies can still be sent. */
   readonly isOpen: boolean;
   /** Closes the connection. */
@@ -156,7 +158,7 @@ class ServedClient<Request> implements RpcServerConnection {
   readonly #readerOf: () => BodyReader<Request>;
   readonly #clock: Clock;
   readonly #onFailure: RpcServerOptions<Request>["onFailure"];
-  readonly #version: number;
+  readonly version: number;
   /** Number of requests whose reply has not been sent yet, including the replies in `#waiting`. */
   #inflight = 0;
   /** Total size of the requests in flight, in bytes. */
@@ -178,7 +180,7 @@ class ServedClient<Request> implements RpcServerConnection {
     { clock, onFailure }: RpcServerOptions<Request>,
   ) {
     this.caller = accepted.caller;
-    this.#version = accepted.version;
+    this.version = accepted.version;
     this.#onFailure = onFailure;
     this.#connection = accepted.connection;
     this.#limits = accepted.limits;
@@ -283,7 +285,7 @@ class ServedClient<Request> implements RpcServerConnection {
   }
 
   #reportFailure(request: Request, error: unknown): CborValue | undefined {
-    return this.#onFailure?.({ request, message: describeFailure(error), clientVersion: this.#version });
+    return this.#onFailure?.({ request, message: describeFailure(error), clientVersion: this.version });
   }
 
   #scheduleDrain(): void {

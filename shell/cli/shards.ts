@@ -52,6 +52,7 @@ export const shardCommands: readonly Command<Output>[] = [
       ["--groups <count:integer>", "Number of groups", { default: 3 }],
       ["--nodes <count:integer>", "Number of servers in each group and in the controller", { default: 3 }],
       ["--shards <count:integer>", "Number of shards; fixed when the data directory is created", { default: 256 }],
+      ["--hash-tags", "Keep keys with the same {tag} in one shard; fixed when the data directory is created"],
       ["--data <directory:string>", "Where the servers keep their data and logs", { default: "./balsa-shards" }],
       ["--port <port:integer>", "Port of the first server; busy ports are skipped", { default: 7101 }],
       ["--timeout <time:string>", "Timeout for each call, such as 5s"],
@@ -113,10 +114,15 @@ export const shardCommands: readonly Command<Output>[] = [
     options: [
       ...controllerOptions,
       ["--shards <count:integer>", "Number of shards, set when the first group joins; 256 by default"],
+      ["--hash-tags", "Keep keys with the same {tag} in one shard; set when the first group joins"],
     ],
     async run(output, flags, [group = "", addresses = ""]) {
       const groups = { [group]: readServers(addresses, "the addresses") };
-      const target = { ...await controllerOf(output, flags), shardCount: flags.integer("shards", 1, maxShards) };
+      const target = {
+        ...await controllerOf(output, flags),
+        shardCount: flags.integer("shards", 1, maxShards),
+        hashTags: flags.isSet("hashTags"),
+      };
       await changeShards(target, (controller, limits) => controller.join(groups, limits));
     },
   },
@@ -212,6 +218,7 @@ async function start(output: Output, flags: Flags): Promise<number> {
     firstPort: flags.neededInteger("port", 1, 65_535),
     nodes: flags.neededInteger("nodes", 1, 7),
     shardCount: flags.neededInteger("shards", 1, maxShards),
+    hashTags: flags.isSet("hashTags"),
     onLost: ({ settings: { id }, logFile }, reason) =>
       announcer.announce(
         reason === undefined

@@ -27,6 +27,8 @@ export interface ControllerTarget {
   readonly timeoutMs: number | null;
   /** Number of shards, if this command creates the store; null for the default. */
   readonly shardCount?: number | null;
+  /** Whether the store must have hash tags; see `ShardControllerOptions.hashTags`. */
+  readonly hashTags?: boolean;
   /** Whether the result is JSON. */
   readonly asJson: boolean;
   /** Certificate files, for a cluster that uses TLS. */
@@ -210,7 +212,7 @@ async function finish(
 
 /** Runs a command with a controller client, and shows what the command is waiting for. */
 async function withController<Result>(
-  { servers, timeoutMs, shardCount, tls, token, output }: ControllerTarget,
+  { servers, timeoutMs, shardCount, hashTags = false, tls, token, output }: ControllerTarget,
   run: (controller: ShardController, limits: ChangeLimits) => Promise<Result>,
 ): Promise<Result> {
   const notice = new WaitingNotice(output);
@@ -219,6 +221,7 @@ async function withController<Result>(
   await using controller = new ShardController(servers, {
     tls,
     token,
+    hashTags,
     ...(typeof shardCount === "number" ? { shardCount } : {}),
     onWaiting: ({ reason, server, detail }) => {
       show(reason, `Waiting for the controller at ${server}${detail === "" ? "" : `: ${detail}`}`);

@@ -339,10 +339,13 @@ export function renderShards(
   colors: Palette,
   withEach: boolean,
 ): string {
-  const { number, shards, groups } = configuration;
+  const { number, shards, groups, hashTags } = configuration;
+  const tags = hashTags ? " with hash tags" : "";
   const waits = waitsOf(reports, configuration);
   const parts = [
-    `configuration ${number}, ${counted(shards.length, "shard")}, ${counted(Object.keys(groups).length, "group")}`,
+    `configuration ${number}, ${counted(shards.length, "shard")}${tags}, ${
+      counted(Object.keys(groups).length, "group")
+    }`,
     groupTable(configuration, reports, colors),
   ];
   if (withEach) parts.push(shardTable(configuration, reports, colors));

@@ -235,6 +235,8 @@ interface LocalShardsOptions {
   readonly nodes: number;
   /** Number of shards, if the data directory is new. */
   readonly shardCount: number;
+  /** Whether the store must have hash tags; see `ShardControllerOptions.hashTags`. */
+  readonly hashTags?: boolean;
   /** The access token that is used to add the groups, if the store requires one. */
   readonly token?: string | undefined;
   /**
@@ -325,6 +327,7 @@ export class LocalShards implements AsyncDisposable {
   async join(): Promise<ShardConfiguration> {
     await using controller = new ShardController(this.servers, {
       shardCount: this.#options.shardCount,
+      hashTags: this.#options.hashTags ?? false,
       token: this.#options.token,
       timeoutMs: Infinity,
     });
@@ -332,7 +335,8 @@ export class LocalShards implements AsyncDisposable {
     const hasJoined = (group: number): boolean => Object.hasOwn(configuration?.groups ?? {}, group);
     const joining = [...this.groups].filter(([group]) => !hasJoined(group))
       .map(([group, children]) => [group, children.map((child) => child.settings.listen)]);
-    if (joining.length > 0) await controller.join(Object.fromEntries(joining));
+    // Even without groups, a join checks that the store has the requested hash tags.
+    if (joining.length > 0 || this.#options.hashTags) await controller.join(Object.fromEntries(joining));
     return await controller.settled();
   }
 

@@ -340,7 +340,7 @@ function listenFor({ listen, advertise, groups }: RestoreShardsOptions, stored: 
 
 /** Returns the newest configuration of the store being restored. Writes configuration 0 if the store has none yet. */
 async function initializeStore(
-  { configuration: { shards, tokens, store: former }, info }: ShardsBackup,
+  { configuration: { shards, tokens, hashTags, store: former }, info }: ShardsBackup,
   controllers: readonly string[],
   controller: ShardController,
   options: RestoreShardsOptions,
@@ -349,13 +349,14 @@ async function initializeStore(
   const found = await controller.query(undefined, { signal });
   if (found === null) {
     const store = newStoreId(platform, former);
-    const first = { ...firstConfiguration(shards.length, store), tokens };
+    const first = { ...firstConfiguration(shards.length, store, hashTags), tokens };
     await using clerk = new Clerk(controllers, { ...clientOptionsOf(options), clusterName: controllerClusterName });
     if (await clerk.transaction(writeOf(first), { signal })) return first;
   } else {
     const { known } = found;
     const isOwn = known[backupGroup]?.clusterId === idOf(info);
     const isFirst = Object.keys(known).length === 0 && found.shards.length === shards.length &&
+      found.hashTags === hashTags &&
       JSON.stringify(found.tokens) === JSON.stringify(tokens);
     if (isOwn || isFirst) return found;
   }

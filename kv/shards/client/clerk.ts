@@ -47,7 +47,7 @@ import type { KvStatus } from "../../protocol.ts";
 import { Connections } from "../connections.ts";
 import { ConfigurationReader } from "../controller/configurations.ts";
 import { ControllerChoice } from "./controller_choice.ts";
-import { type ShardConfiguration, shardOf } from "../config.ts";
+import { type ShardConfiguration, shardIn, shardsWithPrefix } from "../config.ts";
 import { ShardRouter } from "./router.ts";
 import { limitPerShard, mergedPage } from "./pages.ts";
 import { ShardsWatch, StoreReplacedError } from "./watch.ts";
@@ -72,7 +72,8 @@ const replacedText = "the sharded store was replaced by another one";
  * `range`, `keys`, `scan`, `count` and `deletePrefix` query all shards and merge the results. They see each shard at
  * one point in time during the call, but not all shards at the same point. The `index` of a page is the sum of the
  * sequence numbers of all shards: if two consecutive pages have equal indexes, nothing has changed in between. All keys
- * of a transaction must belong to one shard; otherwise it fails with "crossShard".
+ * of a transaction must belong to one shard; otherwise it fails with "crossShard". In a store with hash tags, keys with
+ * the same `{tag}` do, and a call whose prefix contains a tag uses only that shard.
  *
  * If the controller's addresses later lead to a different store that was not restored from this Clerk's store, the
  * Clerk discards its state: writes in flight fail with "unknown", leases and locks are lost, and watches report that
@@ -163,7 +164,8 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
 
   /** See {@link KeyCalls.count}; the class comment describes its consistency. */
   override count(options: CountOptions = {}): Promise<number> {
-    return checks.count.rejection("count()", options) ?? this.#sum(options, (shard, rest) => shard.count(rest));
+    return checks.count.rejection("count()", options) ??
+      this.#sum(options.prefix, options, (shard, rest) => shard.count(rest));
   }
 
   /**
@@ -172,19 +174,19 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
    * @internal
    */
   countLeased(options: CallOptions = {}): Promise<number> {
-    return this.#sum(options, (shard, rest) => shard.countLeased(rest));
+    return this.#sum("", options, (shard, rest) => shard.countLeased(rest));
   }
 
   /** See {@link KeyCalls.sizes}; the class comment describes its consistency. */
   override async sizes(options: SizesOptions = {}): Promise<PrefixSize[]> {
     checks.sizes.assert("sizes()", options);
-    return mergedSizes(await this.#callAllShards(options, (shard, rest) => shard.sizes(rest)));
+    return mergedSizes(await this.#callShards(options.prefix, options, (shard, rest) => shard.sizes(rest)));
   }
 
   /** See {@link KeyCalls.deletePrefix}. Each shard deletes its keys separately. */
   override deletePrefix(prefix: string, options: CallOptions = {}): Promise<number> {
     return checks.deletePrefix.rejection("deletePrefix()", options) ??
-      this.#sum(options, (shard, rest) => shard.deletePrefix(prefix, rest));
+      this.#sum(prefix, options, (shard, rest) => shard.deletePrefix(prefix, rest));
   }
 
   /**
@@ -289,8 +291,8 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
   protected override watchSource(selection: WatchSelection): WatchSource {
     const { isPrefix, key } = selection;
     return new ShardsWatch(async (signal) => {
-      const { shardCount } = await this.#ready({ timeoutMs: Infinity, signal });
-      const shards = isPrefix ? Array.from({ length: shardCount }, (_, shard) => shard) : [shardOf(key, shardCount)];
+      const { configuration } = await this.#ready({ timeoutMs: Infinity, signal });
+      const shards = isPrefix ? shardsWithPrefix(configuration, key) : [shardIn(configuration, key)];
       return shards.map((shard) => this.#shard(shard).watchSource(selection));
     });
   }
@@ -344,17 +346,20 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
     options: Options,
     call: (shard: SingleShardClient, options: Options) => Promise<Result>,
   ): Promise<Result> {
-    const shardCount = this.#router.configuration?.shards.length;
-    if (shardCount === undefined) {
+    const { configuration } = this.#router;
+    if (configuration === null) {
       return this.#ready(options).then(({ rest }) => this.#callShard(keys, item, rest, call));
     }
     const [first = ""] = keys;
-    const number = keys.length === 0 ? 0 : shardOf(first, shardCount);
+    const number = keys.length === 0 ? 0 : shardIn(configuration, first);
     if (keys.length > 1) {
-      const { size } = new Set(keys.map((key) => shardOf(key, shardCount)));
+      const { size } = new Set(keys.map((key) => shardIn(configuration, key)));
       if (size > 1) {
         const text = isQuery(item) ? queryText(item) : operationText(item);
-        const problem = `Cannot ${text}: its keys belong to ${size} shards; use keys of a single shard`;
+        const advice = configuration.hashTags
+          ? 'give them the same tag, as in "{ada}/name" and "{ada}/mail"'
+          : "use keys of a single shard, or a store that was created with hash tags";
+        const problem = `Cannot ${text}: its keys belong to ${size} shards; ${advice}`;
         return Promise.reject(new ClerkError("crossShard", problem));
       }
     }
@@ -368,56 +373,59 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
     });
   }
 
-  /** Waits until the number of shards is known. Returns it with call options that preserve the original deadline. */
+  /** Waits until a configuration is known. Returns it with call options that preserve the original deadline. */
   async #ready<Options extends CallOptions>(
     options: Options,
-  ): Promise<{ readonly shardCount: number; readonly rest: Options }> {
-    const known = this.#router.configuration?.shards.length;
-    if (known !== undefined) return { shardCount: known, rest: options };
+  ): Promise<{ readonly configuration: ShardConfiguration; readonly rest: Options }> {
+    const { configuration } = this.#router;
+    if (configuration !== null) return { configuration, rest: options };
     const rest = sharedDeadline(options, this.clock, this.#options.timeoutMs);
-    const { shards } = await this.#router.latest(rest);
-    return { shardCount: shards.length, rest };
+    return { configuration: await this.#router.latest(rest), rest };
   }
 
-  /** Calls all shards; returns their results in order. */
-  async #callAllShards<Options extends CallOptions, Result>(
+  /** Calls the shards that can have keys with this prefix; returns their results in order. */
+  async #callShards<Options extends CallOptions, Result>(
+    prefix: string | undefined,
     options: Options,
     call: (shard: SingleShardClient, options: Options) => Promise<Result>,
   ): Promise<Result[]> {
-    const { shardCount, rest } = await this.#ready(options);
+    const { configuration, rest } = await this.#ready(options);
     const sinceMs = rest.sinceMs ?? this.clock.monotonicMs();
     // Get the clients of all shards up front, so that a result never mixes data from two stores.
-    const shards = Array.from({ length: shardCount }, (_, number) => this.#shard(number));
+    const shards = shardsWithPrefix(configuration, prefix ?? "").map((number) => this.#shard(number));
     const results: Result[] = [];
-    const remaining = shards.values();
+    const remaining = shards.entries();
     const work = async (): Promise<void> => {
       for (let next = remaining.next(); !next.done; next = remaining.next()) {
-        results[next.value.number] = await call(next.value, rest);
+        const [at, shard] = next.value;
+        results[at] = await call(shard, rest);
       }
     };
     try {
       await Promise.all(Array.from({ length: thresholds.maxConcurrentShards }, work));
     } catch (error) {
-      if (shards[0]?.wasNotSent(error)) return await this.#callAllShards({ ...rest, sinceMs }, call);
+      if (shards[0]?.wasNotSent(error)) return await this.#callShards(prefix, { ...rest, sinceMs }, call);
       throw error;
     }
     return results;
   }
 
   async #sum<Options extends CallOptions>(
+    prefix: string | undefined,
     options: Options,
     call: (shard: SingleShardClient, options: Options) => Promise<number>,
   ): Promise<number> {
-    return (await this.#callAllShards(options, call)).reduce((sum, count) => sum + count, 0);
+    return (await this.#callShards(prefix, options, call)).reduce((sum, count) => sum + count, 0);
   }
 
   async #page<Entry extends KeyAndVersion>(
     options: RangeOptions,
     call: (shard: SingleShardClient, options: RangeOptions) => Promise<Page<Entry>>,
   ): Promise<Page<Entry>> {
-    const { limit = defaultPageKeys, reverse = false } = options;
-    const { shardCount, rest } = await this.#ready(options);
-    const pages = await this.#callAllShards({ ...rest, limit: limitPerShard(limit, shardCount) }, call);
+    const { limit = defaultPageKeys, reverse = false, prefix = "" } = options;
+    const { configuration, rest } = await this.#ready(options);
+    const shardCount = shardsWithPrefix(configuration, prefix).length;
+    const pages = await this.#callShards(prefix, { ...rest, limit: limitPerShard(limit, shardCount) }, call);
     return mergedPage(pages, limit, reverse);
   }
 }

@@ -59,6 +59,7 @@ import {
   type ShardConfiguration,
   type ShardRefusal,
 } from "../config.ts";
+import { hashTagsSince } from "../hash_tags.ts";
 import { newStoreId } from "../store_identity.ts";
 import { realPlatform } from "../../../raft/embed/open.ts";
 import { type Clock, sleep } from "../../../raft/ports/clock.ts";
@@ -71,6 +72,11 @@ import { platformNames } from "../../../raft/encoding/arguments.ts";
 export interface ShardControllerOptions extends ClerkOptions {
   /** Number of shards, from 1 to 4096. It only takes effect when the first group joins. The default is 256. */
   readonly shardCount?: number;
+  /**
+   * Whether keys with the same `{tag}` share a shard, so that a transaction can use them together; false by default. It is
+   * fixed when the first group joins. Clients and servers of release 0.1 cannot use such a store.
+   */
+  readonly hashTags?: boolean;
 }
 
 /** Settings of a join. */
@@ -102,7 +108,7 @@ export interface SettleOptions extends CallOptions {
   readonly onWaiting?: (waits: readonly GroupWait[]) => void;
 }
 
-const controllerCheck = checkOf<ShardControllerOptions>({ shardCount: "number", ...clerkKinds }, {
+const controllerCheck = checkOf<ShardControllerOptions>({ shardCount: "number", hashTags: "boolean", ...clerkKinds }, {
   ignored: platformNames,
 });
 /** A change and the wait for its effect usually share their options. */
@@ -147,11 +153,12 @@ export class ShardController implements AsyncDisposable {
   readonly #statusTimeoutMs: number;
   readonly #timeoutMs: number;
   readonly #shardCount: number;
+  readonly #hashTags: boolean;
 
   /** `servers` are the controller's addresses, `HOST:PORT`: at least one, preferably all. */
   constructor(servers: readonly string[], options: ShardControllerOptions = {}) {
     controllerCheck.assert("new ShardController()", options);
-    const { shardCount = defaultShardCount, ...clerkOptions } = options;
+    const { shardCount = defaultShardCount, hashTags = false, ...clerkOptions } = options;
     if (!Number.isInteger(shardCount) || shardCount < 1 || shardCount > maxShardCount) {
       throw new ClerkError(
         "invalid",
@@ -159,6 +166,7 @@ export class ShardController implements AsyncDisposable {
       );
     }
     this.#shardCount = shardCount;
+    this.#hashTags = hashTags;
     this.#choice = new ControllerChoice(servers, clerkOptions);
     const { connect } = this.#choice;
     this.#newClerk = () => new Clerk(servers, { clusterName: controllerClusterName, connect, ...clerkOptions });
@@ -180,19 +188,20 @@ export class ShardController implements AsyncDisposable {
       joinCheck.assertArguments("join()", { "a group": [servers, "strings"] });
     }
     const limits = this.#shared(options);
-    if (options.asksServers === false) return await this.#change((latest) => join(latest, groups), limits);
+    if (options.asksServers === false) {
+      return await this.#change((latest) => join(this.#checked(latest), groups), limits);
+    }
     const before = await newestConfiguration(this.#clerk, limits);
-    const attempt = join(before ?? this.#first(), groups);
+    const attempt = join(this.#checked(before ?? this.#first()), groups);
     if (attempt.kind !== "changed") return attempt;
     // Check the addresses before writing the first configuration, because that write cannot be undone.
     if (before === null) {
       const identities = await this.#identitiesOf(groups, null, limits);
       if ("kind" in identities) return identities;
     }
-    const { store } = before ?? await this.#latest(limits);
-    const identities = await this.#identitiesOf(groups, store, limits);
+    const identities = await this.#identitiesOf(groups, before ?? await this.#latest(limits), limits);
     if ("kind" in identities) return identities;
-    return await this.#change((latest) => join(latest, groups, identities.clusterIds), limits);
+    return await this.#change((latest) => join(this.#checked(latest), groups, identities.clusterIds), limits);
   }
 
   /**
@@ -230,7 +239,7 @@ export class ShardController implements AsyncDisposable {
     options: JoinOptions = {},
   ): Promise<ShardChange> {
     const limits = this.#shared(options);
-    const identities = await this.#identitiesOf({ [group]: servers }, (await this.#latest(limits)).store, limits);
+    const identities = await this.#identitiesOf({ [group]: servers }, await this.#latest(limits), limits);
     if ("kind" in identities) return identities;
     return await this.#change((latest) => relocate(latest, group, before, servers), limits);
   }
@@ -477,6 +486,13 @@ export class ShardController implements AsyncDisposable {
     try {
       return await this.#clerk.transaction(writeOf(configuration), limits);
     } catch (error) {
+      if (
+        error instanceof ClerkError && error.code === "invalid" && configuration.hashTags && configuration.number === 0
+      ) {
+        const text =
+          `Cannot create a store with hash tags: the controller must use cluster version ${hashTagsSince}; upgrade all its servers`;
+        throw new ClerkError("invalid", text, { cause: error });
+      }
       if (!(error instanceof ClerkError && error.code === "forbidden")) throw error;
       const text = "Cannot change the sharded store's configuration: this requires a token with the admin right";
       throw new ClerkError("forbidden", text, { cause: error });
@@ -485,13 +501,22 @@ export class ShardController implements AsyncDisposable {
 
   /** Creates configuration 0, with a random store id. */
   #first(): ShardConfiguration {
-    return firstConfiguration(this.#shardCount, newStoreId(this.#clerk));
+    return firstConfiguration(this.#shardCount, newStoreId(this.#clerk), this.#hashTags);
+  }
+
+  /** Returns the configuration. Throws if hash tags were requested, and the store exists without them. */
+  #checked(configuration: ShardConfiguration): ShardConfiguration {
+    if (!this.#hashTags || configuration.hashTags) return configuration;
+    throw new ClerkError(
+      "invalid",
+      "Cannot use hash tags: this store was created without them; export its keys, and import them into a new store",
+    );
   }
 
   /** Asks the groups' servers for their identity, until they are ready or the call times out. */
   async #identitiesOf(
     groups: Groups,
-    store: string | null,
+    configuration: ShardConfiguration | null,
     limits: SharedDeadline<JoinOptions>,
   ): Promise<{ readonly clusterIds: Readonly<Record<GroupId, string>> } | ShardRefusal> {
     const clusterIds: Record<GroupId, string> = {};
@@ -501,7 +526,15 @@ export class ShardController implements AsyncDisposable {
       for (;;) {
         const servers = groups[group] ?? [];
         const introductions = await introductionsOf(group, servers, this.#connections, this.#statusTimeoutMs);
-        const identity = identityFrom(group, introductions, store);
+        const old = introductions.find(({ version = hashTagsSince }) => version < hashTagsSince);
+        if (old !== undefined && (configuration?.hashTags ?? this.#hashTags)) {
+          return {
+            kind: "foreignGroup",
+            group,
+            problem: `${old.address} runs a release without hash tags; upgrade it`,
+          };
+        }
+        const identity = identityFrom(group, introductions, configuration?.store ?? null);
         if (typeof identity === "string") {
           clusterIds[group] = identity;
           break;

@@ -12,5 +12,6 @@ import { ControllerRecovery, controllerRules, ControllerState } from "./state.ts
  */
 export function controllerRole({ store, service }: RoleContext): ServerRole {
   const state = new ControllerState({ store, cluster: () => service()?.cluster ?? { id: "", isContinuation: true } });
-  return { rules: controllerRules(state), startTasks: (leader) => [new ControllerRecovery({ state, ...leader })] };
+  const rules = controllerRules(state, () => service()?.node.clusterVersion ?? 0);
+  return { rules, startTasks: (leader) => [new ControllerRecovery({ state, ...leader })] };
 }

@@ -55,6 +55,7 @@ import {
   successorProblem,
   tokensElsewhere,
 } from "../config.ts";
+import { hashTagsSince } from "../hash_tags.ts";
 import { CborError, decodeCbor, encodeCbor } from "../../../raft/encoding/cbor.ts";
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
 import { ShapeError } from "../../../raft/encoding/fields.ts";
@@ -268,7 +269,7 @@ export class ControllerState {
   #missing(latest: ShardConfiguration, answers: ReadonlyMap<GroupId, GroupAnswer>): AnswerWrite[] {
     const gap = this.#gapUnder(latest.number);
     if (gap === null) return [];
-    if (gap.below === null) return [putOf(firstConfiguration(latest.shards.length, latest.store))];
+    if (gap.below === null) return [putOf(firstConfiguration(latest.shards.length, latest.store, latest.hashTags))];
     const [below, above] = [this.at(gap.below), this.at(gap.above)];
     if (below === null || above === null) return [];
     // Prefer a configuration that a group has reported: it is the original.
@@ -356,26 +357,34 @@ const advice =
  * Returns the rules of the controller's servers. Any client may read configurations. Writing the next configuration
  * requires a token that has the `admin` right in the newest configuration.
  */
-export function controllerRules(state: ControllerState): ServiceRules<Operation, KvQuery> {
-  let known = "";
-  let tokens = new TokenTable();
+export function controllerRules(
+  state: ControllerState,
+  clusterVersion: () => number,
+): ServiceRules<Operation, KvQuery> {
+  let cached = { latestNumber: "", tokens: new TokenTable(), hashTags: false };
+  const settings = (): typeof cached => {
+    const { latestNumber } = state;
+    if (latestNumber === cached.latestNumber) return cached;
+    const { tokens = [], hashTags = false } = state.latest ?? {};
+    return cached = { latestNumber, tokens: new TokenTable(tokens), hashTags };
+  };
   return {
-    objection: (request) => {
+    objection: (request, clientVersion = hashTagsSince) => {
+      if (clientVersion < hashTagsSince && request.kind === "read" && settings().hashTags) {
+        return "this sharded store uses hash tags, which this program's release of Balsa lacks; upgrade it to 0.2 or later";
+      }
       const problem = validateControllerRequest(request);
       if (problem !== null) return { kind: "badRequest", message: problem };
       const written = configurationsIn(request);
       if (written.length === 0) return null;
+      if (written.some(({ hashTags }) => hashTags) && clusterVersion() < hashTagsSince) {
+        return `hash tags need cluster version ${hashTagsSince}, and the controller uses ${clusterVersion()}`;
+      }
       const [message] = written.flatMap((next) => successorProblem(state.at(next.number - 1), next) ?? []);
       return state.refusal ?? (message === undefined ? null : { kind: "badRequest", message });
     },
     rights: { queries: null, commands: "admin" },
-    tokens: () => {
-      const { latestNumber } = state;
-      if (latestNumber === known) return tokens;
-      tokens = new TokenTable(state.latest?.tokens ?? []);
-      known = latestNumber;
-      return tokens;
-    },
+    tokens: () => settings().tokens,
   };
 }
 

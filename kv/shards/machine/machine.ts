@@ -80,7 +80,15 @@ import {
   isReplacement,
 } from "../commands.ts";
 import { groupSlices, GroupSnapshotReader } from "./snapshot.ts";
-import { copyAfter, type GroupId, isGivenUp, lastGivenUpAt, noGroup, type ShardConfiguration } from "../config.ts";
+import {
+  copyAfter,
+  type GroupId,
+  isGivenUp,
+  isSameStore,
+  lastGivenUpAt,
+  noGroup,
+  type ShardConfiguration,
+} from "../config.ts";
 import {
   copyKey,
   emptyGroupState,
@@ -439,7 +447,7 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     const state = this.#state;
     const before = state.configuration;
     if (next.number !== (before === null ? 0 : before.number + 1)) return { kind: "refused", reason: "notNext" };
-    if (before !== null && (next.store !== before.store || next.shards.length !== before.shards.length)) {
+    if (before !== null && !isSameStore(before, next)) {
       return { kind: "refused", reason: "otherStore" };
     }
     state.configuration = next;

@@ -29,6 +29,8 @@ export interface Introduction {
   readonly reason: string;
   /** Whether a server of another cluster has this address. */
   readonly isOther: boolean;
+  /** The highest cluster version that the server supports, if it has answered. */
+  readonly version?: number;
 }
 
 /** Queries all servers of a group concurrently for their identity. */
@@ -40,8 +42,9 @@ export async function introductionsOf(
 ): Promise<Introduction[]> {
   return await Promise.all(servers.map(async (address): Promise<Introduction> => {
     const destination = { address, clusterName: clusterNameOf(group) };
+    let version: number;
     try {
-      await connections.open(destination);
+      ({ version } = (await connections.open(destination)).client.server);
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error);
       return { address, status: null, reason, isOther: error instanceof RpcConnectError && error.kind === "refused" };
@@ -49,7 +52,7 @@ export async function introductionsOf(
     const reply = await connections.ask(destination, groupStatusRequest, timeoutMs);
     if (reply === null) return { address, status: null, reason: `${address} does not answer`, isOther: false };
     try {
-      return { address, status: groupStatusFromReply(reply), reason: "", isOther: false };
+      return { address, status: groupStatusFromReply(reply), reason: "", isOther: false, version };
     } catch (error) {
       if (!(error instanceof ShapeError)) throw error;
       return {

@@ -10,7 +10,7 @@ import { type KvQuery, queries } from "../../operations/queries.ts";
 import { kvProtocol } from "../../protocol.ts";
 import { encodeForShard, type GroupCommand } from "../commands.ts";
 import { groupStatusOf, sumOfStatistics } from "../machine/status.ts";
-import { type ShardConfiguration, shardOf, tokensElsewhere } from "../config.ts";
+import { type ShardConfiguration, shardIn, tokensElsewhere } from "../config.ts";
 import { CopyReaders, type HostedShard } from "../machine/state.ts";
 import type { Elsewhere, GroupAnswer, GroupQuery, GroupResult, ShardGroupMachine } from "../machine/machine.ts";
 import {
@@ -287,7 +287,7 @@ function misplacedIn(
   if (request.kind === "execute" && request.command.kind === "tokens") return tokensElsewhere;
   if (configuration === null) return null;
   for (const key of keysOf(request)) {
-    const right = shardOf(key, configuration.shards.length);
+    const right = shardIn(configuration, key);
     if (right !== shard) return `${JSON.stringify(truncate(key, 40))} belongs to shard ${right}, not ${shard}`;
   }
   return null;

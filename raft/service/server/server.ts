@@ -48,9 +48,9 @@ export interface ServiceRules<Command, Query>
   readonly upgradeAfterMs?: number | undefined;
   /**
    * Validates a request. Returns the reason for refusing it, or null to accept it. If the reason is a string, the
-   * request is permanently rejected as invalid.
+   * request is permanently rejected as invalid. `clientVersion` is the version in the client's hello.
    */
-  readonly objection?: (request: ServiceRequest<Command, Query>) => Refusal | string | null;
+  readonly objection?: (request: ServiceRequest<Command, Query>, clientVersion?: number) => Refusal | string | null;
 }
 
 type Node<Command, Result, Query, Answer> = ServingNode<
@@ -165,7 +165,7 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
     return {
       service: this,
       handle: (request, respond, client, hold) => {
-        const refusal = this.#rules.objection?.(request) ?? null;
+        const refusal = this.#rules.objection?.(request, client.version) ?? null;
         if (typeof refusal === "string") respond(refusalToCbor({ kind: "badRequest", message: refusal }));
         else if (refusal !== null) respond(refusalToCbor(refusal));
         else answerRequest(this.#accessOf(client.caller), request, respond, client, hold);

@@ -30,6 +30,8 @@ export interface ShardedWorldOptions {
   readonly servers?: number;
   /** Number of shards. Defaults to 12. */
   readonly shardCount?: number;
+  /** Whether the store has hash tags; false by default. */
+  readonly hashTags?: boolean;
   /** Log size that triggers a snapshot, in bytes. */
   readonly maxRaftState?: number;
   /** Size of the chunks in which a shard moves, in bytes. */
@@ -283,12 +285,13 @@ export class ShardedWorld {
   /** A client of the controller. */
   controller(controllers = this.controllers): ShardController {
     const { network, clock, random } = this.#simulation.process(`${this.#prefix}client ${++this.#clients}`).start();
-    const { shardCount = 12 } = this.#options;
+    const { shardCount = 12, hashTags = false } = this.#options;
     return new ShardController(controllers, {
       network,
       clock,
       random,
       shardCount,
+      hashTags,
       attemptTimeoutMs: 500,
       timeoutMs: Infinity,
     });

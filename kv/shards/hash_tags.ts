@@ -1,0 +1,28 @@
+/**
+ * Hash tags: in a store that was created with them, only the part of a key between braces selects its shard.
+ *
+ * Invariants:
+ * 1. **A key's shard never changes.** Configuration 0 says whether the store has hash tags. Later configurations, a
+ *    recovered controller and a store that is restored from a backup all keep that setting.
+ * 2. **No earlier release routes a key in such a store.** Its configurations have an extra item, so those releases cannot
+ *    decode them. The controller also refuses their clients, in order to tell them why. Every other store keeps its
+ *    encoding.
+ * 3. **No earlier release serves such a store.** The controller and the groups accept its configurations only in cluster
+ *    version {@link hashTagsSince}, and a join checks the group's servers first.
+ * 4. **A group checks the shard of every key** (`server/service.ts`), so a client that hashes wrongly stores nothing.
+ *
+ * @module
+ */
+
+/** The first cluster version with hash tags. */
+export const hashTagsSince = 7;
+
+/**
+ * Returns the text between the first "{" and the next "}", as in Redis Cluster; null if that is missing or empty. If a
+ * prefix has a tag, all keys that start with it have the same tag.
+ */
+export function tagOf(key: string): string | null {
+  const start = key.indexOf("{") + 1;
+  const end = start === 0 ? -1 : key.indexOf("}", start);
+  return end > start ? key.slice(start, end) : null;
+}
