@@ -8,6 +8,7 @@ import { pageHtml } from "./page.ts";
 import { type Findings, tableText } from "./report.ts";
 import { against } from "./sections/against.ts";
 import { concurrency } from "./sections/concurrency.ts";
+import { expiry } from "./sections/expiry.ts";
 import { failover } from "./sections/failover.ts";
 import { clerkCount, keyCount, logLength, memberCount, oneKey, valueSizes } from "./sections/growth.ts";
 import { distance } from "./sections/distance.ts";
@@ -26,6 +27,7 @@ const sections: Readonly<Record<string, (sizes: Sizes) => Promise<Findings>>> = 
   "tls": tls,
   "watches": watches,
   "locks": locks,
+  "expiry": expiry,
   "log-length": logLength,
   "keys": keyCount,
   "clerks": clerkCount,

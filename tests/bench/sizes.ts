@@ -9,7 +9,7 @@ import { parseArgs } from "node:util";
 export interface Sizes {
   /** How long each measurement takes, in seconds. */
   readonly seconds: number;
-  /** The number of puts in the part that measures the effect of the log's length. */
+  /** The number of puts in the part that measures the effect of the log's length, and of keys that expire. */
   readonly puts: number;
   /** The number of log entries of the node whose start-up is measured. */
   readonly entries: number;

@@ -13,10 +13,12 @@ import {
   ReplicatedMap,
   ShardClerk,
   ShardServer,
+  type SnapshotEntry,
 } from "../../mod.ts";
-import { ConnectDoor, entriesOfShards, openShardsBackup } from "../../kv/mod.ts";
+import { ConnectDoor, entriesOf, entriesOfShards, openShardsBackup } from "../../kv/mod.ts";
 import { adoptDataDirectory, type Listener, type Network, openBackup, restoreBackup } from "../../raft/mod.ts";
 import { until } from "../support/until.ts";
+import { dayMs, ttlDays } from "./expiring_keys.ts";
 import { program } from "./program.ts";
 import { releases } from "./releases.ts";
 
@@ -251,5 +253,37 @@ for (const { name: release } of releases.slice(1)) {
       new Map(entries.map(({ key, value }) => [key, value])),
       new Map(Array.from({ length: 200 }, (_, i) => [`k${i}`, i === 5 ? "v5+" : `v${i}`])),
     );
+  });
+}
+
+/** Rounds to days, since a little of each TTL had passed when the data was saved. */
+function daysOf(entries: readonly Pick<SnapshotEntry, "key" | "ttlMs">[]): ReadonlyMap<string, number> {
+  return new Map(entries.map(({ key, ttlMs = 0 }) => [key, Math.round(ttlMs / dayMs)]));
+}
+
+// TTLs and hash tags exist since cluster version 7.
+for (const { name: release } of releases.filter(({ clusterVersion }) => clusterVersion >= 7)) {
+  Deno.test(`data of ${release}: keys keep their TTLs, and a store with hash tags finds them`, async () => {
+    await using data = await StoredData.of(release);
+    const node = async (id: string, n: number) => (
+      { ...data.node, id, listen: address(n), peers: { [id]: address(n) }, dataDir: await data.nodeAt(`ttl/${id}`) }
+    );
+    const controllers = [address(11)];
+    await using _store = await KvServer.start(await node("n1", 9));
+    await using _controller = await KvServer.start({ ...await node("c1", 11), clusterName: "shard-controller" });
+    await using _group = await ShardServer.start({ ...await node("a1", 12), group: 1, controllers });
+    await using plain = new Clerk([address(9)], data.client);
+    await using sharded = new ShardClerk(controllers, data.client);
+    for (const clerk of [plain, sharded]) {
+      const entries = await Array.fromAsync(clerk.scan());
+      const ttls = await Promise.all(entries.map(async ({ key }) => ({ key, ttlMs: await clerk.ttl(key) ?? 0 })));
+      assertEquals(daysOf(ttls), ttlDays);
+      assertEquals(await clerk.rename("{t}/counted", "{t}/again"), true);
+    }
+    const backups = [
+      entriesOf(await openBackup(`${data.directory}/ttl/store.backup`), { ttls: true }),
+      entriesOfShards(await openShardsBackup(`${data.directory}/ttl/shards.backup`), { ttls: true }),
+    ];
+    for (const entries of backups) assertEquals(daysOf(await Array.fromAsync(entries)), ttlDays);
   });
 }

@@ -1,10 +1,11 @@
 /**
  * Uses the release in CHECKOUT to write a data directory of each kind, for later releases to open:
- * `deno run -A tests/releases/write.ts CHECKOUT OUT`. This script needs the local ports 24901 to 24910. See
+ * `deno run -A tests/releases/write.ts CHECKOUT OUT`. This script needs the local ports 24901 to 24912. See
  * `releases.ts` for what to do with the result.
  *
  * @module
  */
+import { writeTtls } from "./expiring_keys.ts";
 import { program } from "./program.ts";
 
 const [checkout, out] = Deno.args;
@@ -147,9 +148,29 @@ async function writeShards(): Promise<void> {
   await saveShardsBackup?.(`${out}/shards.backup`, [controllers.c1]);
 }
 
+/** Writes a store and a sharded store with hash tags. Both have keys with a TTL, in a snapshot and in the log after it. */
+async function writeExpiringKeys(): Promise<void> {
+  const node = (id: string, n: number) => (
+    { id, listen: address(n), peers: { [id]: address(n) }, dataDir: `${out}/ttl/${id}`, maxRaftState, onEvent }
+  );
+  const controllers = [address(11)];
+  await using _store = await KvServer.start(node("n1", 9));
+  await using _controller = await KvServer.start({ ...node("c1", 11), clusterName: "shard-controller" });
+  await using _group = await ShardServer.start({ ...node("a1", 12), group: 1, controllers });
+  await using control = new ShardController(controllers, { shardCount: 16, hashTags: true });
+  await control.join({ 1: [address(12)] });
+  await using plain = new Clerk([address(9)]);
+  await using sharded = new ShardClerk(controllers);
+  for (const clerk of [plain, sharded]) await writeTtls(clerk);
+  await saveBackup(`${out}/ttl/store.backup`, [address(9)]);
+  await saveShardsBackup(`${out}/ttl/shards.backup`, controllers);
+}
+
 await Deno.mkdir(out, { recursive: true });
 await writeStore();
 await writeTokens();
 await writeProgram();
 await writeShards();
+// Releases before cluster version 7 have no TTLs and no hash tags.
+if ("ttl" in Clerk.prototype) await writeExpiringKeys();
 console.log(`Wrote the data of ${checkout} to ${out}`);

@@ -60,13 +60,13 @@ Deno.test("Clerk: a backlog of expired keys is deleted in consecutive batches", 
         { length: 100 },
         (_, at) => ({ kind: "put", key: `${batch}/${at}`, value: "", ttlMs: 5_000 } as const),
       );
-    await Promise.all(Array.from({ length: 120 }, (_, batch) => clerk.transaction({ then: then(batch) })));
+    await Promise.all(Array.from({ length: 60 }, (_, batch) => clerk.transaction({ then: then(batch) })));
     const store = cluster.server(cluster.leader() ?? "");
     const timesMs = new Map<number, number>();
     for (; !timesMs.has(0); await simulation.sleep(1)) timesMs.set(store.status().keys, simulation.nowMs);
     const counts = [...timesMs.keys()];
-    assert(counts.every((count, at) => (counts[at - 1] ?? 12_000) - count <= 2_000), counts.join());
-    const durationMs = (timesMs.get(0) ?? 0) - (timesMs.get(12_000) ?? 0);
+    assert(counts.every((count, at) => (counts[at - 1] ?? 6_000) - count <= 1_000), counts.join());
+    const durationMs = (timesMs.get(0) ?? 0) - (timesMs.get(6_000) ?? 0);
     assert(durationMs < 200, `six batches took ${durationMs} ms of virtual time`);
   }));
 

@@ -3,6 +3,7 @@ import { assertEquals, assertStringIncludes } from "@std/assert";
 import { contentsOf, entriesOf, KvServer } from "../../../kv/mod.ts";
 import { openBackup, saveBackup } from "../../../raft/mod.ts";
 import { keyLine } from "../../../shell/commands/import_formats.ts";
+import { realPlatform } from "../../../raft/embed/open.ts";
 import { LineRunner } from "../../../shell/repl/line_runner.ts";
 import { fakeContext } from "../fakes.ts";
 
@@ -275,6 +276,29 @@ Deno.test("import: keys that had a lease expire after its TTL, from an export an
     const toHours = (ttlMs = 0): number => Math.ceil(ttlMs / 3_600_000);
     const copied = await Array.fromAsync(other.snapshot({ ttls: true }));
     assertEquals(copied.map(({ ttlMs }) => toHours(ttlMs)), ttlsMs.map(toHours));
+  } finally {
+    await Deno.remove(directory, { recursive: true });
+  }
+});
+
+Deno.test("import: a cluster that cannot use TTLs yet gets leases, and the rest is reported", async () => {
+  const directory = await Deno.makeTempDir();
+  try {
+    const listen = "127.0.0.1:0";
+    const node = { id: "n1", listen, peers: { n1: listen }, dataDir: `${directory}/n1` };
+    const platform = { ...realPlatform, version: 6 };
+    await using server = await KvServer.start({ ...node, platform, onEvent() {} });
+    await using clerk = server.clerk();
+    const lines = [{ key: "hour", value: "", ttlMs: 3_600_000 }, { key: "years", value: "", ttlMs: 2 ** 37 }];
+    await Deno.writeTextFile(`${directory}/keys`, lines.map(keyLine).join("\n"));
+    const { context, output } = fakeContext({ clerk });
+    assertEquals(await new LineRunner(context).run(`import ${directory}/keys`), 0);
+    assertEquals(output.notes.map((note) => note.replace(/,.*:/, ":")), [
+      "2 keys imported",
+      "Keys that expire: 1",
+      "Keys that no longer expire: 1",
+    ]);
+    assertEquals((await Array.fromAsync(clerk.leases())).map(({ ttlMs, keys }) => [ttlMs, keys]), [[3_600_000, 1]]);
   } finally {
     await Deno.remove(directory, { recursive: true });
   }

@@ -16,7 +16,8 @@ async function withLines(
   await using cluster = await start();
   await using clerk = cluster.clerk();
   const { context, output } = fakeContext({ isTerminal, clerk });
-  const runner = new LineRunner(context);
+  const store = { get: clerk.getValue.bind(clerk), put: clerk.put.bind(clerk), append: clerk.append.bind(clerk) };
+  const runner = new LineRunner({ ...context, store });
   await clerk.put("color", "blue");
   await clerk.put("count", "5");
   await clerk.put("bytes", new Uint8Array([0, 255]));
@@ -42,6 +43,30 @@ Deno.test("cas replaces a value that matches, and fails otherwise", async () => 
     const refused = await run("cas --json color red x");
     assertEquals([refused.code, refused.results], [1, ['{"key":"color","ok":false}']]);
     assertEquals((await run("scan --prefix c")).results, ["color\t", "count\t5"]);
+  });
+});
+
+Deno.test("put, cas and txn give a key a TTL, and ttl prints it", async () => {
+  await withLines(false, async (run) => {
+    const writes = [
+      "put a 1 --ttl 10s",
+      "cas --absent b 1 --ttl 1m",
+      "cas --version 0 c 1 --ttl 90d",
+      `txn '{"then":[{"kind":"put","key":"d","value":"1","ttlMs":500}]}'`,
+    ];
+    for (const line of writes) assertEquals((await run(line)).code, 0, line);
+    const printed: string[] = [];
+    for (const line of ["ttl a", "ttl b", "ttl c", "ttl d --json"]) printed.push(...(await run(line)).results);
+    assertEquals(printed, ["10000", "60000", "7776000000", '{"key":"d","remainingMs":500}']);
+    for (const line of ["ttl color", "ttl missing"]) {
+      const { code, results, notes } = await run(line);
+      assertEquals([code, results], [1, []]);
+      assertStringIncludes(notes, "is missing or does not expire");
+    }
+    assertStringIncludes((await run("put e 1 --ttl 60")).notes, "--ttl 60 has no unit, so it means 60 ms");
+    const wrong = ["0", "soon", "3651d", "1s --lease 1"].map((ttl) => `put color red --ttl ${ttl}`);
+    for (const line of wrong) assertEquals((await run(line)).code, 2, line);
+    assertEquals((await run("get color")).results, ["blue"]);
   });
 });
 

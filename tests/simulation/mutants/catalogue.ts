@@ -13,6 +13,7 @@ import { divergenceMutants } from "./divergence.ts";
 import { failoverMutants } from "./failover.ts";
 import { featureMutants } from "./features.ts";
 import { keyValueMutants } from "./key_value.ts";
+import { keyTtlMutants } from "./key_ttls.ts";
 import { leaseMutants } from "./leases.ts";
 import { lockQueueMutants } from "./lock_queue.ts";
 import { memberMutants } from "./members.ts";
@@ -48,6 +49,7 @@ export const catalogue: readonly Mutant[] = [
   ...featureMutants,
   ...watchMutants,
   ...leaseMutants,
+  ...keyTtlMutants,
   ...clockStepMutants,
   ...lockQueueMutants,
   ...upgradeMutants,
