@@ -46,7 +46,7 @@ function fill(sessions: KvSessions, kind: DataKind): void {
 }
 
 function probe(name: string, kind: DataKind): Probe {
-  const sessions = new Sessions(new KvMachine({ maxBytes: quotaBytes, maxHistoryBytes: 1 }));
+  const sessions = new Sessions(new KvMachine({ maxBytes: quotaBytes, maxHistoryBytes: 1, maxArchiveBytes: 1 }));
   sessions.bootstrapped(1);
   let emptyBytes = reachableBytes();
   const share = (): number => (reachableBytes() - emptyBytes) / quotaBytes;
