@@ -221,6 +221,19 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     return countsMemory && quotaBytes > 0 && this.#storeBytes > moveAllowance * quotaBytes;
   }
 
+  /**
+   * Returns whether the group may fetch the next chunk of a shard. Above its quota, it completes the shard of each source
+   * that is furthest along. Otherwise parts of many shards could use up the allowance, and none could be passed on.
+   */
+  mayFetch(shard: number, { source, bytes }: GainingShard): boolean {
+    const { countsMemory, quotaBytes, gaining } = this.#state;
+    if (!countsMemory || quotaBytes === 0 || this.#storeBytes <= quotaBytes) return true;
+    // A shard without data is never ahead, because its source may not have the copy yet.
+    const isAhead = ([number, other]: [number, GainingShard]): boolean =>
+      other.source.group === source.group && other.bytes > 0 && (other.bytes - bytes || shard - number) > 0;
+    return !this.isOverfull && ![...gaining].some(isAhead);
+  }
+
   /** The number of the group's configuration, or 0 if the group has not applied any yet. */
   get number(): number {
     return this.#state.configuration?.number ?? 0;

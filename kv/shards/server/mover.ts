@@ -86,7 +86,8 @@ export class Mover {
       return `an arriving shard has keys with a TTL, which need cluster version ${keyTtlsSince}: upgrade and start all its servers`;
     }
     if (!machine.isOverfull || machine.state.gaining.size === 0) return "";
-    return "the arriving shards do not fit in its memory: delete keys, add a group, or give its servers more memory";
+    return "the arriving shards do not fit in its memory: move shards that it serves to another group, delete keys, " +
+      "or give its servers more memory";
   }
 
   #awaitsUpgrade({ needsTtls }: GainingShard): boolean {
@@ -148,7 +149,7 @@ export class Mover {
     const { source } = incoming;
     const isWanted = (): boolean => leader.leads && machine.state.gaining.get(shard) === incoming;
     while (isWanted()) {
-      if (machine.isOverfull) return "later";
+      if (!machine.mayFetch(shard, incoming)) return "later";
       if (this.#awaitsUpgrade(incoming) && await leader.raiseVersion(keyTtlsSince) !== null) return "later";
       const wanted = { shard, source, offset: incoming.bytes, by: machine.group };
       const answer = await this.#askAll(source.group, (version) => fetchToCbor(wanted, version), (reply) => {

@@ -51,3 +51,23 @@ Deno.test("shards: a move into a full group waits until the group has space", ()
       assertEquals(await clerk.count(), 10);
     },
   ));
+
+Deno.test("shards: if a full group cannot take the shards of a group that has left, adding a group ends the wait", () =>
+  inWorld(
+    // This heap gives a quota of 6 MiB.
+    { groups: [1, 2, 3], servers: 1, shardCount: 16, heapLimitOf: () => 78 * 2 ** 20, pieceBytes: 40_000 },
+    async (world, simulation) => {
+      const [controller, clerk] = [world.controller(), world.clerk()];
+      await controller.join(world.groups(1, 2));
+      let stored = 0;
+      for (let at = 0; at < 400; at++) await clerk.put(`key${at}`, "x".repeat(35_000)).then(() => stored++, () => {});
+      await controller.leave([2]);
+      const isWaiting = async (): Promise<boolean> =>
+        JSON.stringify(await controller.statuses()).includes("do not fit in its memory");
+      while (!await isWaiting()) await simulation.sleep(200);
+
+      // The new group gets exactly the shards that are still on their way to group 1.
+      await controller.settled(numberOf(await controller.join(world.groups(3))), { timeoutMs: 10_000 });
+      assertEquals(await clerk.count(), stored);
+    },
+  ));
