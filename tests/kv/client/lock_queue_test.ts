@@ -6,7 +6,7 @@ import { Simulation } from "../../../raft/testing/mod.ts";
 import { addToken } from "../../simulation/operations/administration.ts";
 import { type ClusterOptions, KvCluster } from "../../support/simulated_cluster.ts";
 import { assertCode } from "../assert_code.ts";
-import { FakeCluster, operationsIn, withClerks } from "../fake_cluster.ts";
+import { FakeCluster, operationsIn, type Seen, withClerks } from "../fake_cluster.ts";
 
 async function inCluster(
   options: ClusterOptions<{ upgradeAfterMs: number }>,
@@ -137,6 +137,20 @@ Deno.test("lock queue: a waiter whose long-poll queries are refused still gets t
     await held.release();
     const next = await cluster.after(1_000, waiting);
     assertEquals(await next.release(), true);
+  }));
+
+Deno.test("lock queue: the lease of a grant counts from when the waiter sent its last renewal", () =>
+  withClerks(async (cluster, first, second) => {
+    const held = await new Lock(first, "l").acquire();
+    const isRenewal = (seen: Seen): boolean => operationsIn(seen).some(({ kind }) => kind === "renewLockWaiter");
+    cluster.script = (seen) => isRenewal(seen) ? { kind: "serveAfter", delayMs: 200 } : { kind: "serve" };
+    const waiting = new Lock(second, "l", { leaseMs: 3_000 }).acquire();
+    while (!cluster.seen.some(isRenewal)) await cluster.clock.advance(10);
+    await cluster.clock.advance(500);
+    await held.release();
+    const next = await waiting;
+    assert(next.remainingMs <= 2_500, `${next.remainingMs} ms remain`);
+    await next.release();
   }));
 
 Deno.test("lock queue: each limit on locks, waiters and leases is reported by its name", async () => {

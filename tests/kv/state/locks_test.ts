@@ -93,6 +93,15 @@ Deno.test("LockTable: only live waiters count towards the limit of a lock, and a
   }
 });
 
+Deno.test("LockTable: a step of cluster time postpones waiters too, so they keep their place and their lease", () => {
+  const locks = new LockTable();
+  locks.acquire("a", 1000, 1, 0);
+  locks.enqueue("a", 500, 2, 0);
+  locks.postpone(60_000);
+  assertEquals(locks.release("a", 1, 3, 60_100), 0);
+  assertEquals([locks.held("a", 60_499)?.ticket, locks.held("a", 60_500)], [2, null]);
+});
+
 Deno.test("LockTable: a replica that is restored before each random command behaves like one that never is", () => {
   const options = { maxLocks: 3, maxLockWaiters: 5 };
   const random = seededRandom(1);

@@ -3,6 +3,8 @@
  */
 import { assert, assertAlmostEquals, assertEquals } from "@std/assert";
 import { type Clerk, Lock } from "../../../mod.ts";
+import { simpleConfiguration } from "../../../raft/core/configuration.ts";
+import type { RaftEvent } from "../../../raft/core/message.ts";
 import { Timestamps } from "../../../raft/node/timestamps.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { inWorld, numberOf } from "../../kv/shards/in_world.ts";
@@ -30,6 +32,35 @@ Deno.test("timestamps: the first entry of a term and the first entry after a for
   assertEquals([append(300.5, 2), append(100, 2)], [298, undefined]);
   clock.wallOffsetMs = hourMs;
   assertEquals(append(100, 3, 6), undefined, "earlier releases cannot read the mark");
+});
+
+Deno.test("timestamps: a new leader counts from when the last timestamp arrived, in an entry or in a snapshot", () => {
+  const last = { index: 1, term: 1 };
+  const appending = (clusterTimeMs: number): RaftEvent => ({
+    type: "message",
+    message: {
+      type: "AppendEntries",
+      from: "a",
+      to: "b",
+      term: 1,
+      prevLog: last,
+      entries: [{ kind: "command", index: 2, term: 1, clusterTimeMs, data: new Uint8Array() }],
+      leaderCommit: 1,
+      readRound: 0,
+      usesLease: false,
+    },
+  });
+  const snapshot = { last, configuration: simpleConfiguration(["a", "b"]) };
+  const elapsedAfter = (event: RaftEvent): number | undefined => {
+    const clock = new ManualClock();
+    const timestamps = new Timestamps(clock);
+    clock.stall(1_000);
+    timestamps.observe(event);
+    clock.stall(100);
+    return timestamps.next(2, 7).elapsedMs;
+  };
+  const events = [appending(5), { type: "snapshotReceived", from: "a", snapshot } as const, appending(0)];
+  assertEquals(events.map(elapsedAfter), [98, 98, 1_098]);
 });
 
 interface Scene {
