@@ -59,7 +59,7 @@ Deno.test("lock queue: a handover does not wait for a heartbeat, whichever node 
 
 Deno.test("lock queue: an observer that may only read sees a dead leader go, although no client writes", () =>
   inCluster({ size: 1 }, async (cluster, simulation) => {
-    const [{ addresses }, ports] = [cluster, cluster.platform()];
+    const [{ addresses }, ports] = [cluster, { ...cluster.platform(), token: undefined, timeoutMs: 10_000 }];
     const rights = { read: true, write: true, admin: true, prefix: null };
     const admin = await addToken(addresses, ports, { ...rights, name: "admin" });
     const readOnly = { ...rights, name: "observer", write: false, admin: false };
