@@ -83,6 +83,7 @@ export {
   type ServiceReadOptions,
   type ServiceStatus,
   StateError,
+  type ThrownError,
   type Timing,
   TlsFilesError,
   type TlsOptions,

@@ -95,6 +95,7 @@ export {
   type Scalar,
   StateError,
   type StorableState,
+  type ThrownError,
   type UntypedList,
 } from "./replicate/replicate.ts";
 
@@ -117,7 +118,9 @@ export type {
   Protocol,
   RepeatContext,
   Restoring,
+  RunContext,
   Running,
+  RunTask,
 } from "./service/served_machine.ts";
 export type { ServedMachine, Waiter, Waiting } from "./service/served_machine.ts";
 export type { PeerConnection, ServiceStatus } from "./service/status.ts";

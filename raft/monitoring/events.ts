@@ -45,6 +45,8 @@ export const nodeEvents = {
   clockWrong: ["warn", "The node's clock differs from the clocks of a majority of the members."],
   clusterTimeAhead: ["warn", "Cluster time is ahead because of a wrong clock; the message says by how much."],
   commandDiffers: ["warn", "A replicate() command has different source code on another member; the message names it."],
+  commandFailed: ["warn", "A replicate() command threw a TypeError or a ReferenceError; the message has its stack."],
+  commandSlow: ["warn", "A replicate() command blocked the leader for 100 ms or more; the message names it."],
   fieldMissing: ["warn", "A replicate() state from an earlier release lacks a field that is not filled in."],
   valueAltered: ["warn", "A replicate() state keeps a value differently than JavaScript; the message has its path."],
   stateNearlyFull: ["warn", "A replicate() state has reached 80 % of its limit on entries."],

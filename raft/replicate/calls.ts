@@ -6,6 +6,7 @@
 import { AlterationFinder, warnOnce } from "./alterations.ts";
 import { decodeOrdinary, encodeArgument } from "./codec.ts";
 import { StateError } from "./copy.ts";
+import { errorFrom, type ThrownError } from "./error_details.ts";
 import { keyProblem, needsUpgrade, type ObjectCall, type ObjectResult } from "./object_protocol.ts";
 import { systemVersion } from "./system_area.ts";
 import { CallError } from "../service/client/call_error.ts";
@@ -24,6 +25,11 @@ export class CommandError extends Error {
   override readonly name = "CommandError";
   /** The `code` of the error that the command threw, if it is a string or a number. */
   readonly code: string | number | undefined;
+  /**
+   * A copy of the error that the command threw, with its `name`, `stack`, `cause` and plain properties. It is absent if
+   * the command threw something other than an object, or if the cluster version is below 7.
+   */
+  declare cause?: ThrownError;
 
   /** Creates the error. */
   constructor(message?: string, options?: ErrorOptions & { readonly code?: string | number | undefined }) {
@@ -114,8 +120,10 @@ export function callsOf<Commands>(execute: Execute): ReplicatedCalls<Commands> {
       result = await executeWithKey(execute, command, key ?? "", options);
     }
     if (result.kind === "done") return decodeOrdinary(result.value);
-    const { message, code } = result;
-    throw result.kind === "threw" ? new CommandError(message, { code }) : new StateError(message);
+    const { message, code, details } = result;
+    if (result.kind === "wrong") throw new StateError(message);
+    const cause = details && errorFrom(details);
+    throw new CommandError(message, { code, ...cause && { cause } });
   };
   return new Proxy({}, {
     // An object with the property "then" is treated as a promise.

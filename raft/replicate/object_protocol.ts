@@ -9,10 +9,14 @@
  * result  = [0, value]
  *         | [1, message, code?]         the command threw
  *         | [2, message, code?]         the command was invalid
+ *         | [1, message, code | null, details]    the command threw; see `error_details.ts`
  * ```
  *
  * Earlier releases take any kind but 0 for a call and ignore further fields. Kinds 2 and 3 have no name where those
  * releases expect one, so they reject these commands instead of dropping the key.
+ *
+ * Earlier releases cannot read a result with details. So such a result is created only from cluster version 7 on, and a
+ * client of an earlier version gets it without the details.
  *
  * @module
  */
@@ -55,6 +59,8 @@ export type ObjectResult =
     readonly message: string;
     /** The error's `code`, if it is a string or a number. */
     readonly code?: string | number;
+    /** The error's name, stack and properties; see `error_details.ts`. */
+    readonly details?: Uint8Array;
   };
 
 /** Maximum size of the initial state, in bytes. The initial state must fit into one log entry. */
@@ -102,10 +108,15 @@ export function keyProblem(key: unknown): string | null {
 }
 
 /** Returns the result of a command that has thrown `error`. */
-export function failureOf(error: unknown): ObjectResult {
+export function failureOf(error: unknown, details?: Uint8Array): ObjectResult {
   const code = codeOf(error);
   const kind = error instanceof StateError ? "wrong" : "threw";
-  return { kind, message: messageOf(error), ...code !== undefined && { code } };
+  return {
+    kind,
+    message: messageOf(error),
+    ...code !== undefined && { code },
+    ...kind === "threw" && details !== undefined && { details },
+  };
 }
 
 /** Encodes the value that a command has returned. Throws a {@link StateError} if it is invalid or too large. */
@@ -140,8 +151,9 @@ export const objectProtocol: Protocol<ObjectCommand, ObjectResult, FeedQuery, Fe
   result: {
     write(to, result) {
       if (result.kind === "done") return write(to, 0, result.value);
-      const { message, code } = result;
-      write(to, result.kind === "threw" ? 1 : 2, message, ...code === undefined ? [] : [code]);
+      const { message, code, details } = result;
+      const rest = details !== undefined ? [code ?? null, details] : code !== undefined ? [code] : [];
+      write(to, result.kind === "threw" ? 1 : 2, message, ...rest);
     },
     read(from) {
       const fields = from.array();
@@ -149,25 +161,34 @@ export const objectProtocol: Protocol<ObjectCommand, ObjectResult, FeedQuery, Fe
       if (kind === 0) return { kind: "done", value: from.bytes() };
       const refusal = { kind: kind === 1 ? "threw" : "wrong", message: from.text() } as const;
       if (fields < 3) return refusal;
-      return { ...refusal, code: from.isAtText() ? from.text() : from.float() };
+      const coded = from.skipNull() ? refusal : { ...refusal, code: from.isAtText() ? from.text() : from.float() };
+      return fields < 4 ? coded : { ...coded, details: from.bytes().slice() };
     },
     // A UTF-16 code unit takes at most three bytes.
     bytesOf: (result) =>
-      result.kind === "done" ? result.value.length : 3 * (result.message.length + String(result.code ?? "").length),
+      result.kind === "done"
+        ? result.value.length
+        : 3 * (result.message.length + String(result.code ?? "").length) + (result.details?.length ?? 0),
+  },
+  resultFor(result, clientVersion) {
+    if (result.kind === "done" || clientVersion >= systemVersion) return result;
+    const { details: _, ...rest } = result;
+    return rest;
   },
   sinceOf: (command) =>
     command.kind === "initialize" || (command.kind === "call" && command.key === undefined) ? 0 : systemVersion,
-  keptBytesOf: (result) => result.kind === "done" ? result.value.length : 0,
+  keptBytesOf: (result) => result.kind === "done" ? result.value.length : result.details?.length ?? 0,
   query: feedQueries,
   answer: feedAnswers,
 };
 
-function write(to: CborWriter, kind: number, ...fields: readonly (string | number | Uint8Array)[]): void {
+function write(to: CborWriter, kind: number, ...fields: readonly (string | number | Uint8Array | null)[]): void {
   to.array(1 + fields.length);
   to.integer(kind);
   for (const field of fields) {
     if (typeof field === "string") to.text(field);
     else if (typeof field === "number") to.float(field);
+    else if (field === null) to.null();
     else to.bytes(field);
   }
 }

@@ -83,6 +83,7 @@ export type {
 } from "./program.ts";
 export { ReplicatedMap, type ReplicatedRange } from "./replicated_map.ts";
 export { type LargeCollection, StateError } from "./copy.ts";
+export type { ThrownError } from "./error_details.ts";
 export type { Follow, FollowOptions } from "./follow.ts";
 export { CallError, type CallErrorReason } from "../service/client/call_error.ts";
 

@@ -9,10 +9,11 @@
 import { CborWriter } from "../encoding/cbor_writer.ts";
 import type { Random } from "../ports/clock.ts";
 import { defineThresholds } from "../ports/thresholds.ts";
-import type { CommandContext, EntryContext, Running } from "../service/served_machine.ts";
+import type { EntryContext, RunContext, Running, RunTask } from "../service/served_machine.ts";
 import { writeCheck, writeInitial } from "./changes.ts";
 import { decodeOrdinary } from "./codec.ts";
 import { type Alteration, StateBrokenError, StateError } from "./copy.ts";
+import { detailsOf, stackOf } from "./error_details.ts";
 import { fingerprintOf, forgetExpired, recall, refusalIfFull, remember } from "./idempotency.ts";
 import {
   encodedUndefined,
@@ -26,7 +27,7 @@ import {
   type ObjectResult,
 } from "./object_protocol.ts";
 import { type Program, type ReplicatedContext, type Stored, versionCounter } from "./program.ts";
-import { hasRecurring, Schedule } from "./schedule.ts";
+import { hasRecurring, jobAt, Schedule } from "./schedule.ts";
 import { manyEntries, maxEntries, type PlainState } from "./state.ts";
 import { type SystemArea, systemVersion, tables } from "./system_area.ts";
 
@@ -34,6 +35,9 @@ const thresholds = defineThresholds("idempotency", {
   /** Maximum number of expired keys that one command removes. */
   sweepKeys: { normal: 256, tiny: 1 },
 });
+
+/** Added to the period of a recurring command that was too slow, in milliseconds, because each run causes elections. */
+const overrunPauseMs = 60_000;
 
 const done: ObjectResult = { kind: "done", value: encodedUndefined };
 
@@ -51,6 +55,8 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
   /** The cluster version for which the copy was prepared, and the outcome of that. */
   #clusterVersion = 0;
   #problem: string | null = null;
+  /** See {@link RunContext.refusal}. */
+  #refusal: string | undefined;
   /** The changes of a command must fit into a log entry, together with its result and with those of other commands. */
   #remainingBytes = maxResultBytes;
   readonly #recorder = {
@@ -93,10 +99,24 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
     return this.system.digestWith(this.state.digest());
   }
 
+  /** See {@link Running.taskOf}. */
+  taskOf(command: ObjectCommand | null, clusterTimeMs: number): RunTask | null {
+    if (command === null) {
+      const { version } = this.#program;
+      const isDue = version > 0 && this.#problem === null && this.system.number(versionCounter) < version;
+      return isDue ? { name: "migrate", id: `migration ${version}` } : null;
+    }
+    if (command.kind !== "fire") return command.kind === "call" ? command : null;
+    const [slot] = this.system.due(tables.timers, clusterTimeMs, 1);
+    const job = jobAt(this.system, slot);
+    return job === null ? null : { name: job.name, id: `timer ${slot}` };
+  }
+
   /** Initializes or migrates the state, fills in new fields and declares recurring work; see {@link Running.prepare}. */
-  prepare({ clusterTimeMs, clusterVersion }: EntryContext, changes: CborWriter): string | null {
+  prepare({ clusterTimeMs, clusterVersion, refusal }: EntryContext, changes: CborWriter): string | null {
     if (clusterVersion === this.#clusterVersion) return this.#problem;
     this.#clusterVersion = this.#recorder.clusterVersion = clusterVersion;
+    this.#refusal = refusal;
     const program = this.#program;
     this.#problem = program.versionProblem(this.system, clusterVersion);
     if (this.#problem !== null) return this.#problem;
@@ -128,7 +148,7 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
     this.#recordIn(changes);
     const upgrade = (state: State, context: ReplicatedContext): unknown =>
       program.upgrade(state, fields, from, context);
-    const result = this.#transact(upgrade, nowMs, copies.dropped);
+    const result = this.#transact("migrate", upgrade, nowMs, copies.dropped);
     if (result.kind !== "done") return `cannot ${steps}: ${result.message}`;
     program.emit("stateUpgrading", `The leader changes the stored state to ${steps}`);
     return null;
@@ -137,9 +157,10 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
   /** See {@link Running.run}. */
   run(
     command: ObjectCommand,
-    { clusterTimeMs }: Pick<CommandContext, "clusterTimeMs">,
+    { clusterTimeMs, refusal }: RunContext,
     changes: CborWriter,
   ): ObjectResult {
+    this.#refusal = refusal;
     this.#recordIn(changes);
     if (!this.#isInitialized) {
       // Another node's initial state may lack fields of this program, which would then count as deleted.
@@ -222,7 +243,7 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
         `The scheduled ${name} is postponed, because the leader's program lacks it. Deploy one that has it`;
       return { kind: "wrong", message };
     }
-    schedule.repeat(job, slot, nowMs);
+    schedule.repeat(job, slot, this.#refusal === undefined ? nowMs : nowMs + overrunPauseMs);
     const result = this.#execute(name, argument, nowMs, copies.dropped);
     if (result.kind === "done") return done;
     return { ...result, message: `The scheduled command ${name} failed and changed nothing: ${result.message}` };
@@ -245,6 +266,7 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
       return { kind: "wrong", message };
     }
     return this.#transact(
+      name,
       (state, context) => run.call(program.commands, state, decodeOrdinary(argument), context),
       nowMs,
       resultCopies,
@@ -254,26 +276,32 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
 
   /** Runs a function of the program. Its changes and what it schedules take effect together, or not at all. */
   #transact(
+    name: string,
     body: (state: State, context: ReplicatedContext) => unknown,
     clusterTimeMs: number,
     resultCopies: number,
     argument?: Uint8Array,
   ): ObjectResult {
+    if (this.#refusal !== undefined) return { kind: "wrong", message: this.#refusal };
     const schedule = this.#schedule;
+    let details: Uint8Array | undefined;
     try {
       let value = encodedUndefined;
       this.state.run(
         (state) => {
           // This function may be called again, and then starts afresh.
           value = encodedUndefined;
+          details = undefined;
           schedule.close();
           schedule.open();
-          const returned = body(state, {
-            clusterTimeMs,
-            random: Math.random,
-            after: schedule.after,
-            cancel: schedule.cancel,
-          });
+          const context = { clusterTimeMs, random: Math.random, after: schedule.after, cancel: schedule.cancel };
+          let returned: unknown;
+          try {
+            returned = body(state, context);
+          } catch (error) {
+            if (this.#hasSystemArea) details = detailsOf(error);
+            throw error;
+          }
           // `PlainState.run` throws if the result is a promise, and suppresses any later rejection of that promise.
           if (returned instanceof Promise) return returned as never;
           if (schedule.requestedBytes > 0 && !this.#hasSystemArea) throw needsUpgrade;
@@ -290,7 +318,10 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
       return { kind: "done", value };
     } catch (error) {
       if (error instanceof StateBrokenError) throw error;
-      return error === needsUpgrade ? needsUpgrade : failureOf(error);
+      if (error instanceof TypeError || error instanceof ReferenceError) {
+        this.#program.emit("commandFailed", `${name} failed, probably because of a bug: ${stackOf(error)}`);
+      }
+      return error === needsUpgrade ? needsUpgrade : failureOf(error, details);
     } finally {
       schedule.close();
     }

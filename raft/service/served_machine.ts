@@ -23,6 +23,8 @@ export interface Protocol<Command, Result, Query, Answer> {
    * data.
    */
   readonly keptBytesOf?: (result: Result) => number;
+  /** Returns a result in a form that a client of an earlier version can read; see `core/version.ts`. */
+  readonly resultFor?: (result: Result, clientVersion: number) => Result;
   /** Whether a command takes a millisecond or more. Such a command must not share a log entry with other commands. */
   readonly isLong?: (command: Command) => boolean;
   /**
@@ -108,8 +110,22 @@ export interface RepeatContext {
   readonly id: number;
 }
 
+/** The circumstances in which the leader runs a command. */
+export interface RunContext extends Pick<CommandContext, "clusterTimeMs"> {
+  /** If present, the {@link RunTask} must not run, and fails with this message. */
+  readonly refusal?: string | undefined;
+}
+
+/** A run of the application's code, which may take any amount of time; see `server/overruns.ts`. */
+export interface RunTask {
+  /** The name of the application's function. */
+  readonly name: string;
+  /** Identifies the task on every leader. A client's call needs none, because it has a serial number. */
+  readonly id?: string;
+}
+
 /** The circumstances in which the leader computes an entry. */
-export interface EntryContext extends Pick<CommandContext, "clusterTimeMs"> {
+export interface EntryContext extends RunContext {
   /** The version that the cluster uses; see `core/version.ts`. */
   readonly clusterVersion: number;
 }
@@ -119,7 +135,9 @@ export interface Running<Command, Result> {
   /** Returns a digest of the copy, computed like the machine's `digest`. */
   digest(): number;
   /** Runs a command, and appends its changes to `changes`. */
-  run(command: Command, context: Pick<CommandContext, "clusterTimeMs">, changes: CborWriter): Result;
+  run(command: Command, context: RunContext, changes: CborWriter): Result;
+  /** Returns the task that {@link run} would run now, or {@link prepare} if `command` is null. Null if there is none. */
+  taskOf?(command: Command | null, clusterTimeMs: number): RunTask | null;
   /**
    * Called before each entry. Appends the changes that must precede any command, which become an entry of their own.
    * Returns why this node cannot run commands, or null. Clients then retry their commands.

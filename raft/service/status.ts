@@ -304,3 +304,13 @@ export async function askCluster(
     members: reports.sort((one, other) => one.id.localeCompare(other.id, "en", { numeric: true })),
   };
 }
+
+/** Requests the status of each of the other voters. */
+export function askVoters(
+  { network, clock, members }: Pick<OpenedRaft, "network" | "clock" | "members">,
+  options: Pick<AskStatusOptions, "clusterName" | "timeoutMs" | "signal">,
+): Promise<ServiceStatus>[] {
+  const voters = members.configuration.voters.map(nameOf);
+  return members.peers().filter(({ id }) => voters.includes(id))
+    .map(({ address }) => askStatus(address, { network, clock, ...options }));
+}

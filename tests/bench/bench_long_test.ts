@@ -127,3 +127,10 @@ Deno.test("bench: the benchmark of timers runs all its phases", async () => {
   assertEquals(code, 0, new TextDecoder().decode(stderr));
   assertStringIncludes(new TextDecoder().decode(stdout), "migrate 2500 entries");
 });
+
+Deno.test("bench: the benchmark of viewers runs all its phases", async () => {
+  const args = ["run", "-qA", ...await configFlags(), "tests/bench/viewers.ts", "20", "50"];
+  const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), { args, cwd: root }).output();
+  assertEquals(code, 0, new TextDecoder().decode(stderr));
+  assertStringIncludes(new TextDecoder().decode(stdout), "own selectors: leave");
+});

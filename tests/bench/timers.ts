@@ -11,6 +11,7 @@ import { replicate, type ReplicatedContext, ReplicatedMap } from "../../mod.ts";
 import { realClock, sleep } from "../../raft/ports/clock.ts";
 import { freePorts } from "../support/free_ports.ts";
 import { until } from "../support/until.ts";
+import { phasesOf } from "./stalls.ts";
 
 const [timers = 100_000, entries = 0] = Deno.args.map(Number);
 const perCall = 100;
@@ -57,20 +58,7 @@ async function restart(version: number): Promise<void> {
   await Promise.all(nodes.map((node) => node.read(() => null, { timeoutMs: 120_000 })));
 }
 
-async function phase(name: string, work: () => Promise<unknown>): Promise<void> {
-  const [startedMs, term] = [performance.now(), app().status().term];
-  let [lastMs, longestMs] = [startedMs, 0];
-  const interval = setInterval(() => {
-    longestMs = Math.max(longestMs, performance.now() - lastMs);
-    lastMs = performance.now();
-  }, 1);
-  await work().finally(() => clearInterval(interval));
-  const seconds = (performance.now() - startedMs) / 1000;
-  const elections = app().status().term - term;
-  console.log(
-    `${name.padEnd(36)}${seconds.toFixed(2)} s, longest stall ${longestMs.toFixed(1)} ms, ${elections} elections`,
-  );
-}
+const phase = phasesOf(() => app().status().term);
 
 async function scheduleAll(atMs: number): Promise<void> {
   for (let from = 0; from < timers; from += perCall) {

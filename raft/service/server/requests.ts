@@ -59,7 +59,7 @@ export function answerRequest<Command, Result, Query, Answer>(
   served: Served<Command, Result, Query, Answer>,
   request: ServiceRequest<Command, Query>,
   respond: Respond,
-  client: Pick<RpcServerConnection, "isOpen">,
+  client: Pick<RpcServerConnection, "isOpen"> & Partial<Pick<RpcServerConnection, "version">>,
   hold: () => void = () => {},
 ): void {
   switch (request.kind) {
@@ -68,7 +68,7 @@ export function answerRequest<Command, Result, Query, Answer>(
     case "status":
       return respond(doneToCbor(statusToCbor(served.status())));
     case "execute":
-      return execute(served, request, respond);
+      return execute(served, request, respond, client.version ?? currentVersion);
     case "read":
       return read(served, request.queries, request.consistency, respond, (answers) => {
         respond(listReply(answers, served.machine.protocol.answer));
@@ -114,6 +114,7 @@ function execute<Command, Result, Query, Answer>(
   served: Served<Command, Result, Query, Answer>,
   { command, entry }: Request<Command, Query, "execute">,
   respond: Respond,
+  clientVersion: number,
 ): void {
   const problem = prematureIn(command, served);
   if (problem !== null) return respond(refusalToCbor(refusalOfInvalid(problem, served)));
@@ -125,8 +126,13 @@ function execute<Command, Result, Query, Answer>(
       );
     }
     const { result } = outcome;
-    if (result.kind === "results") respond(listReply(result.results, served.machine.protocol.result));
-    else if (result.kind === "tokens") respond(listReply(result.results, tokensResult));
+    if (result.kind === "results") {
+      const { result: shape, resultFor } = served.machine.protocol;
+      const results = resultFor === undefined || clientVersion >= currentVersion
+        ? result.results
+        : result.results.map((one) => one === null ? null : resultFor(one, clientVersion));
+      respond(listReply(results, shape));
+    } else if (result.kind === "tokens") respond(listReply(result.results, tokensResult));
     else if (result.kind === "opened") respond(doneToCbor(result.session));
     else if (result.kind !== "changes") respond(refusalToCbor(result));
   });

@@ -9,6 +9,7 @@ import type { NotDoneReason } from "../../node/errors.ts";
 import type { RaftNode } from "../../node/node.ts";
 import type { VersionObstacle } from "../../node/members_port.ts";
 import type { MachineOptions } from "../../node/options.ts";
+import { defaultTiming, electionTimeoutMs } from "../../node/timing.ts";
 import { type ReadOptions, ReplicatedStateMachine } from "../../embed/replicated_state_machine.ts";
 import { sourceOf, type StateMachine } from "../../node/state_machine.ts";
 import {
@@ -27,12 +28,13 @@ import type { ServiceClientOptions } from "../client/options.ts";
 import { isUnspecified, parseAddress } from "../../ports/network.ts";
 import type { ServedMachine } from "../served_machine.ts";
 import type { ServiceRequest, SessionResult } from "../protocol.ts";
+import { maxSurveyMs, Overruns } from "./overruns.ts";
 import { SpeculativeExecutor } from "./speculation.ts";
 import { failureReply, type Refusal, refusalOf, refusalToCbor } from "../replies.ts";
 import { answerRequest, type Served } from "./requests.ts";
 import { SpeculativeSessions } from "./speculative_sessions.ts";
 import { Sessions } from "./sessions.ts";
-import { askCluster, type ClusterStatus, type ServiceStatus, serviceStatusOf } from "../status.ts";
+import { askCluster, askVoters, type ClusterStatus, type ServiceStatus, serviceStatusOf } from "../status.ts";
 import { type TakenView, Views } from "../views.ts";
 import type { BodyReader } from "../../wire/rpc.ts";
 import type { Caller, RpcHandler } from "../../wire/rpc_server.ts";
@@ -84,6 +86,7 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
   readonly #views: Views<Query>;
   /** Runs commands speculatively on the leader. Null if every replica runs the machine's commands itself. */
   readonly #executor: SpeculativeExecutor<Command, Result, Query, Answer> | null;
+  readonly #overruns: Overruns;
   readonly #rules: ServiceRules<Command, Query>;
 
   private constructor(
@@ -105,12 +108,20 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
       random,
       take: (query) => query === undefined ? replica.view() : excerptOf(sessions.inner, query),
     });
+    this.#overruns = new Overruns({
+      clock,
+      electionTimeoutMs: electionTimeoutMs({ ...defaultTiming, ...options.timing }),
+      emit: opened.tell,
+      askVoters: (signal) =>
+        askVoters(opened, { clusterName: options.clusterName ?? "balsa", timeoutMs: maxSurveyMs, signal }),
+    });
     this.#executor = sessions instanceof SpeculativeSessions && sessions.inner.running !== undefined
       ? new SpeculativeExecutor({
         sessions,
         replica,
         clock: opened.clock,
         random,
+        overruns: this.#overruns,
         emit: opened.tell,
         upgradeAfterMs: rules.upgradeAfterMs ?? 0,
       })
@@ -171,7 +182,10 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
         else answerRequest(this.#accessOf(client.caller), request, respond, client, hold);
       },
       authorizeOperator: (caller) => this.#accessOf(caller).authorizeOperator(),
-      figures: () => ({ sessions: this.#sessions.size, figures: this.#sessions.inner.figures?.() ?? {} }),
+      figures: () => ({
+        sessions: this.#sessions.size,
+        figures: { ...this.#sessions.inner.figures?.(), ...this.#overruns.figures() },
+      }),
       onStatus: () => this.#executor?.onStatus(),
     };
   }
@@ -355,6 +369,7 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#views.close();
     await this.#node[Symbol.asyncDispose]();
+    this.#overruns.stop();
   }
 }
 

@@ -10,6 +10,9 @@
  * No failure here can make a command take effect twice, because `changes_entry.ts` decides whether an entry takes
  * effect. An entry that has no effect is called *void*. The commands of a void entry run again on a new copy.
  *
+ * Commands share the thread with the heartbeats. The leader pauses between commands, and `overruns.ts` deals with a
+ * single command that takes too long.
+ *
  * @module
  */
 import { CborWriter, Pool } from "../../encoding/cbor_writer.ts";
@@ -26,7 +29,8 @@ import {
   isAccepted,
   type LogCommand,
 } from "./changes_entry.ts";
-import type { Running } from "../served_machine.ts";
+import type { Overruns } from "./overruns.ts";
+import type { Running, RunTask } from "../served_machine.ts";
 import type { SessionCommand, SessionResult } from "../protocol.ts";
 import type { Refusal } from "../replies.ts";
 import type { SpeculativeSessions } from "./speculative_sessions.ts";
@@ -49,6 +53,8 @@ const thresholds = defineThresholds("leaderRuns", {
  * entry.
  */
 const maxMs = 5;
+/** Time after which a request is split, in milliseconds. It is longer, because the rest costs another round trip. */
+const splitAfterMs = 20;
 
 /** After a request has been in this many void entries, it gets an entry to itself. */
 const isolateAfterRuns = 2;
@@ -104,6 +110,8 @@ export interface SpeculativeExecutorOptions<Command, Result, Query, Answer> {
   readonly clock: Clock;
   /** Generates the ids of entries. */
   readonly random: Random;
+  /** The commands that have outlasted the election timeout. */
+  readonly overruns: Overruns;
   /** Emits events for operators. */
   readonly emit: OpenedRaft["tell"];
   /**
@@ -202,6 +210,7 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
     // If the term has changed, another node may have been the leader since the copy was created.
     if (speculative === null || speculative.term !== node.readableState.currentTerm) return this.#begin();
     if (this.#entries >= thresholds.maxEntries || !this.#isAgreed()) return;
+    if (this.#options.overruns.awaitsMajority) return;
     if (clock.monotonicMs() >= speculative.renewAtMs && !this.#renew(speculative)) return;
     try {
       this.#run(speculative);
@@ -233,6 +242,7 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
           timeMs: 0,
           renewAtMs: clock.monotonicMs() + thresholds.renewMs,
         };
+        this.#options.overruns.survey(() => this.#schedule());
         // All earlier entries have an outcome by now, so the requests of all void entries are in #retries.
         this.#waiting = [...this.#retries.splice(0), ...this.#waiting];
       } else if (outcome.kind === "notDone") this.#refuseAll(outcome);
@@ -284,17 +294,20 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
     const taken: Request<Command, Result>[] = [];
     const batches: ExecutedBatch<Result>[] = [];
     const later: Request<Command, Result>[] = [];
-    const size = { commands: 0, bytes: 0, changes: this.#changes };
+    const size = { commands: 0, bytes: 0, ms: 0, changes: this.#changes };
     if (!this.#prepare(speculative)) return;
-    let isFull = false;
+    let [isFull, isHeld] = [false, false];
     for (const request of this.#waiting) {
       const { position, command: { commands }, callback } = request;
       const isLarge = size.commands + commands.length > thresholds.maxCommands ||
         size.bytes + size.changes.length > thresholds.maxBytes;
       isFull ||= size.commands > 0 &&
         (isLarge || request.runs >= isolateAfterRuns || clock.monotonicMs() - startedMs > maxMs);
+      // The requests behind a held one wait, too, so that they keep their order.
+      isHeld ||= !isFull && this.#isHeld(speculative, request);
+      if (isHeld) later.push(request);
       // A client that has lost its connection resends commands that may still be in flight.
-      if (isFull || this.#isInFlight(position)) later.push(request);
+      else if (isFull || this.#isInFlight(position)) later.push(request);
       else if (commands.length === 0) callback({ kind: "done", result: { kind: "results", results: [] } });
       else {
         // Only the log can decide that a session has expired: this leader may have been deposed without knowing it.
@@ -318,9 +331,14 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
 
   /** Starts an entry. Returns false if no command may run now, because of the machine or because the entry is taken. */
   #prepare(speculative: SpeculativeState<Command, Result>): boolean {
-    const context = { clusterTimeMs: speculative.timeMs, clusterVersion: this.#options.replica.node.clusterVersion };
+    const { replica: { node: { clusterVersion } }, overruns, clock } = this.#options;
+    const task = speculative.state.taskOf?.(null, speculative.timeMs) ?? null;
+    if (task?.id !== undefined && overruns.holds(task.id)) return false;
+    const context = { clusterTimeMs: speculative.timeMs, clusterVersion, refusal: this.#refusalOf(task, 0, 0) };
     this.#changes.reset();
+    const startedMs = clock.monotonicMs();
     const problem = speculative.state.prepare?.(context, this.#changes) ?? null;
+    this.#ran(task, 0, 0, clock.monotonicMs() - startedMs);
     if (problem !== null) this.#refuseAll(unavailable(problem));
     else if (this.#changes.length === 0) return true;
     else {
@@ -331,29 +349,74 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
   }
 
   /**
-   * Runs the commands of a request until their changes and results are too large for one entry. At least one command
-   * always runs.
+   * Runs the commands of a request until they have taken too long, or their changes and results are too large for one
+   * entry. At least one command always runs.
    */
   #runAll(
     speculative: SpeculativeState<Command, Result>,
     { position, command: { commands } }: Request<Command, Result>,
-    size: { bytes: number; readonly changes: CborWriter },
+    size: { bytes: number; ms: number; readonly changes: CborWriter },
   ): (Result | null)[] {
     const { inner, known } = this.#options.sessions;
     const results: (Result | null)[] = [];
     for (const [at, command] of commands.entries()) {
       if (at > 0 && size.bytes + size.changes.length > thresholds.maxBytes) break;
+      if (at > 0 && size.ms > splitAfterMs) break;
       const isDone = command === null || this.#isAbandoned(position, at) ||
         hasRun(known, position.session, position.firstSerial + at);
       const buffered = speculative.state.bufferedBytes ?? 0;
       const result = isDone
         ? null
-        : speculative.state.run(command, { clusterTimeMs: speculative.timeMs }, size.changes);
+        : this.#runOne(speculative, command, position.session, position.firstSerial + at, size);
       if (result !== null) size.bytes += inner.protocol.result.bytesOf?.(result) ?? 0;
       size.bytes += (speculative.state.bufferedBytes ?? 0) - buffered;
       results.push(result);
     }
     return results;
+  }
+
+  #runOne(
+    { state, timeMs }: SpeculativeState<Command, Result>,
+    command: Command,
+    session: number,
+    serial: number,
+    size: { ms: number; readonly changes: CborWriter },
+  ): Result {
+    const { clock } = this.#options;
+    const task = state.taskOf?.(command, timeMs) ?? null;
+    const context = { clusterTimeMs: timeMs, refusal: this.#refusalOf(task, session, serial) };
+    const startedMs = clock.monotonicMs();
+    const result = state.run(command, context, size.changes);
+    const durationMs = clock.monotonicMs() - startedMs;
+    size.ms += durationMs;
+    this.#ran(task, session, serial, durationMs);
+    return result;
+  }
+
+  /** Whether a request has a command that another node may be running right now. */
+  #isHeld({ state, timeMs }: SpeculativeState<Command, Result>, request: Request<Command, Result>): boolean {
+    const { overruns, sessions: { known } } = this.#options;
+    if (overruns.isEmpty) return false;
+    const { session, firstSerial } = request.position;
+    return request.command.commands.some((command, at) => {
+      if (command === null || hasRun(known, session, firstSerial + at)) return false;
+      const id = idOf(state.taskOf?.(command, timeMs) ?? null, session, firstSerial + at);
+      return id !== null && overruns.holds(id);
+    });
+  }
+
+  #refusalOf(task: RunTask | null, session: number, serial: number): string | undefined {
+    const { overruns } = this.#options;
+    if (task === null || overruns.isEmpty) return undefined;
+    const id = idOf(task, session, serial);
+    return id === null ? undefined : overruns.refusalOf(id, task.name);
+  }
+
+  #ran(task: RunTask | null, session: number, serial: number, durationMs: number): void {
+    const { overruns } = this.#options;
+    if (task === null || !overruns.isSlow(durationMs)) return;
+    // Another node may be the leader by now, and may have run the requests that are waiting here.
+    if (overruns.record(idOf(task, session, serial), task.name, durationMs)) this.#speculative = null;
   }
 
   #propose(
@@ -479,6 +542,11 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
     }
     replica.submitDecoded(command, entry, callback);
   }
+}
+
+/** Returns what identifies a task on every leader; null if nothing does. */
+function idOf(task: RunTask | null, session: number, serial: number): string | null {
+  return task === null ? null : task.id ?? (session === 0 ? null : `call ${session}.${serial}`);
 }
 
 const withoutSession = { session: 0, firstSerial: 0, lowestSerial: 0 } as const;

@@ -5,6 +5,7 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import {
   CallError,
+  CommandError,
   connect,
   type ReadonlyState,
   replicate,
@@ -128,5 +129,22 @@ Deno.test("a client of 13b5482 reads and follows a state whose changes it cannot
     assertEquals(await client.read(summary), ["b", 1, 7]);
     await cluster.server("n1").read(() => null);
     assert(cluster.server("n1").status().logBytes - logBytes < 5000, "the changes were not compact");
+  });
+});
+
+Deno.test("a client of 13b5482 reads the errors of a cluster that logs their details", async () => {
+  using simulation = new Simulation({ seed: 1 });
+  await simulation.run(async () => {
+    const refuse = (_: Shop, code?: string): never => {
+      throw Object.assign(new Error("sold out"), { code, status: 409 });
+    };
+    const cluster = new AppCluster(simulation, { ...first, commands: { ...commands, refuse } });
+    await cluster.startAll();
+    const node = cluster.server("n1");
+    assertEquals((await assertRejects(() => node.call.refuse(), CommandError)).cause?.status, 409);
+    await using client = former.connect<typeof node>(cluster.addresses, cluster.platform());
+    const calls = [client.call.refuse("full"), client.call.refuse(), client.call.sell()];
+    const outcomes = calls.map((call) => call.catch((error) => `${error} ${error.code}`));
+    assertEquals(await Promise.all(outcomes), ["CommandError: sold out full", "CommandError: sold out undefined", 1]);
   });
 });

@@ -112,7 +112,7 @@ function commandsOf(edition: number, { unique, isUpgrade }: Variation): Commands
         state.pending[key] = position;
         if (isCancelled) cancel(key);
       }
-      if (ending === "throw") throw new Error(unique());
+      if (ending === "throw") throw withoutStack(unique());
       return position;
     },
     expire(state, { position, dueMs, order: { key, ending } }, { clusterTimeMs }) {
@@ -120,7 +120,7 @@ function commandsOf(edition: number, { unique, isUpgrade }: Variation): Commands
       if (clusterTimeMs < dueMs) state.problems.push(`timer ${position} ran ${dueMs - clusterTimeMs} ms early`);
       update(state, position, ({ fired }) => ({ fired: fired + 1 }));
       if (key !== null) delete state.pending[key];
-      if (ending === "fail later") throw new Error("the timer fails");
+      if (ending === "fail later") throw withoutStack("the timer fails");
     },
     tick(state, _, { clusterTimeMs }) {
       check(state);
@@ -170,4 +170,9 @@ export function programOf(
     idempotency: { retentionMs },
     ...version > 0 && { version, migrate },
   };
+}
+
+/** A stack has the path of the checkout, which must not influence the run of a seed. */
+function withoutStack(message: string): Error {
+  return Object.assign(new Error(message), { stack: "" });
 }

@@ -77,7 +77,10 @@ export function commandsOf(plan: Plan, edition: number, id: string): Commands {
     add(state, addition) {
       const position = execute(state, addition, edition === 0 ? "" : `${id} ${edition} ${++count}`, plan);
       const { error } = addition;
-      if (error !== null) throw Object.assign(new Error(error.unit.repeat(error.count)), { code: error.unit });
+      // A stack has the path of the checkout, which must not influence the run of a seed.
+      if (error !== null) {
+        throw Object.assign(new Error(error.unit.repeat(error.count)), { code: error.unit, stack: "" });
+      }
       return position;
     },
   };

@@ -1,0 +1,103 @@
+/**
+ * Carries the name, the stack and the plain properties of a command's error to the caller.
+ *
+ * - Describing an error never throws, whatever was thrown, and calls none of its getters except `name` and `stack`.
+ * - The details have a bounded size. A property that is not plain data or does not fit is left out; the rest arrives.
+ * - The details are data. The caller gets a built-in error class, never a class that the details name.
+ *
+ * @module
+ */
+import { truncate, truncatedMessageOf } from "../encoding/truncate.ts";
+import { decodeOrdinary, decodePlain, encodePlain } from "./codec.ts";
+
+/** Limits for an error and its causes: the size of all their properties in bytes, and the length of the chain. */
+const maxPropertiesBytes = 16 * 1024;
+const maxChain = 4;
+/** Maximum length of a name, and of a message or a stack, in characters. */
+const maxNameLength = 200;
+const maxTextLength = 4000;
+
+const builtIn = [TypeError, RangeError, ReferenceError, SyntaxError, URIError, EvalError];
+
+/** One error of a chain of causes. The value of each property is encoded. */
+type Link = readonly [name: string, message: string, stack: string, properties: Map<string, Uint8Array>];
+
+/** The error that a command threw, as its caller sees it. */
+export type ThrownError = Error & Readonly<Record<string, unknown>>;
+
+/**
+ * Encodes a thrown object and its causes; undefined for any other value. Call it before the command is undone, because
+ * a property may be a part of the state.
+ */
+export function detailsOf(thrown: unknown): Uint8Array | undefined {
+  const chain: Link[] = [];
+  let freeBytes = maxPropertiesBytes;
+  try {
+    for (let error = thrown; typeof error === "object" && error !== null && chain.length < maxChain;) {
+      const properties = new Map<string, Uint8Array>();
+      const { name = "Error" } = error as Partial<Error>;
+      const message = truncatedMessageOf(error, maxTextLength) ?? "";
+      chain.push([truncate(String(name), maxNameLength), message, stackOf(error), properties]);
+      let cause: unknown;
+      for (const key of Object.getOwnPropertyNames(error)) {
+        if (key === "name" || key === "stack" || (key === "message" && error instanceof Error)) continue;
+        const value: unknown = Object.getOwnPropertyDescriptor(error, key)?.value;
+        if (key === "cause" && value instanceof Error) cause = value;
+        const bytes = value === undefined ? null : encodeIfPlain(value);
+        const size = bytes === null ? Infinity : bytes.length + 3 * key.length + 8;
+        if (bytes === null || size > freeBytes) continue;
+        freeBytes -= size;
+        properties.set(key, bytes);
+      }
+      error = cause;
+    }
+  } catch {
+    // A getter or a proxy has thrown. The chain so far is still useful.
+  }
+  return chain.length === 0 ? undefined : encodePlain(chain, "error") as Uint8Array;
+}
+
+function encodeIfPlain(value: unknown): Uint8Array | null {
+  try {
+    return encodePlain(value, "error") as Uint8Array;
+  } catch {
+    return null;
+  }
+}
+
+/** Returns an error's stack down to the command, or "". The frames below it are the same for every command. */
+export function stackOf(error: object): string {
+  try {
+    const { stack } = error as Partial<Error>;
+    if (typeof stack !== "string") return "";
+    const below = stack.search(/\n +at .*speculative_object\.[jt]s/);
+    const own = below < 0 ? stack : stack.slice(0, below);
+    // A long message must not displace the frames.
+    const frames = Math.max(0, own.search(/\n +at /));
+    return truncate(truncate(own.slice(0, frames), maxTextLength / 4) + own.slice(frames), maxTextLength);
+  } catch {
+    return "";
+  }
+}
+
+/** Rebuilds the error that {@link detailsOf} has encoded; undefined if the bytes are something else. */
+export function errorFrom(details: Uint8Array): ThrownError | undefined {
+  try {
+    let cause: Error | undefined;
+    for (const [name, message, stack, properties] of (decodePlain(details) as Link[]).toReversed()) {
+      const error: Error = new (builtIn.find((type) => type.name === name) ?? Error)(message, cause && { cause });
+      define(error, "name", name, false);
+      define(error, "stack", stack || `${name}: ${message}`, false);
+      for (const [key, bytes] of properties) define(error, key, decodeOrdinary(bytes), true);
+      cause = error;
+    }
+    return cause as ThrownError | undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** An assignment would treat the key `__proto__` specially. */
+function define(error: Error, key: string, value: unknown, enumerable: boolean): void {
+  Object.defineProperty(error, key, { value, enumerable, writable: true, configurable: true });
+}

@@ -1,0 +1,175 @@
+/**
+ * Keeps a slow command from deposing one leader after another.
+ *
+ * A command blocks its leader's heartbeats. A run that outlasts the election timeout is an *overrun*: its entry is
+ * probably lost, and the next leader gets the same task. The log cannot record this, because the node is no longer the
+ * leader when it finds out. So each node lists its own overruns in its status, and leaders ask for them.
+ *
+ * 1. A leader runs nothing on a new speculative copy until a majority of the voters have reported their overruns. After
+ *    an overrun it needs a new copy, which only a leader can get.
+ * 2. A task that has overrun on this node, or on two others, is refused. The refusal is its result, and goes through
+ *    the log like any other. So a refused task has not taken effect, and never will.
+ * 3. A task that has overrun on one other node waits for the remaining voters, because one of them may be running it.
+ *    Then it gets a second run: the first one may have been slow only because its machine was paused.
+ *
+ * So two runs of a task are on different nodes. With up to four voters every majority includes one of the two, and there
+ * is no third run. With five voters, the other three can start a third run while both are still blocked. A node that
+ * restarts forgets its overruns, and one that stays silent for too long is ignored. Neither affects exactly-once
+ * execution, which `changes_entry.ts` enforces.
+ *
+ * @module
+ */
+import type { Tell } from "../../monitoring/events.ts";
+import type { Clock, Timer } from "../../ports/clock.ts";
+import type { ServiceStatus } from "../status.ts";
+
+/** Duration from which a run is reported, in milliseconds. */
+const slowMs = 100;
+/** How long a node lists an overrun, in milliseconds, and how many it lists. */
+const retentionMs = 600_000;
+const maxListed = 64;
+/** The longest wait for a voter's answer, in milliseconds. */
+export const maxSurveyMs = 30_000;
+
+type Figures = ServiceStatus["figures"];
+
+/** Options of {@link Overruns}. */
+export interface OverrunsOptions {
+  readonly clock: Clock;
+  /** The shortest election timeout, in milliseconds. */
+  readonly electionTimeoutMs: number;
+  readonly emit: Tell | undefined;
+  /** Asks each of the other voters for its status. */
+  readonly askVoters: (signal: AbortSignal) => Promise<{ readonly figures: Figures }>[];
+}
+
+/** The overruns of this node, and those that the other voters have reported. Tasks are identified by strings. */
+export class Overruns {
+  readonly #options: OverrunsOptions;
+  /** Oldest first. */
+  readonly #own = new Map<string, { readonly durationMs: number; readonly atMs: number }>();
+  /** For each task, the duration of its overrun on each node that has reported one. */
+  #reported = new Map<string, number[]>();
+  /** Null unless answers are awaited. */
+  #survey: AbortController | null = null;
+  #timer: Timer | null = null;
+  /** How many more answers make a majority. */
+  #missingAnswers = 0;
+
+  constructor(options: OverrunsOptions) {
+    this.#options = options;
+  }
+
+  /** Whether no overrun is known, so that no task needs a check. */
+  get isEmpty(): boolean {
+    return this.#own.size + this.#reported.size === 0;
+  }
+
+  /** Whether all tasks must wait; see rule 1. */
+  get awaitsMajority(): boolean {
+    return this.#survey !== null && this.#missingAnswers > 0;
+  }
+
+  /** Whether a task must wait; see rule 3. */
+  holds(id: string): boolean {
+    return this.#survey !== null && !this.#own.has(id) && this.#reported.get(id)?.length === 1;
+  }
+
+  /** Returns why a task must not run again, or undefined; see rule 2. */
+  refusalOf(id: string, name: string): string | undefined {
+    const durationMs = this.#own.get(id)?.durationMs ?? this.#reported.get(id)?.[1];
+    if (durationMs === undefined) return undefined;
+    return `${name} ran for ${durationMs} ms, which is longer than the election timeout of ` +
+      `${this.#options.electionTimeoutMs} ms. It changed nothing, and is not run again: divide its work between ` +
+      "several commands";
+  }
+
+  /** Whether a run of this duration must be passed to {@link record}. */
+  isSlow(durationMs: number): boolean {
+    return durationMs >= Math.min(slowMs, this.#options.electionTimeoutMs);
+  }
+
+  /** Reports a slow run, and returns whether it was an overrun. `id` is null if the task cannot be recognized again. */
+  record(id: string | null, name: string, durationMs: number): boolean {
+    const { clock, electionTimeoutMs, emit } = this.#options;
+    // Equal messages are reported only once a minute.
+    const roundedMs = Number(durationMs.toPrecision(durationMs < 1000 ? 1 : 2));
+    emit?.(
+      "commandSlow",
+      `${name} blocked the leader for about ${roundedMs} ms; from ${electionTimeoutMs} ms on, that can cause an ` +
+        "election. Divide its work between several commands",
+    );
+    if (durationMs < electionTimeoutMs) return false;
+    if (id !== null) this.#own.set(id, { durationMs: Math.round(durationMs), atMs: clock.monotonicMs() });
+    this.#expire();
+    return true;
+  }
+
+  /** This node's overruns, for its status. */
+  figures(): Figures {
+    this.#expire();
+    if (this.#own.size === 0) return {};
+    return { overruns: JSON.stringify([...this.#own].map(([id, { durationMs }]) => [id, durationMs])) };
+  }
+
+  /** Asks the other voters for their overruns. Calls `onProgress` whenever a waiting task may be able to run. */
+  survey(onProgress: () => void): void {
+    this.stop();
+    this.#expire();
+    this.#reported = new Map();
+    const { clock, electionTimeoutMs, askVoters } = this.#options;
+    const survey = this.#survey = new AbortController();
+    const answers = askVoters(survey.signal);
+    const startedMs = clock.monotonicMs();
+    let [pending, longestMs] = [answers.length, 0];
+    this.#missingAnswers = Math.ceil(answers.length / 2);
+    const giveUp = (): void => {
+      this.stop();
+      onProgress();
+    };
+    const update = (): void => {
+      if (pending === 0 || (this.#missingAnswers <= 0 && this.#reported.size === 0)) return this.stop();
+      // A voter that is running a reported task needs about as long as the first one did.
+      const limitMs = Math.min(2 * (electionTimeoutMs + longestMs), maxSurveyMs);
+      this.#timer?.cancel();
+      this.#timer = clock.after(startedMs + limitMs - clock.monotonicMs(), giveUp);
+    };
+    const receive = (figures: Figures | null): void => {
+      if (survey.signal.aborted) return;
+      pending--;
+      if (figures !== null) this.#missingAnswers--;
+      for (const [id, durationMs] of overrunsIn(figures)) {
+        this.#reported.set(id, [...this.#reported.get(id) ?? [], durationMs]);
+        longestMs = Math.max(longestMs, durationMs);
+      }
+      update();
+      onProgress();
+    };
+    for (const answer of answers) answer.then(({ figures }) => receive(figures), () => receive(null));
+    update();
+  }
+
+  /** Stops waiting for answers. */
+  stop(): void {
+    this.#survey?.abort();
+    this.#timer?.cancel();
+    this.#survey = this.#timer = null;
+  }
+
+  #expire(): void {
+    for (const [id, { atMs }] of this.#own) {
+      if (this.#own.size <= maxListed && this.#options.clock.monotonicMs() - atMs < retentionMs) return;
+      this.#own.delete(id);
+    }
+  }
+}
+
+/** Earlier releases list no overruns, and a malformed list counts as empty. */
+function overrunsIn(figures: Figures | null): (readonly [id: string, durationMs: number])[] {
+  try {
+    const listed = new Map<unknown, unknown>(JSON.parse(String(figures?.overruns ?? "[]")));
+    return [...listed].flatMap(([id, ms]) => typeof id === "string" && typeof ms === "number" ? [[id, ms]] : []);
+  } catch {
+    return [];
+  }
+}
