@@ -128,7 +128,8 @@ export interface Replicated<State, Commands> extends AsyncDisposable {
    * Executes a command exactly once, and resolves with its result. It can be called on any node.
    *
    * Rejects with a {@link CommandError} if the command throws. Rejects with a {@link StateError} if the command does
-   * something that is not allowed, such as storing a class instance in the state. Rejects with a {@link CallError} if
+   * something that is not allowed, such as storing a class instance in the state, or blocking the leader until it is
+   * replaced. Rejects with a {@link CallError} if
    * the call times out.
    */
   readonly call: ReplicatedCalls<Commands>;
