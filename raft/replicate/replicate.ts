@@ -129,8 +129,7 @@ export interface Replicated<State, Commands> extends AsyncDisposable {
    *
    * Rejects with a {@link CommandError} if the command throws. Rejects with a {@link StateError} if the command does
    * something that is not allowed, such as storing a class instance in the state, or blocking the leader until it is
-   * replaced. Rejects with a {@link CallError} if
-   * the call times out.
+   * replaced. Rejects with a {@link CallError} if the call times out.
    */
   readonly call: ReplicatedCalls<Commands>;
   /**
