@@ -59,7 +59,7 @@ export function answerRequest<Command, Result, Query, Answer>(
   served: Served<Command, Result, Query, Answer>,
   request: ServiceRequest<Command, Query>,
   respond: Respond,
-  client: Pick<RpcServerConnection, "isOpen"> & Partial<Pick<RpcServerConnection, "version">>,
+  client: Pick<RpcServerConnection, "isOpen" | "version">,
   hold: () => void = () => {},
 ): void {
   switch (request.kind) {
@@ -68,7 +68,7 @@ export function answerRequest<Command, Result, Query, Answer>(
     case "status":
       return respond(doneToCbor(statusToCbor(served.status())));
     case "execute":
-      return execute(served, request, respond, client.version ?? currentVersion);
+      return execute(served, request, respond, client.version ?? Infinity);
     case "read":
       return read(served, request.queries, request.consistency, respond, (answers) => {
         respond(listReply(answers, served.machine.protocol.answer));
@@ -128,7 +128,7 @@ function execute<Command, Result, Query, Answer>(
     const { result } = outcome;
     if (result.kind === "results") {
       const { result: shape, resultFor } = served.machine.protocol;
-      const results = resultFor === undefined || clientVersion >= currentVersion
+      const results = resultFor === undefined || clientVersion >= served.node.clusterVersion
         ? result.results
         : result.results.map((one) => one === null ? null : resultFor(one, clientVersion));
       respond(listReply(results, shape));
