@@ -185,6 +185,8 @@ export function connectError(address: string, error: unknown): Error {
 export function describeSocketError(error: unknown): string {
   if (codeOf(error) === "ECONNREFUSED") return "connection refused: nothing listens there";
   if (codeOf(error) === "ECONNRESET") return "connection reset by the other side";
+  // Node throws an AggregateError with an empty message if a name resolves to several addresses and all of them fail.
+  if (error instanceof AggregateError) return [...new Set(error.errors.map(describeSocketError))].join("; ");
   return (error instanceof Error ? error.message || String(codeOf(error) ?? error.name) : "") || String(error);
 }
 
