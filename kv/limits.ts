@@ -22,6 +22,12 @@ export const keepVersionsSince = 6;
  */
 export const keyOverheadBytes = 144;
 
+/** The memory of a `Uint8Array` besides its bytes: the array, its buffer, and records outside the heap. Replicated. */
+export const binaryOverheadBytes = 320;
+
+/** The memory of one key in a secondary index, besides the copy of the key. Replicated. */
+export const indexOverheadBytes = 96;
+
 /**
  * The maximum quota of a store, in bytes. It is also the quota until a leader sets another value (see
  * `kv/server/quota.ts`). Writes that would exceed the quota fail; `kv/state/memory.ts` defines what it

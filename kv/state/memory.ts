@@ -21,18 +21,12 @@
  *
  * @module
  */
-import { keyOverheadBytes } from "../limits.ts";
+import { binaryOverheadBytes, indexOverheadBytes, keyOverheadBytes } from "../limits.ts";
 import type { Value } from "../values.ts";
 import { utf8Bytes } from "../../raft/encoding/fields.ts";
 
 /** The first cluster version in which the quota counts memory. Before, it counts UTF-8 and ignores all but the keys. */
 export const countMemorySince = 7;
-
-/** The memory of a `Uint8Array` besides its bytes: the array, its buffer, and their records outside the heap. */
-export const binaryOverheadBytes = 320;
-
-/** The memory of one key in a secondary index, besides the copy of the key. */
-export const indexOverheadBytes = 96;
 
 /**
  * Returns the charge for a string of `bytes` UTF-8 bytes. If a string has a single character beyond Latin-1, V8 stores

@@ -38,6 +38,7 @@ import { TcpTransport, type TcpTransportOptions } from "../wire/tcp_transport.ts
 export { checkNode, type NodeFindings } from "./check.ts";
 export { invalidNodeOption, nodeKinds, type NodeOptions, NodeOptionsError, validateNodeOptions } from "./options.ts";
 export type { OperatorRefusal } from "../members/known_cluster.ts";
+export { advertisedAddress } from "../members/own_address.ts";
 export type { Platform } from "./platform.ts";
 
 /** The real clock, network and disk, on Deno, Node or Bun. */

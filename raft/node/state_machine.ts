@@ -22,6 +22,9 @@ import type { EntryId, LogIndex, Term } from "../core/types.ts";
 import { type CborValue, decodeCbor, encodeCbor } from "../encoding/cbor.ts";
 import type { StateFigures } from "../monitoring/state_metrics.ts";
 
+// The layers above a node compare these with the cluster version that it reports.
+export { currentVersion, timeStepsVersion } from "../core/version.ts";
+
 /** The log position and cluster time of a command. They are the same on every node. */
 export interface ApplyContext {
   /** Index of the command's entry. */

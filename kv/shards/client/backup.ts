@@ -62,10 +62,10 @@ import {
 import type { CborValue } from "../../../raft/encoding/cbor.ts";
 import { CborError } from "../../../raft/encoding/cbor.ts";
 import { ShapeError } from "../../../raft/encoding/fields.ts";
-import { advertisedAddress } from "../../../raft/members/own_address.ts";
 import { BackupError, type BackupInfo } from "../../../raft/mod.ts";
 import { encodeSnapshotHeader, openSnapshot } from "../../../raft/node/state_machine.ts";
 import {
+  advertisedAddress,
   type NodeOptions,
   NodeOptionsError,
   realPlatform,

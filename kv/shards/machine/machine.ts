@@ -100,13 +100,13 @@ import {
 } from "./state.ts";
 import type { CopyFailure } from "../protocol.ts";
 import { firstShardSequence } from "../store_identity.ts";
-import { timeStepsVersion } from "../../../raft/core/version.ts";
 import { finishMix, mixWord } from "../../../raft/encoding/checksums.ts";
 import {
   type ApplyContext,
   type SnapshotSource,
   sourceOf,
   type StateMachine,
+  timeStepsVersion,
 } from "../../../raft/node/state_machine.ts";
 import { defineThresholds } from "../../../raft/ports/thresholds.ts";
 import type { SessionResult } from "../../../raft/service/protocol.ts";

@@ -28,8 +28,7 @@ import {
   type WriteResult,
   writeStatuses,
 } from "./messages.ts";
-import { snapshotThresholds } from "../../limits.ts";
-import { binaryOverheadBytes, indexOverheadBytes, keyMemory } from "../memory.ts";
+import { binaryOverheadBytes, indexOverheadBytes, keyOverheadBytes, snapshotThresholds } from "../../limits.ts";
 import { Buffer } from "node:buffer";
 import { OrderedMap, type OrderedMapView, type SinglePass } from "../../../raft/collections/ordered_map.ts";
 import type { CborValue } from "../../../raft/encoding/cbor.ts";
@@ -232,7 +231,7 @@ function entryOf({ data, encoding }: KvValue, version: number, expiresAtMs: numb
 function memoryOf(key: string, entry: TableEntry | null): number {
   if (entry === null) return 0;
   const indexBytes = entry.expiresAtMs === 0 ? 0 : indexOverheadBytes + 2 * key.length;
-  return keyMemory(key, key.length) + entry.data.length + binaryOverheadBytes + indexBytes;
+  return key.length + keyOverheadBytes + entry.data.length + binaryOverheadBytes + indexBytes;
 }
 
 function sizeOf(key: string, entry: TableEntry | null): number {

@@ -8,10 +8,10 @@
  *
  * @module
  */
-import { currentVersion } from "../../core/version.ts";
 import type { CborValue } from "../../encoding/cbor.ts";
 import type { NotDoneReason, ReadOutcome, SubmitOutcome } from "../../node/errors.ts";
 import type { RaftNode } from "../../node/node.ts";
+import { currentVersion } from "../../node/state_machine.ts";
 import type { Consistency } from "../../embed/replicated_state_machine.ts";
 import type { ServedMachine } from "../served_machine.ts";
 import type { ServiceRequest, SessionCommand, SessionResult } from "../protocol.ts";
