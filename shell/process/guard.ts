@@ -78,7 +78,7 @@ guard "$@" <&3 3<&- &
 const checkScript = `for tool in cat ls rm sleep; do command -v $tool >/dev/null || { echo $tool; break; }; done`;
 
 /** Where the guard's directory is created, in order of preference. `/dev/shm` is writable under a read-only root. */
-const directoryPlaces: readonly Deno.MakeTempOptions[] = [{}, { dir: "/tmp" }, { dir: "/dev/shm" }];
+const directoryPlaces: readonly Deno.MakeTempOptions[] = [{}, { dir: "/var/tmp" }, { dir: "/dev/shm" }];
 
 /** The resources of a running guard. */
 interface GuardParts {
