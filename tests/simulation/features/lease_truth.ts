@@ -132,6 +132,8 @@ export class LeaseTruth {
         return true;
       case "increment":
         return true;
+      case "putWithTtl":
+        throw new Error(`Cannot model the TTL of ${write.key}: the lease workload writes no keys with a TTL`);
     }
   }
 
