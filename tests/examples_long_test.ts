@@ -103,9 +103,13 @@ Deno.test("examples: a failing example is detected", async () => {
   assertEquals((await check(["export {};", "const text: string = 1; console.log(text)"])).code, 1);
 });
 
+/** Guides whose programs are type-checked here. `e2e/guides_long_test.ts` runs them. */
+const guides = ["docs/store.md"];
+
 Deno.test("examples: all of them type-check", async () => {
-  const { code, text } = await check(examples.map((example) => example.code));
-  assertEquals(code, 0, `${text}\n${examples.map(({ place }, index) => `${index}.ts is ${place}`).join("\n")}`);
+  const all = [...examples, ...guides.flatMap((path) => examplesIn(path, Deno.readTextFileSync(new URL(path, root))))];
+  const { code, text } = await check(all.map((example) => example.code));
+  assertEquals(code, 0, `${text}\n${all.map(({ place }, index) => `${index}.ts is ${place}`).join("\n")}`);
 });
 
 /** Replaces an example's fixed ports, which may be in use here, with ports from `free`. */

@@ -4,6 +4,7 @@
  * @module
  */
 import { assert, assertEquals, assertMatch } from "@std/assert";
+import { isDeepStrictEqual } from "node:util";
 import { freePorts } from "../support/free_ports.ts";
 import { until } from "../support/until.ts";
 
@@ -183,4 +184,32 @@ Deno.test("example flags: a flag toggled on one server reaches the pages of the 
   await toggle(`${second}/dark%20mode`, "DELETE");
   await untilEvent(events, ["new checkout"]);
   await events.return(undefined);
+});
+
+Deno.test("example registry: when the leader is killed, it is deregistered and a new leader moves its partitions", async () => {
+  interface Registry {
+    readonly leader: string | null;
+    readonly instances: Record<string, string>;
+    readonly partitions: readonly string[] | null;
+  }
+  await using application = await Application.start("registry");
+  const all = ["n1", "n2", "n3"];
+  const hostOf = (id: string): string => application.hosts[all.indexOf(id)] ?? "";
+  /** Waits until exactly `ids` are registered and own the partitions, and one of them leads. Returns the leader. */
+  const untilOnly = async (ids: readonly string[]): Promise<string> => {
+    let text = "";
+    await until(`a registry of ${ids}`, async () => {
+      const response = await fetch(hostOf(ids[0] ?? ""));
+      text = await response.text();
+      if (!response.ok) return false;
+      const { leader, instances, partitions }: Registry = JSON.parse(text);
+      return ids.includes(leader ?? "") &&
+        isDeepStrictEqual(instances, Object.fromEntries(ids.map((id) => [id, hostOf(id)]))) &&
+        isDeepStrictEqual(new Set(partitions), new Set(ids));
+    }, { details: () => `the last answer: ${text}; its output: ${application.text}` });
+    return JSON.parse(text).leader;
+  };
+  const leader = await untilOnly(all);
+  application.kill(leader);
+  await untilOnly(all.filter((id) => id !== leader));
 });

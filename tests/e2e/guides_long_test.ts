@@ -9,6 +9,7 @@
  * - In a `console` block, a line that starts with `$` is a command, and a line that starts with `balsa>` is input to
  *   the preceding command. All other lines must appear in the output, ignoring numbers and spacing. Lines with an
  *   address, a time or "…" may differ.
+ * - In the guides of `guidesWithOutput`, a program must print exactly the comments after its `console.log` calls.
  * - A block marked `elsewhere` is skipped, because it needs several machines or would modify this machine.
  *
  * @module
@@ -18,6 +19,9 @@ import { freePorts } from "../support/free_ports.ts";
 import { configFlags } from "../support/deno_config.ts";
 
 const root = new URL("../../", import.meta.url).pathname;
+
+/** Deno's cache. The guides get their own HOME, but share the cache, so that they download and compile nothing again. */
+const { denoDir } = JSON.parse((await run(Deno.execPath(), ["info", "--quiet", "--json"], root)).text);
 
 /** A fenced code block of a guide. */
 interface Block {
@@ -57,7 +61,8 @@ function commandsOf(text: string): string {
     `until (: < /dev/tcp/127.0.0.1/${port}) 2>/dev/null; do jobs -r | grep -q . || exit; sleep 0.1; done`
   );
   const typed = text
-    .replace(/^(.*?) *# in another terminal.*$/gm, "sleep 600 | $1 &")
+    // Keep standard input open. In a pipeline, `sleep` would keep the job running after the command has failed.
+    .replace(/^(.*?) *# in another terminal.*$/gm, "{ $1; } < <(sleep 600) &")
     // `head` kills the preceding command with SIGPIPE if that command has more output.
     .replace(/^.*\| head .*$/gm, "{ $&; } || test $? = 141");
   return [typed, ...waits].join("\n");
@@ -99,15 +104,21 @@ async function makeClone(): Promise<string> {
   return clone;
 }
 
-async function paste(name: string): Promise<void> {
+/** Returns the output that the comments after a program's `console.log` calls promise. */
+function promisedBy(program: string): string {
+  return [...program.matchAll(/console\.log\(.*; \/\/ (.*)/g)].map(([, line]) => `${line}\n`).join("");
+}
+
+async function paste(name: string, checksOutput: boolean): Promise<void> {
   const clone = await makeClone();
   try {
     const blocks = blocksOf(withFreePorts(await Deno.readTextFile(`${root}/${name}`)));
     assert(blocks.length > 0, "there is nothing to paste");
     const shown: string[] = [];
+    const promised = new Map<string, string>();
     const script = [
       "set -eo pipefail",
-      `export PATH='${clone}/bin:'"$PATH" NO_COLOR=1 HOME='${clone}'`,
+      `export PATH='${clone}/bin:'"$PATH" NO_COLOR=1 HOME='${clone}' DENO_DIR='${denoDir}'`,
       // Kill all background processes when the script exits.
       "trap 'trap - TERM; kill 0' EXIT",
     ];
@@ -122,13 +133,17 @@ async function paste(name: string): Promise<void> {
         assert(file !== "", `block ${at + 1} is a program without a name: ${text.slice(0, 80)}`);
         await Deno.writeTextFile(`${clone}/${file}`, text);
         const isRunLater = blocks.slice(at).some((other) => other.language === "sh" && other.text.includes(file));
-        if (!isRunLater) script.push(`deno run -A ${file}`);
+        if (!isRunLater) script.push(`deno run -A ${file}${checksOutput ? ` > ${file}.out` : ""}`);
+        if (checksOutput) promised.set(file, promisedBy(text));
       }
     }
     await Deno.writeTextFile(`${clone}/guide.sh`, `${script.join("\n")}\necho '--- done'\n`);
     // Use a separate process group, so that `kill 0` affects no other process.
     const { text } = await run("setsid", ["--wait", "bash", "guide.sh"], clone);
     assert(text.includes("--- done"), `${name} exited early:\n${text.slice(-3_000)}`);
+    for (const [file, output] of promised) {
+      assertEquals(await Deno.readTextFile(`${clone}/${file}.out`), output, `${file} of ${name}`);
+    }
     for (const line of shown) {
       assert(
         normalize(text).includes(normalize(line)),
@@ -140,7 +155,9 @@ async function paste(name: string): Promise<void> {
   }
 }
 
+const guidesWithOutput = ["store"];
 const guides = [
+  ...guidesWithOutput,
   "embedding",
   "locks",
   "node",
@@ -155,5 +172,6 @@ const guides = [
   "install",
 ];
 for (const guide of guides) {
-  Deno.test(`docs/${guide}.md works when pasted into a shell, block by block`, () => paste(`docs/${guide}.md`));
+  Deno.test(`docs/${guide}.md works when pasted into a shell, block by block`, () =>
+    paste(`docs/${guide}.md`, guidesWithOutput.includes(guide)));
 }

@@ -11,7 +11,7 @@ import { serveJsr } from "./jsr.ts";
 
 const root = new URL("../../", import.meta.url);
 const readme = await Deno.readTextFile(new URL("README.md", root));
-const example = (/```ts\n([\s\S]*?)```/.exec(readme)?.[1] ?? "").replaceAll(":7001", `:${freePorts(1)[0]}`);
+const example = (/```ts\n([\s\S]*?)```/.exec(readme)?.[1] ?? "").replaceAll(":7101", `:${freePorts(1)[0]}`);
 const wrongCall = (from: string): string =>
   `import { Clerk } from "${from}";\nawait new Clerk(["127.0.0.1:1"]).put("a", 5);`;
 
@@ -69,7 +69,7 @@ class Folder implements AsyncDisposable {
 async function assertWorks(folder: Folder, from = "@balsa/balsa", program = "app/main.ts"): Promise<void> {
   const directory = program.slice(0, program.lastIndexOf("/"));
   await folder.write(program, example.replace("@balsa/balsa", from));
-  assertMatch(await folder.do(`cd ${directory} && deno run -A main.ts`), /^5\n5$/m);
+  assertMatch(await folder.do(`cd ${directory} && deno run -A main.ts`), /^\{ name: "Ada" \}$/m);
   await folder.write(`${directory}/wrong.ts`, wrongCall(from));
   const { code, text } = await folder.run(`cd ${directory} && deno check --allow-import wrong.ts`);
   assert(code !== 0 && text.includes("TS2345"), text);
@@ -146,7 +146,7 @@ Deno.test("installation: each artifact of a release can be installed and used", 
 
   await test.step("mod.js from a URL loads in one request and has types", async () => {
     await folder.write("counter.ts", example.replace("@balsa/balsa", `${host}/mod.js`));
-    assertMatch(await folder.do("deno run -A counter.ts"), /^5\n5$/m);
+    assertMatch(await folder.do("deno run -A counter.ts"), /^\{ name: "Ada" \}$/m);
     assertEquals(requests, ["/mod.js"]);
     await assertWorks(folder, `${host}/mod.js`, "url/main.ts");
     assert(requests.length <= 5, requests.join(" "));

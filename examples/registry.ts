@@ -1,0 +1,66 @@
+/**
+ * A service registry with a leader. Each instance registers its address under a lease. The elected instance watches the
+ * registrations and assigns six partitions to the live instances. Kill any instance, and its partitions move.
+ *
+ *     deno task example registry
+ *     curl http://127.0.0.1:8001
+ */
+import { ClerkError, KvServer, type Lead } from "@balsa/balsa";
+
+const [id = "n1"] = Deno.args;
+const peers: Record<string, string> = { n1: "127.0.0.1:7001", n2: "127.0.0.1:7002", n3: "127.0.0.1:7003" };
+const port = 8000 + Number(id.slice(1));
+
+// Each instance embeds a node of the store. With a separate cluster, use `new Clerk(addresses)` instead.
+const server = await KvServer.start({ id, listen: peers[id] ?? "", peers, dataDir: `./data/registry/${id}` });
+const clerk = server.clerk();
+const election = clerk.election("registry", { leaseMs: 3_000 });
+
+/** Keeps this instance registered. Returns when the lease is lost. */
+async function register(): Promise<void> {
+  await using lease = await clerk.lease({ ttlMs: 3_000 });
+  await clerk.put(`instances/${id}`, `http://127.0.0.1:${port}`, { lease: lease.id });
+  if (!lease.signal.aborted) await new Promise((resolve) => lease.signal.addEventListener("abort", resolve));
+}
+
+/** The leader's work: assigns the partitions again whenever an instance appears or disappears. */
+async function assign({ signal, token }: Lead): Promise<void> {
+  console.log(`${id} leads`);
+  for await (const _change of clerk.watch({ prefix: "instances/" }, { snapshot: "first", signal })) {
+    const ids = Object.keys(await instances());
+    const owners = Array.from({ length: 6 }, (_, partition) => ids[partition % ids.length] ?? null);
+    // The fencing token keeps a deposed leader from overwriting its successor's assignment.
+    const isLeader = await clerk.transaction({
+      compare: [{ lock: "election/registry", token }],
+      then: [{ kind: "put", key: "partitions", value: JSON.stringify(owners) }],
+    });
+    if (!isLeader) return;
+  }
+}
+
+/** Returns the address of each live instance, by id. */
+async function instances(): Promise<Record<string, string>> {
+  const entries = await Array.fromAsync(clerk.scan({ prefix: "instances/" }));
+  return Object.fromEntries(entries.map(({ key, value }) => [key.slice("instances/".length), String(value)]));
+}
+
+/** Runs `task` again whenever it ends, for example because the cluster had no majority for a while. */
+async function repeat(task: () => Promise<void>): Promise<never> {
+  while (true) {
+    try {
+      await task();
+    } catch (error) {
+      if (!(error instanceof ClerkError)) throw error;
+      console.error(`${id}: ${error.message}`);
+      await new Promise((resolve) => setTimeout(resolve, 500));
+    }
+  }
+}
+
+Deno.serve({ hostname: "127.0.0.1", port }, async () =>
+  Response.json({
+    leader: (await election.leader())?.value ?? null,
+    instances: await instances(),
+    partitions: await clerk.getJson("partitions"),
+  }));
+await Promise.all([repeat(register), repeat(() => election.lead(assign, { value: id }))]);
