@@ -11,7 +11,7 @@ Deno.test("a hanging test fails after the time limit, and the next test still ru
       env: { NO_COLOR: "1", TEST_TIMEOUT_MS: "3000" },
     }).output();
     assertEquals(code, 1);
-    assertMatch(new TextDecoder().decode(stdout), /hangs \.\.\. FAILED[^]*next \.\.\. ok/);
+    assertMatch(new TextDecoder().decode(stdout), /hangs \.\.\. FAILED[^]*next \.\.\. ok[^]*hangs => \S*a_test\.ts:1:/);
   } finally {
     await Deno.remove(folder, { recursive: true });
   }
