@@ -205,7 +205,14 @@ const mayImportPackages: ImportRules = {
   "mapreduce/": ["node:"],
   // The specifiers include "jsr:", because a program that is run from a URL has no import map.
   "shell/": ["node:", "jsr:@cliffy/command@", "jsr:@std/cli@", "jsr:@std/encoding@"],
-  "tools/": ["node:", "npm:esbuild@", "npm:marked@"],
+  "tools/": [
+    "node:",
+    "npm:esbuild@",
+    "npm:marked@",
+    "npm:github-slugger@",
+    "npm:highlight.js@",
+    "npm:node-html-parser@",
+  ],
   "tools/release.ts": ["npm:esbuild@", "npm:rollup@", "npm:rollup-plugin-dts@", "npm:typescript@"],
   "web/": [],
   "examples/": ["@balsa/balsa"],
@@ -303,6 +310,11 @@ Deno.test("tidy: no test is skipped", () => {
 
 Deno.test("tidy: no file contains a machine-specific path", () => {
   assertEquals(machinePaths(texts), []);
+});
+
+Deno.test("tidy: file URLs become paths through fileURLToPath, because pathname encodes spaces", () => {
+  const pattern = /(?:\broot|, (?:root|import\.meta\.url)\))\.pathname/;
+  assertEquals(bannedNames(sources, { "tools/": pattern, "tests/": pattern }), []);
 });
 
 Deno.test("tidy: files referenced in comments and docs exist", () => {

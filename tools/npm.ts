@@ -1,13 +1,14 @@
 /**
  * `deno task npm [FILE.tgz]`: builds the tarball for `npm install` on Node and Bun. It contains one JavaScript module
- * for each export in `package.json`, targeting Node 22, and the type declarations. When npm installs Balsa from a git
- * repository, npm runs this script with a folder as the argument.
+ * for each export in `package.json`, targeting Node 22, the type declarations, and the `balsa` command. When npm
+ * installs Balsa from a git repository, npm runs this script with a folder as the argument.
  *
  * @module
  */
 import * as fs from "node:fs";
 import { build, stop } from "npm:esbuild@0.25.12";
-import { forNode, root } from "./targets.ts";
+import { run } from "./run.ts";
+import { forLauncher, forNode, root, rootPath } from "./targets.ts";
 
 /** The fields of `package.json` that this script reads. */
 interface Manifest {
@@ -23,8 +24,8 @@ async function readJson<Content>(name: string): Promise<Content> {
 }
 
 /**
- * Returns the source file of each module in the package, by module name. The shell and MapReduce need Deno and are
- * omitted.
+ * Returns the source file of each module in the package, by module name. The shell and MapReduce need Deno, so they are
+ * only part of the command.
  */
 async function readEntryPoints(): Promise<Record<string, string>> {
   const { version, exports } = await readJson<Manifest>("package.json");
@@ -40,14 +41,6 @@ async function readEntryPoints(): Promise<Record<string, string>> {
       types.replace("./types/", "").replace(/\.d\.ts$/, ".ts"),
     ]),
   );
-}
-
-/** Runs a program. Throws with its output if it fails. */
-export async function run(command: string, args: readonly string[], cwd: string): Promise<void> {
-  const { success, stdout, stderr } = await new Deno.Command(command, { args: [...args], cwd }).output();
-  if (success) return;
-  const text = new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr);
-  throw new Error(`Cannot build the package: ${command} ${args[0]} has failed:\n${text}`);
 }
 
 /** Writes the type declarations of all modules into `target`. */
@@ -70,11 +63,28 @@ export async function declareTypes(target: string): Promise<void> {
   }
 }
 
-/** Writes the package's modules and their types into a folder. */
+/** Bundles the `balsa` command into one file, for Deno. */
+export async function buildCommand(file: string): Promise<void> {
+  const flags = (await run(Deno.execPath(), ["run", "-qA", "without_jsr/config.ts", "shell"], rootPath)).trim();
+  const args = ["bundle", "--quiet", ...(flags === "" ? [] : [flags]), "--output", file, "shell/main.ts"];
+  await run(Deno.execPath(), args, rootPath);
+}
+
+/** Writes the package's modules, their types and the command into a folder. */
 async function buildModules(target: string): Promise<void> {
+  // Chunks are named by their content, so those of an earlier build would stay and be packed.
+  for (const name of fs.readdirSync(target)) if (/^chunk-\w+\.js$/.test(name)) fs.rmSync(`${target}/${name}`);
+  const entryPoints = await readEntryPoints();
   await declareTypes(`${target}/types`);
-  await build({ ...forNode, entryPoints: await readEntryPoints(), outdir: target, splitting: true });
+  for (const path of Object.values(entryPoints)) {
+    // The declarations use `ErrorOptions` and `AsyncDisposable`, whatever the target of the user's project is.
+    const file = `${target}/types/${path.replace(/ts$/, "d.ts")}`;
+    await Deno.writeTextFile(file, `/// <reference lib="esnext" />\n${await Deno.readTextFile(file)}`);
+  }
+  await build({ ...forNode, entryPoints, outdir: target, splitting: true });
+  await build({ ...forLauncher, entryPoints: ["tools/launcher.ts"], outfile: `${target}/bin/launcher.js` });
   await stop();
+  await buildCommand(`${target}/bin/command.js`);
 }
 
 /** Builds the package and writes the tarball to `file`. */
@@ -82,6 +92,7 @@ export async function buildPackage(file: string): Promise<void> {
   const work = await Deno.makeTempDir({ prefix: "balsa-npm-" });
   try {
     const target = `${work}/package`;
+    await Deno.mkdir(target);
     await buildModules(target);
     const { scripts: _, ...manifest } = await readJson<Record<string, unknown>>("package.json");
     await Deno.writeTextFile(`${target}/package.json`, JSON.stringify(manifest, null, 2));

@@ -7,7 +7,7 @@
  * | `mod.js`    | `import … from "https://…/mod.js"`, with types; `testing.js`, `raft.js` and `kv.js` re-export parts of it |
  * | `balsa.js`  | the command, for `deno install --global`                                         |
  * | `balsa.tgz` | the package for `npm install` and `npm publish`                                  |
- * | `site/`     | the README, the guides and the playground                                        |
+ * | `site/`     | the README, the guides, the API reference and the playground                     |
  *
  * @module
  */
@@ -19,9 +19,9 @@ import "npm:typescript@^5.9.0";
 import * as kv from "../kv/mod.ts";
 import * as raft from "../raft/mod.ts";
 import * as testing from "../raft/testing/mod.ts";
-import { buildPackage, declareTypes, run } from "./npm.ts";
+import { buildCommand, buildPackage, declareTypes } from "./npm.ts";
 import { buildSite } from "./site.ts";
-import { forNode, root } from "./targets.ts";
+import { forNode, rootPath } from "./targets.ts";
 
 /** Modules that `mod.js` also exports as namespaces, so that every entry point shares the same class objects. */
 const parts = {
@@ -35,7 +35,7 @@ async function buildModules(target: string): Promise<void> {
   const all = Object.entries(parts).map(([name, { path }]) => `export * as ${name} from "./${path}";`);
   await build({
     ...forNode,
-    stdin: { contents: ['export * from "./mod.ts";', ...all].join("\n"), resolveDir: root.pathname },
+    stdin: { contents: ['export * from "./mod.ts";', ...all].join("\n"), resolveDir: rootPath },
     outfile: `${target}/mod.js`,
     banner: { js: '// @ts-self-types="./mod.d.ts"' },
   });
@@ -71,17 +71,6 @@ async function buildTypes(target: string): Promise<void> {
   } finally {
     await Deno.remove(work, { recursive: true });
   }
-}
-
-/** Bundles the CLI into one file. */
-async function buildCommand(file: string): Promise<void> {
-  const config = new Deno.Command(Deno.execPath(), {
-    args: ["run", "-qA", "without_jsr/config.ts", "shell"],
-    cwd: root,
-  });
-  const flags = new TextDecoder().decode((await config.output()).stdout).trim();
-  const args = ["bundle", "--quiet", ...(flags === "" ? [] : [flags]), "--output", file, "shell/main.ts"];
-  await run(Deno.execPath(), args, root.pathname);
 }
 
 /** Deletes `target` if it holds an earlier release, and throws if it holds anything else. */

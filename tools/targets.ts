@@ -5,10 +5,14 @@
  */
 // The version is pinned, because a test compares the page that esbuild builds with the page in `raft/monitoring/`.
 import { build, type BuildOptions, stop } from "npm:esbuild@0.25.12";
+import { fileURLToPath } from "node:url";
 import manifest from "../package.json" with { type: "json" };
 
 /** The repository root. */
 export const root: URL = new URL("../", import.meta.url);
+
+/** The repository root as a file path. */
+export const rootPath: string = fileURLToPath(root);
 
 const { engines } = manifest;
 
@@ -19,7 +23,7 @@ const { engines } = manifest;
 export const oldest = { node: engines.node.slice(">=".length), bun: engines.bun.slice(">=".length) };
 
 const common: BuildOptions = {
-  absWorkingDir: root.pathname,
+  absWorkingDir: rootPath,
   bundle: true,
   format: "esm",
   inject: ["tools/runtime.ts"],
@@ -29,6 +33,14 @@ const common: BuildOptions = {
 
 /** Build options for Node and Bun. */
 export const forNode: BuildOptions = { ...common, platform: "node", target: `node${oldest.node}` };
+
+/** Build options for the launcher of the `balsa` command. It only starts Deno, so it also runs on older versions of Node. */
+export const forLauncher: BuildOptions = {
+  ...forNode,
+  target: "node18",
+  inject: [],
+  banner: { js: "#!/usr/bin/env node" },
+};
 
 /** The Node modules that Balsa imports; `browser.ts` replaces them in a web page. */
 const nodeModules = [

@@ -9,6 +9,7 @@
  *
  * @module
  */
+import { fileURLToPath } from "node:url";
 import { connect } from "../../raft/mod.ts";
 import { freePorts } from "../support/free_ports.ts";
 import { until } from "../support/until.ts";
@@ -56,7 +57,7 @@ const { directory: folder, ids, peers } = nodes;
 const webPorts = freePorts(3);
 const web = new Map(ids.map((id, at) => [id, webPorts[at]]));
 const problems: string[] = [];
-for (const [name, checkout] of [["old", old], ["now", new URL("../..", import.meta.url).pathname]] as const) {
+for (const [name, checkout] of [["old", old], ["now", fileURLToPath(new URL("../..", import.meta.url))]] as const) {
   await Deno.writeTextFile(`${folder}/${name}.ts`, program(await Deno.realPath(checkout)));
 }
 

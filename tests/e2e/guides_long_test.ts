@@ -15,10 +15,11 @@
  * @module
  */
 import { assert, assertEquals } from "@std/assert";
+import { fileURLToPath } from "node:url";
 import { freePorts } from "../support/free_ports.ts";
 import { configFlags } from "../support/deno_config.ts";
 
-const root = new URL("../../", import.meta.url).pathname;
+const root = fileURLToPath(new URL("../../", import.meta.url));
 
 /** Deno's cache. The guides get their own HOME, but share the cache, so that they download and compile nothing again. */
 const { denoDir } = JSON.parse((await run(Deno.execPath(), ["info", "--quiet", "--json"], root)).text);

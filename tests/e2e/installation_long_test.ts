@@ -15,7 +15,7 @@ const example = (/```ts\n([\s\S]*?)```/.exec(readme)?.[1] ?? "").replaceAll(":71
 const wrongCall = (from: string): string =>
   `import { Clerk } from "${from}";\nawait new Clerk(["127.0.0.1:1"]).put("a", 5);`;
 
-/** An empty temporary directory in which to run commands. */
+/** An empty temporary directory in which to run commands. Its path contains a space. */
 class Folder implements AsyncDisposable {
   readonly path: string;
   readonly #env: Record<string, string>;
@@ -27,7 +27,7 @@ class Folder implements AsyncDisposable {
   }
 
   static async create(env: Record<string, string> = {}): Promise<Folder> {
-    return new Folder(await Deno.realPath(await Deno.makeTempDir({ prefix: "balsa-install-" })), env);
+    return new Folder(await Deno.realPath(await Deno.makeTempDir({ prefix: "balsa install-" })), env);
   }
 
   async write(name: string, text: string): Promise<void> {
@@ -82,6 +82,64 @@ async function assertCommandWorks(folder: Folder, command: string): Promise<void
   assertMatch(text, /^blue$/m);
 }
 
+/** Checks the command and the types of the package that is installed in the folder `npm`. */
+async function checkNpmPackage(test: Deno.TestContext, folder: Folder): Promise<void> {
+  const balsa = "npm/node_modules/.bin/balsa";
+  /** Returns a command prefix that limits the `PATH` to the given real programs and stand-in scripts. */
+  const onlyWith = async (name: string, real: string, scripts: Record<string, string>): Promise<string> => {
+    await folder.do(`mkdir ${name} && for one in ${real}; do ln -s "$(command -v $one)" ${name}; done`);
+    for (const [program, line] of Object.entries(scripts)) {
+      await Deno.writeTextFile(`${folder.path}/${name}/${program}`, `#!/bin/sh\n${line}\n`, { mode: 0o755 });
+    }
+    return `PATH="$PWD/${name}"`;
+  };
+
+  await test.step("npx balsa runs the command, whatever the project's deno.json says", async () => {
+    await folder.write("npm/deno.json", "not JSON");
+    await assertCommandWorks(folder, "cd npm && npx --no balsa");
+    assertEquals((await folder.run(`${balsa} no-such-command`)).code, 2);
+  });
+
+  await test.step("SIGTERM to the launcher stops the node", async () => {
+    const address = `127.0.0.1:${freePorts(1)[0]}`;
+    const text = await folder.do(`
+      ${balsa} node --id n1 --listen ${address} --peers n1=${address} --data signal > node.log 2>&1 &
+      ${balsa} put color blue --servers ${address} --timeout 60s
+      kill $!; wait $!
+      ${balsa} get color --servers ${address} --timeout 500ms || echo stopped`);
+    assertMatch(text, /^ok$[^]*^stopped$/m);
+  });
+
+  await test.step("the launcher fetches Deno if the installed one is too old", async () => {
+    const path = await onlyWith("old", "node npx sh", { deno: "echo 2.1.4 /bin/false" });
+    assertMatch(await folder.do(`${path} ${balsa} --version`), /\d+\.\d+\.\d+$/m);
+  });
+
+  await test.step("the launcher says what to do if it cannot fetch Deno", async () => {
+    const path = await onlyWith("offline", "node", { npx: "echo no network >&2; exit 1" });
+    const { code, text } = await folder.run(`${path} ${balsa} --version`);
+    assertEquals(code, 1);
+    assertMatch(text, /Cannot run balsa.*\nno network\nInstall Deno/);
+  });
+
+  await test.step("tsc finds the types with CommonJS resolution and an old target", async () => {
+    await folder.write(
+      "npm/old.ts",
+      `export * as kv from "@balsa/balsa/kv";\n${wrongCall("@balsa/balsa").replace("await", "")}`,
+    );
+    const tsc = "deno run -A --no-config npm:typescript@^5.9.0/tsc --noEmit --strict --module commonjs --target es2020";
+    const { text } = await folder.run(`${tsc} npm/old.ts`);
+    assertEquals(text.match(/TS\d+/g), ["TS2345"], text);
+  });
+
+  await test.step("npm pack takes the whole package, but no other scripts in the folder", async () => {
+    const inPackage = "cd npm/node_modules/@balsa/balsa";
+    const files = (await folder.do(`${inPackage} && find * -type f`)).trim().split("\n");
+    const listing = await folder.do(`${inPackage} && touch balsa.js && npm pack --dry-run --json 2>/dev/null`);
+    assertEquals(new Set(listing.match(/(?<="path": ")[^"]+/g)), new Set(files));
+  });
+}
+
 Deno.test("installation: deno add and deno install --global work with the JSR package", async () => {
   await using registry = await serveJsr();
   const cache = await Deno.makeTempDir({ prefix: "balsa-cache-" });
@@ -109,7 +167,7 @@ Deno.test("installation: Balsa works through an import map that points to a chec
 
 Deno.test("installation: a checkout works as a member of a workspace", async () => {
   await using folder = await Folder.create();
-  await folder.do(`git clone --quiet 'file://${root.pathname}' balsa`);
+  await folder.do(`git clone --quiet '${root.href}' balsa`);
   await folder.write("deno.json", JSON.stringify({ workspace: ["./balsa", "./app"] }));
   await folder.write("app/deno.json", "{}");
   await assertWorks(folder);
@@ -118,8 +176,9 @@ Deno.test("installation: a checkout works as a member of a workspace", async () 
 Deno.test("installation: npm install works with the git repository", async () => {
   await using folder = await Folder.create();
   await folder.write("app/package.json", "{}");
-  await folder.do(`cd app && npm install --no-audit --no-fund 'git+file://${root.pathname.replace(/\/$/, "")}'`);
+  await folder.do(`cd app && npm install --no-audit --no-fund 'git+${root.href.replace(/\/$/, "")}'`);
   await assertWorks(folder);
+  await assertCommandWorks(folder, "cd app && npx --no balsa");
 });
 
 Deno.test("installation: a release is not built over a folder with other files", async () => {
@@ -183,6 +242,8 @@ Deno.test("installation: each artifact of a release can be installed and used", 
     await folder.do("cd npm && npm install --no-audit --no-fund ../release/balsa.tgz");
     await assertWorks(folder, "@balsa/balsa", "npm/main.ts");
   });
+
+  await checkNpmPackage(test, folder);
 
   await test.step("the release includes the site", async () => {
     assertMatch(await Deno.readTextFile(`${release}/site/index.html`), /<h1>Balsa/);

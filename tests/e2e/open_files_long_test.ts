@@ -1,11 +1,12 @@
 /** A node whose process may open only a few files outlives more connections than that. */
 import { assert, assertEquals } from "@std/assert";
+import { fileURLToPath } from "node:url";
 import { Clerk } from "../../mod.ts";
 import { anonymousHello, encodeHello } from "../../raft/wire/hello.ts";
 import { freePorts } from "../support/free_ports.ts";
 import { until } from "../support/until.ts";
 
-const program = new URL("../../shell/node_process.ts", import.meta.url).pathname;
+const program = fileURLToPath(new URL("../../shell/node_process.ts", import.meta.url));
 
 // Only with all permissions can the node read its limit from /proc.
 const permissionSets = {

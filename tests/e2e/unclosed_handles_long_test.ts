@@ -1,12 +1,13 @@
 /** A program that never closes its clients still exits on its own, but not while it is waiting for something. */
 import { assert, assertEquals } from "@std/assert";
+import { fileURLToPath } from "node:url";
 import { Clerk, KvServer, replicate } from "../../mod.ts";
 import { TestCertificates } from "../support/certificates.ts";
 import type { Commands, Counter } from "../runtimes/unclosed_handles.ts";
 import { freePorts } from "../support/free_ports.ts";
 
 const certificates = await TestCertificates.make();
-const program = new URL("../runtimes/unclosed_handles.ts", import.meta.url).pathname;
+const program = fileURLToPath(new URL("../runtimes/unclosed_handles.ts", import.meta.url));
 
 /**
  * The time within which a program must exit. A node may hold a long poll for 5 seconds, so this shorter limit shows

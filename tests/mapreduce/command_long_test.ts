@@ -2,6 +2,7 @@
  * Tests the `balsa mapreduce` command by running it the way a user would.
  */
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { fileURLToPath } from "node:url";
 import { CoordinatorClient, CoordinatorServer, jobFromModule } from "../../mapreduce/mod.ts";
 import * as wordCount from "../../mapreduce/samples/word_count.ts";
 import { freePorts } from "../support/free_ports.ts";
@@ -44,7 +45,7 @@ Deno.test("mapreduce command: a job completes with a separately started coordina
   const running = mapreduce("run", "--job", wordCountPath, "--input", input, "--output", directory.output, ...servers);
   await using client = new CoordinatorClient([server.address]);
   await until("the job", async () => (await client.status()).jobs.length === 1);
-  const samples = new URL("mapreduce/samples/", root).pathname;
+  const samples = fileURLToPath(new URL("mapreduce/samples/", root));
   const access = ["--read", directory.path, "--read", samples, "--write", directory.path];
   const worker = await mapreduce("worker", ...servers, ...access, "--exit-when-idle");
   assertEquals(worker.code, 0, worker.stderr);

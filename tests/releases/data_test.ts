@@ -4,6 +4,7 @@
  * @module
  */
 import { assertEquals, assertRejects } from "@std/assert";
+import { fileURLToPath } from "node:url";
 import {
   Clerk,
   ClerkError,
@@ -55,7 +56,7 @@ class StoredData implements AsyncDisposable {
 
   static async of(release: string): Promise<StoredData> {
     const directory = await Deno.makeTempDir({ prefix: "balsa-release-" });
-    const archive = new URL(`${release}.tgz`, import.meta.url).pathname;
+    const archive = fileURLToPath(new URL(`${release}.tgz`, import.meta.url));
     const tar = new Deno.Command("tar", { args: ["xzf", archive, "-C", directory, "--strip-components=1"] });
     const { success, stderr } = await tar.output();
     if (!success) throw new Error(`Cannot unpack ${archive}: ${new TextDecoder().decode(stderr)}`);

@@ -3,11 +3,12 @@
  * test therefore checks the sources against the oldest supported runtimes.
  */
 import { assertEquals } from "@std/assert";
+import { fileURLToPath } from "node:url";
 import { oldestDeno } from "../../raft/embed/open.ts";
 import { oldest } from "../../tools/targets.ts";
 import { missingBuiltins, type Oldest } from "./builtins.ts";
 
-const root = new URL("../../", import.meta.url).pathname;
+const root = fileURLToPath(new URL("../../", import.meta.url));
 const modules = ["mod.ts", "raft/mod.ts", "kv/mod.ts", "raft/testing/mod.ts", "mapreduce/mod.ts", "shell/main.ts"];
 
 const supported: Oldest = { deno: oldestDeno, nodejs: oldest.node, bun: oldest.bun };

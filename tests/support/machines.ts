@@ -4,12 +4,13 @@
  * @module
  */
 import { assertEquals } from "@std/assert";
+import { fileURLToPath } from "node:url";
 import { ProcessCluster } from "./process_cluster.ts";
 import { until } from "./until.ts";
 import { configFlags } from "./deno_config.ts";
 
 const root = new URL("../../", import.meta.url);
-const main = new URL("shell/main.ts", root).pathname;
+const main = fileURLToPath(new URL("shell/main.ts", root));
 
 /** The arguments with which Deno runs `balsa`. The working directory must be the repository's root. */
 export const balsa: readonly string[] = ["run", "--quiet", "--no-lock", ...await configFlags("shell"), "-A", main];

@@ -16,6 +16,7 @@
  *
  * @module
  */
+import { fileURLToPath } from "node:url";
 import { freePorts } from "../../support/free_ports.ts";
 import { until } from "../../support/until.ts";
 import { value } from "../load.ts";
@@ -48,7 +49,7 @@ export async function measureLibrary(
 ): Promise<Point[]> {
   await using processes = await PeerProcesses.create();
   const program = `${processes.directory}/program`;
-  await compile(new URL(source, import.meta.url).pathname, program);
+  await compile(fileURLToPath(new URL(source, import.meta.url)), program);
   const addresses = freePorts(3).map((port) => `127.0.0.1:${port}`);
   const argumentsOf = async (id: number): Promise<string[]> => {
     const directory = `${processes.directory}/${id}`;

@@ -1,5 +1,6 @@
 /** The alerts and the dashboard use only metrics that exist, and docs/monitoring.md lists all metrics and events. */
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
+import { fileURLToPath } from "node:url";
 import { nodeEvents, nodeMetrics } from "../../../raft/mod.ts";
 
 const docs = new URL("../../../docs/", import.meta.url);
@@ -59,7 +60,8 @@ Deno.test({
   ignore: !hasPromtool,
   async fn() {
     const check = async (path: URL) => {
-      const { code, stderr } = await new Deno.Command("promtool", { args: ["check", "rules", path.pathname] }).output();
+      const { code, stderr } = await new Deno.Command("promtool", { args: ["check", "rules", fileURLToPath(path)] })
+        .output();
       return { code, problem: new TextDecoder().decode(stderr) };
     };
     assertEquals(await check(new URL("monitoring/alerts.yml", docs)), { code: 0, problem: "" });
