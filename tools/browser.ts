@@ -99,4 +99,5 @@ export { refuse as checkServerIdentity, refuse as createPrivateKey, refuse as cr
 export { refuse as createHash, refuse as randomBytes, refuse as timingSafeEqual };
 export { refuse as constants, refuse as lookup, refuse as mkdir, refuse as readdir };
 export { refuse as open, refuse as readFileSync, refuse as rename, refuse as rm, refuse as stat, refuse as statSync };
+export { refuse as closeSync, refuse as openSync, refuse as readdirSync };
 export { None as Duplex, None as Server, None as X509Certificate };

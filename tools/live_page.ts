@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { wholePage } from "./site.ts";
+import { wholePage } from "./pages.ts";
 import { root } from "./targets.ts";
 
 /** The generated file. */

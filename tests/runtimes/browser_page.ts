@@ -66,6 +66,17 @@ export class BrowserPage implements AsyncDisposable {
     await this.#call("Page.navigate", { url: address });
   }
 
+  /** Gives the page the size of a screen, in CSS pixels. */
+  async resize(width: number, height: number): Promise<void> {
+    await this.#call("Emulation.setDeviceMetricsOverride", { width, height, deviceScaleFactor: 1, mobile: false });
+  }
+
+  /** Lets the page read and write the clipboard. */
+  async allowClipboard(): Promise<void> {
+    await this.#call("Browser.grantPermissions", { permissions: ["clipboardReadWrite", "clipboardSanitizedWrite"] });
+    await this.#call("Emulation.setFocusEmulationEnabled", { enabled: true });
+  }
+
   /** Evaluates an expression in the page and returns its value. Rejects if the expression throws. */
   async evaluate(expression: string): Promise<unknown> {
     const { result } = await this.#call("Runtime.evaluate", { expression, returnByValue: true });

@@ -14,7 +14,7 @@ import type { Simulation } from "../../raft/testing/mod.ts";
 import { TcpTransport } from "../../raft/wire/tcp_transport.ts";
 import { runSeed } from "./run_seed.ts";
 import type { RunOptions, SeedReport } from "./seed_report.ts";
-import { traceReplayPage } from "../../tools/site.ts";
+import { traceReplayPage } from "../../tools/pages.ts";
 
 /** Length of the replay, in milliseconds of virtual time. */
 const keptMs = 20_000;

@@ -4,14 +4,45 @@
  *
  * @module
  */
-import { assertEquals, assertNotEquals, assertRejects } from "@std/assert";
+import { assert, assertEquals, assertNotEquals, assertRejects } from "@std/assert";
 import { scenes } from "../../web/scenes.ts";
-import { buildSite } from "../../tools/site.ts";
+import { run } from "../../tools/run.ts";
+import { rootPath } from "../../tools/targets.ts";
 import { BrowserPage } from "../runtimes/browser_page.ts";
 import { skipsChromium } from "../runtimes/chromium.ts";
 import { replaySeed } from "../simulation/trace_replay.ts";
+import { until } from "../support/until.ts";
 
-const contentTypes: Readonly<Record<string, string>> = { html: "text/html", js: "text/javascript", css: "text/css" };
+const contentTypes: Readonly<Record<string, string>> = {
+  html: "text/html",
+  js: "text/javascript",
+  css: "text/css",
+  svg: "image/svg+xml",
+};
+
+/** A guide that the site's builder has never heard of. */
+const newGuide = `# Tips & \`<tricks>\`
+
+\`\`\`ts
+const tag = "<b>";
+\`\`\`
+
+\`\`\`console
+$ balsa get color
+blue
+\`\`\`
+`;
+
+/** Builds the site as a user does, in a copy of the checkout that has a space in its path and one more guide. */
+async function buildInCopy(directory: string): Promise<string> {
+  const copy = `${directory}/my projects`;
+  await Deno.mkdir(copy);
+  const list = "git ls-files -z --cached --others --exclude-standard";
+  await run("sh", ["-c", `${list} | tar --null -T - --ignore-failed-read -c | tar -x -C "$0"`, copy], rootPath);
+  await Deno.writeTextFile(`${copy}/docs/tips.md`, newGuide);
+  await run(Deno.execPath(), ["task", "build:site"], copy);
+  return `${copy}/site`;
+}
 
 function serveFiles(directory: string): Deno.HttpServer<Deno.NetAddr> {
   return Deno.serve({ hostname: "127.0.0.1", port: 0, onListen: () => {} }, async ({ url }) => {
@@ -60,14 +91,58 @@ async function replayTrace(page: BrowserPage, site: string, directory: string): 
   await page.untilText("#time", new RegExp(`^(?!${RegExp.escape(end)}$).`));
 }
 
+/** Opens a page, and waits until it has loaded with its styles, scripts and images. */
+async function load(page: BrowserPage, address: string): Promise<void> {
+  await page.open(address);
+  const isLoaded = `location.href === ${JSON.stringify(address)} && document.readyState === "complete"`;
+  await until(`${address} to load`, async () => await page.evaluate(isLoaded) === true);
+}
+
+async function readNewGuide(page: BrowserPage, site: string): Promise<void> {
+  await load(page, `${site}/index.html`);
+  assertEquals(await page.texts('#all-guides a[href="docs/tips.html"]'), ["Tips & <tricks>"]);
+  await load(page, `${site}/docs/tips.html`);
+  const color = (selector: string): Promise<unknown> =>
+    page.evaluate(`getComputedStyle(document.querySelector("${selector}")).color`);
+  assertNotEquals(await color(".hljs-keyword"), await color("pre code"));
+  await page.allowClipboard();
+  for (const [at, code] of ['const tag = "<b>";', "balsa get color"].entries()) {
+    await page.evaluate(`document.querySelectorAll(".block button")[${at}].click()`);
+    await page.untilText(`.block:nth-of-type(${at + 1}) button`, /^Copied$/);
+    await page.evaluate("navigator.clipboard.readText().then((text) => document.title = `pasted ${text}`)");
+    await page.untilText("title", new RegExp(`^pasted ${RegExp.escape(code)}$`));
+  }
+}
+
+async function fitPhone(page: BrowserPage, site: string, directory: string): Promise<void> {
+  const guides = [...Deno.readDirSync(`${directory}/docs`)].filter(({ name }) => name.endsWith(".html"));
+  const others = ["index.html", "raft/core/leader.ts.html", "api/index.html", "api/~/Clerk.html"];
+  const tooWide: string[] = [];
+  await page.resize(360, 740);
+  for (const path of [...guides.map(({ name }) => `docs/${name}`), ...others]) {
+    await load(page, `${site}/${path}`);
+    if (Number(await page.evaluate("document.documentElement.scrollWidth")) > 360) tooWide.push(path);
+  }
+  await page.resize(1200, 800);
+  assertEquals(tooWide, []);
+}
+
+async function findClerkMethods(page: BrowserPage, site: string): Promise<void> {
+  await load(page, `${site}/api/~/Clerk.html`);
+  const methods = await page.texts("#methods .docEntryHeader .font-bold");
+  // These come from the class itself, from its base class, and from that class's base class.
+  for (const name of ["status", "grantLease", "put", "transaction"]) assert(methods.includes(name), name);
+  assertEquals(methods.filter((name) => name === "close" || name === "execute"), ["close"]);
+}
+
 Deno.test({
   name: "the built site works in Chromium, without an error on the console",
   ignore: await skipsChromium(),
   async fn(test) {
     await using cleanup = new AsyncDisposableStack();
-    const directory = await Deno.makeTempDir({ prefix: "balsa-site-" });
-    cleanup.defer(() => Deno.remove(directory, { recursive: true }));
-    await buildSite(directory);
+    const work = await Deno.makeTempDir({ prefix: "balsa-site-" });
+    cleanup.defer(() => Deno.remove(work, { recursive: true }));
+    const directory = await buildInCopy(work);
     const site = `http://127.0.0.1:${cleanup.use(serveFiles(directory)).addr.port}`;
     const page = cleanup.use(await BrowserPage.start());
     const step = (name: string, body: () => Promise<unknown>): Promise<boolean> =>
@@ -81,6 +156,9 @@ Deno.test({
       await page.open(`${site}/index.html`);
       await page.untilText("nav a", /^Playground$/);
     });
+    await step("a new guide is listed, and its code is highlighted and can be copied", () => readNewGuide(page, site));
+    await step("no page is wider than a phone", () => fitPhone(page, site, directory));
+    await step("the API reference shows the Clerk's inherited methods", () => findClerkMethods(page, site));
     for (const { id, title } of scenes) {
       await step(`the scene "${title}" starts and has a leader`, async () => {
         await startScene(page, site, id);

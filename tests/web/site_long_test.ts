@@ -29,14 +29,17 @@ Deno.test("site: every link points to an existing file and anchor", async () => 
       for (const [, link = ""] of text.matchAll(/(?:href|src)="([^"]+)"/g)) {
         if (/^(?:https?|data):/.test(link)) continue;
         const { pathname, hash } = new URL(link, `http://host/folder/${file}`);
-        const target = texts.get(pathname.replace("/folder/", ""));
-        // The playground's fragments name scenes, not anchors.
-        const hasAnchor = hash === "" || pathname.endsWith("playground/index.html") ||
+        const target = texts.get(decodeURIComponent(pathname).replace("/folder/", ""));
+        // The playground's fragments name scenes, not anchors. `deno doc` links to the parameters of mapped types
+        // without giving them one.
+        const hasAnchor = hash === "" || hash.startsWith("#type_param_") ||
+          pathname.endsWith("playground/index.html") ||
           target?.includes(`id="${hash.slice(1)}"`);
         if (target === undefined || !hasAnchor) broken.push(`${file}: ${link}`);
       }
     }
     assertEquals(broken, []);
+    assert(files.includes("examples/index.html") && files.includes("api/~/Clerk.html"));
     assert(files.includes("raft/core/leader.ts.html") && files.includes("docs/playground/playground.js"));
   } finally {
     await Deno.remove(directory, { recursive: true });

@@ -1,0 +1,33 @@
+/**
+ * Builds the self-contained pages of `web/`: the live page of a node, and the replay of a simulation.
+ *
+ * @module
+ */
+import type { TraceReplay } from "../web/tape.ts";
+import { forDrawing, root, scriptFor } from "./targets.ts";
+
+const pages = new URL("web/", root);
+
+/** Reads a file from `web/`, and replaces the stage placeholder with `stage.html`. */
+export async function readPage(name: string): Promise<string> {
+  const text = await Deno.readTextFile(new URL(name, pages));
+  return text.includes("<!-- stage -->") ? text.replace("<!-- stage -->", await readPage("stage.html")) : text;
+}
+
+/** Returns `NAME.html` as a self-contained page, with the bundle of `NAME.ts`, a style sheet and data inlined. */
+export async function wholePage(name: string, style: string, data = ""): Promise<string> {
+  const script = await scriptFor(`web/${name}.ts`, forDrawing);
+  const parts: Record<string, string> = {
+    "<!-- data -->": data,
+    "<!-- code -->": `<script type="module">${script.trim().replaceAll("</script", "<\\/script")}</script>`,
+    "<!-- style -->": `<style>${(await scriptFor(`web/${style}`, forDrawing)).trim()}</style>`,
+  };
+  return (await readPage(`${name}.html`)).replace(/<!-- (?:data|code|style) -->/g, (mark) => parts[mark] ?? "");
+}
+
+/** Returns a self-contained page that replays a simulation's tape. */
+export function traceReplayPage(replay: TraceReplay): Promise<string> {
+  // Escape "<", because "</" would close the script element and "<!--" would change how the element is parsed.
+  const json = JSON.stringify(replay).replaceAll("<", "\\u003c");
+  return wholePage("trace_replay", "stage.css", `<script type="application/json" id="film">${json}</script>`);
+}

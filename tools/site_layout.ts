@@ -1,0 +1,75 @@
+/**
+ * The frame around every page of the site: the top bar, the list of guides and the page's table of contents.
+ *
+ * @module
+ */
+import { escape } from "./site_code.ts";
+import type { Content, Link } from "./site_markdown.ts";
+
+/** The order of the guides, by file name. A guide that is not named here is listed under "Reference". */
+const groups: Readonly<Record<string, readonly string[]>> = {
+  "Start": ["install", "node", "shell", "playground"],
+  "Develop": ["store", "locks", "http", "deno_kv", "embedding", "mapreduce"],
+  "Operate": ["deploy", "members", "upgrades", "backups", "monitoring", "memory", "tls", "access", "shards"],
+  "Understand": ["guarantees", "architecture", "proof", "figures"],
+};
+
+const topLinks: readonly Link[] = [
+  { label: "API", target: "api/index.html" },
+  { label: "Playground", target: "docs/playground/index.html" },
+];
+
+const projectLinks: readonly Link[] = [
+  { label: "API reference", target: "api/index.html" },
+  { label: "Changelog", target: "CHANGELOG.html" },
+  { label: "Contributing", target: "CONTRIBUTING.html" },
+];
+
+/** Three logs, tied into a raft. */
+const mark = '<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 24 24" stroke-linecap="round">' +
+  '<path d="M4 6h16M4 12h16M4 18h16" stroke="#c8903f" stroke-width="5"/>' +
+  '<path d="M8 3v18M16 3v18" stroke="#6b4a1c" stroke-width="1.5"/></svg>';
+
+function grouped(guides: readonly Link[]): [string, Link[]][] {
+  const known = Object.entries(groups).map(([heading, names]): [string, Link[]] => [
+    heading,
+    names.flatMap((name) => guides.filter(({ target }) => target === `docs/${name}.html`)),
+  ]);
+  const others = guides.filter((guide) => !known.some(([, links]) => links.includes(guide)));
+  return [...known, ["Reference", [...others, ...projectLinks]]];
+}
+
+/** Wraps a page's content in the frame. `path` and the targets of `guides` are relative to the site's root. */
+export function frame(path: string, { title, html, sections }: Content, guides: readonly Link[]): string {
+  const up = "../".repeat(path.split("/").length - 1);
+  const link = ({ label, target }: Link): string =>
+    `<a href="${target.startsWith("#") ? "" : up}${escape(target)}"${target === path ? ' aria-current="page"' : ""}>${
+      escape(label)
+    }</a>`;
+  const list = (heading: string, links: readonly Link[]): string =>
+    `<section><h2>${heading}</h2>${links.map(link).join("")}</section>`;
+  const contents = sections.length < 2 ? "" : list("On this page", sections);
+  return `<!doctype html>
+<html lang="en">
+  <head>
+    <meta charset="utf-8">
+    <meta name="viewport" content="width=device-width, initial-scale=1">
+    <title>${escape(path === "index.html" ? title : `${title} · Balsa`)}</title>
+    <link rel="icon" href="data:image/svg+xml,${encodeURIComponent(mark)}">
+    <link rel="stylesheet" href="${up}docs/playground/stage.css">
+    <link rel="stylesheet" href="${up}docs/guide.css">
+    <script src="${up}docs/guide.js" defer></script>
+  </head>
+  <body>
+    <nav class="top" aria-label="Site">
+      <a class="home" href="${up}index.html">${mark}Balsa</a>
+      <span>Replicated state on Raft</span>
+      <a class="to-guides" href="#all-guides">Guides</a>${topLinks.map(link).join("")}
+    </nav>
+    <article>${html}</article>
+    <nav class="contents" aria-label="On this page">${contents}</nav>
+    <nav id="all-guides" aria-label="Guides">${grouped(guides).map((group) => list(...group)).join("")}</nav>
+  </body>
+</html>
+`;
+}

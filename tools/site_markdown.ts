@@ -1,0 +1,50 @@
+/**
+ * Renders a guide's Markdown for the site.
+ *
+ * @module
+ */
+import Slugger from "npm:github-slugger@^2.0.0";
+import { Marked } from "npm:marked@^16.0.0";
+import { parse } from "npm:node-html-parser@^7.0.0";
+import { codeBlock } from "./site_code.ts";
+
+/** A link, with its label as plain text. */
+export interface Link {
+  readonly label: string;
+  readonly target: string;
+}
+
+/** The content of a page. */
+export interface Content {
+  /** Plain text. */
+  readonly title: string;
+  readonly html: string;
+  /** The second-level headings. */
+  readonly sections: readonly Link[];
+}
+
+/** Renders Markdown, with the same anchors as on GitHub. `rewrite` maps the target of each link. */
+export function renderMarkdown(markdown: string, rewrite: (link: string) => string): Content {
+  const slugger = new Slugger();
+  const sections: Link[] = [];
+  let title: string | undefined;
+  const marked = new Marked({
+    walkTokens(token): void {
+      if (token.type === "link") token.href = rewrite(token.href);
+    },
+    renderer: {
+      // The language may be followed by marks for the guide test.
+      code: ({ text, lang = "" }) => codeBlock(text, lang.split(" ")[0] ?? ""),
+      heading({ tokens, depth }): string {
+        const html = this.parser.parseInline(tokens);
+        const label = parse(html).text;
+        const id = slugger.slug(label);
+        if (depth === 1) title ??= label;
+        if (depth === 2) sections.push({ label, target: `#${id}` });
+        return `<h${depth} id="${id}">${html}</h${depth}>\n`;
+      },
+    },
+  });
+  const html = marked.parse(markdown, { async: false });
+  return { title: title ?? "Untitled", html, sections };
+}
