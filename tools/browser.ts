@@ -59,6 +59,32 @@ export function setImmediate(callback: () => void): void {
   port2.postMessage(null);
 }
 
+// node:util
+
+/** Returns a test of whether a built-in method accepts a value as `this`, whatever the value's prototype is. */
+function acceptedBy(method: () => unknown): (value: unknown) => boolean {
+  return (value) => {
+    try {
+      method.call(value);
+      return true;
+    } catch {
+      return false;
+    }
+  };
+}
+
+/** The type checks that Balsa uses. */
+export const types: Readonly<Record<"isMap" | "isSet" | "isDate", (value: unknown) => boolean>> = {
+  isMap: acceptedBy(Map.prototype.keys),
+  isSet: acceptedBy(Set.prototype.keys),
+  isDate: acceptedBy(Date.prototype.getTime),
+};
+
+/** Balsa calls this only from custom inspection hooks, which a browser's console ignores. */
+export function inspect(value: unknown): string {
+  return String(value);
+}
+
 // node:v8
 
 /** A page cannot query its heap limit, so this returns a lower bound for a browser tab. */

@@ -56,6 +56,7 @@ const nodeModules = [
   "stream",
   "timers",
   "tls",
+  "util",
   "v8",
   "zlib",
 ];
