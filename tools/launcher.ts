@@ -5,10 +5,12 @@
  * @module
  */
 import { spawn, spawnSync } from "node:child_process";
-import { constants } from "node:os";
+import { createHash } from "node:crypto";
+import * as fs from "node:fs";
+import { constants, homedir } from "node:os";
+import { join } from "node:path";
 import process from "node:process";
 import { isatty } from "node:tty";
-import { fileURLToPath } from "node:url";
 
 /** The oldest version of Deno on which every command works, including those with certificates. */
 const oldestDeno = "2.9";
@@ -51,6 +53,31 @@ function findOrFetchDeno(): Found {
   return locate("npx", ...npx);
 }
 
+/**
+ * Returns the path of a copy of the command in the user's cache. Under `node_modules`, Deno resolves modules as Node
+ * does, and drops the URL fragment that selects the script of a child process (see `shell/scripts.ts`).
+ */
+function cachedCommand(): string {
+  const code = fs.readFileSync(new URL("command.js", import.meta.url));
+  const folder = join(process.env.XDG_CACHE_HOME || join(homedir(), ".cache"), "balsa");
+  const file = join(folder, `${createHash("sha256").update(code).digest("hex").slice(0, 16)}.js`);
+  try {
+    if (fs.existsSync(file) && code.equals(fs.readFileSync(file))) return file;
+    fs.mkdirSync(folder, { recursive: true });
+    // Another launcher may be running the file, or writing it, at the same time.
+    fs.writeFileSync(`${file}.${process.pid}`, code);
+    fs.renameSync(`${file}.${process.pid}`, file);
+    return file;
+  } catch (error) {
+    return fail(`cannot write to ${folder} (${error})`, "Set XDG_CACHE_HOME to a writable directory");
+  }
+}
+
+function fail(reason: string, nextStep: string): never {
+  console.error(`Cannot run balsa: ${reason}\n${nextStep}`);
+  process.exit(1);
+}
+
 /** Runs Deno as a child that receives this process's signals, and exits as the child does. */
 function runAsChild(deno: string, args: readonly string[]): void {
   const child = spawn(deno, args, { stdio: "inherit" });
@@ -63,16 +90,14 @@ function runAsChild(deno: string, args: readonly string[]): void {
 
 const deno = findOrFetchDeno();
 if ("reason" in deno) {
-  console.error(
-    `Cannot run balsa: Deno ${oldestDeno} or later is not on the PATH, and fetching ${denoPackage} failed:`,
+  fail(
+    `Deno ${oldestDeno} or later is not on the PATH, and fetching ${denoPackage} failed:\n${deno.reason}`,
+    `Install Deno, for example with: npm install --save-dev ${denoPackage}`,
   );
-  console.error(`${deno.reason}\nInstall Deno, for example with: npm install --save-dev ${denoPackage}`);
-  process.exit(1);
 }
 
-const command = fileURLToPath(new URL("command.js", import.meta.url));
 // The configuration and the lock file of the user's project do not apply to the command.
-const args = ["run", "--quiet", "--no-config", "--no-lock", "-A", command, ...process.argv.slice(2)];
+const args = ["run", "--quiet", "--no-config", "--no-lock", "-A", cachedCommand(), ...process.argv.slice(2)];
 // Where the runtime can, Deno replaces this process, so that even SIGKILL reaches it.
 if (process.platform !== "win32") process.execve?.(deno.path, [deno.path, ...args], process.env);
 runAsChild(deno.path, args);

@@ -15,6 +15,9 @@ const example = (/```ts\n([\s\S]*?)```/.exec(readme)?.[1] ?? "").replaceAll(":71
 const wrongCall = (from: string): string =>
   `import { Clerk } from "${from}";\nawait new Clerk(["127.0.0.1:1"]).put("a", 5);`;
 
+/** A command prefix that keeps the npm launcher out of the user's cache. */
+const ownCache = 'XDG_CACHE_HOME="$PWD/cache"';
+
 /** An empty temporary directory in which to run commands. Its path contains a space. */
 class Folder implements AsyncDisposable {
   readonly path: string;
@@ -84,7 +87,7 @@ async function assertCommandWorks(folder: Folder, command: string): Promise<void
 
 /** Checks the command and the types of the package that is installed in the folder `npm`. */
 async function checkNpmPackage(test: Deno.TestContext, folder: Folder): Promise<void> {
-  const balsa = "npm/node_modules/.bin/balsa";
+  const balsa = `${ownCache} npm/node_modules/.bin/balsa`;
   /** Returns a command prefix that limits the `PATH` to the given real programs and stand-in scripts. */
   const onlyWith = async (name: string, real: string, scripts: Record<string, string>): Promise<string> => {
     await folder.do(`mkdir ${name} && for one in ${real}; do ln -s "$(command -v $one)" ${name}; done`);
@@ -96,7 +99,7 @@ async function checkNpmPackage(test: Deno.TestContext, folder: Folder): Promise<
 
   await test.step("npx balsa runs the command, whatever the project's deno.json says", async () => {
     await folder.write("npm/deno.json", "not JSON");
-    await assertCommandWorks(folder, "cd npm && npx --no balsa");
+    await assertCommandWorks(folder, `cd npm && ${ownCache} npx --no balsa`);
     assertEquals((await folder.run(`${balsa} no-such-command`)).code, 2);
   });
 
@@ -105,9 +108,10 @@ async function checkNpmPackage(test: Deno.TestContext, folder: Folder): Promise<
     const text = await folder.do(`
       ${balsa} node --id n1 --listen ${address} --peers n1=${address} --data signal > node.log 2>&1 &
       ${balsa} put color blue --servers ${address} --timeout 60s
+      ${balsa} get color --servers ${address} --timeout 60s
       kill $!; wait $!
       ${balsa} get color --servers ${address} --timeout 500ms || echo stopped`);
-    assertMatch(text, /^ok$[^]*^stopped$/m);
+    assertMatch(text, /^blue$[^]*^stopped$/m);
   });
 
   await test.step("the launcher fetches Deno if the installed one is too old", async () => {
@@ -178,7 +182,7 @@ Deno.test("installation: npm install works with the git repository", async () =>
   await folder.write("app/package.json", "{}");
   await folder.do(`cd app && npm install --no-audit --no-fund 'git+${root.href.replace(/\/$/, "")}'`);
   await assertWorks(folder);
-  await assertCommandWorks(folder, "cd app && npx --no balsa");
+  await assertCommandWorks(folder, `cd app && ${ownCache} npx --no balsa`);
 });
 
 Deno.test("installation: a release is not built over a folder with other files", async () => {
@@ -246,6 +250,6 @@ Deno.test("installation: each artifact of a release can be installed and used", 
   await checkNpmPackage(test, folder);
 
   await test.step("the release includes the site", async () => {
-    assertMatch(await Deno.readTextFile(`${release}/site/index.html`), /<h1>Balsa/);
+    assertMatch(await Deno.readTextFile(`${release}/site/index.html`), /<h1 id="balsa">Balsa/);
   });
 });
