@@ -19,7 +19,7 @@ import { controllerRole } from "./shards/controller/role.ts";
 import type { Outcome } from "./state/store.ts";
 import { type Kinds, OptionsCheck } from "../raft/encoding/arguments.ts";
 import { checks } from "./client/checks.ts";
-import { type BackupSchedule } from "./server/scheduled_backups.ts";
+import { backupsKind } from "../raft/admin/scheduled_backups.ts";
 
 export type { KvServerOptions };
 
@@ -31,11 +31,7 @@ export type MemoryServerOptions =
 const serverKinds: Kinds<KvServerOptions> = {
   ...serviceKinds,
   upgradeAfterMs: "number",
-  backups: new OptionsCheck<BackupSchedule>(invalidNodeOption, {
-    directory: "string",
-    everyMs: "number",
-    keep: "number",
-  }, { required: ["directory"] }),
+  backups: backupsKind,
 };
 const serverCheck = new OptionsCheck<KvServerOptions>(invalidNodeOption, serverKinds);
 

@@ -67,7 +67,7 @@ export type { Consistency } from "../raft/embed/replicated_state_machine.ts";
 export type { PeerConnection } from "../raft/service/status.ts";
 
 export { KvServer, type KvServerOptions, type MemoryServerOptions } from "./kv_server.ts";
-export type { BackupSchedule } from "./server/scheduled_backups.ts";
+export type { BackupSchedule } from "../raft/admin/scheduled_backups.ts";
 export { type BackupContents, contentsOf, entriesOf } from "./machine/machine.ts";
 export type { KvStatus } from "./protocol.ts";
 export type { LeaseState, LockState, PrefixSize, RangeEntry, SnapshotEntry } from "./operations/answers.ts";

@@ -37,3 +37,28 @@ export { decodeText, eachLine, TextError } from "./encoding/text.ts";
 export { slowLookupMs } from "./ports/resolver.ts";
 export { quote, truncate } from "./encoding/truncate.ts";
 export { isLoopback, parseAddress } from "./ports/network.ts";
+export { clusterIdOfBackup } from "./admin/backup.ts";
+export { programIn, type StoredProgram } from "./replicate/stored_program.ts";
+export { readAddress, readPeers, readServers, splitAddress } from "./settings/addresses.ts";
+export {
+  bytes,
+  dashed,
+  days,
+  Flags,
+  mebibytes,
+  milliseconds,
+  readAmount,
+  type Scale,
+  seconds,
+} from "./settings/flags.ts";
+export { missingUnit, missingUnits } from "./settings/missing_units.ts";
+export {
+  logFormats,
+  readNodeSettings,
+  readTls,
+  type ServerSettings,
+  settingNames,
+} from "./settings/server_settings.ts";
+export { parseFile, plainNumber, type SettingValue } from "./settings/syntax.ts";
+export { UsageError } from "./settings/usage_error.ts";
+export { readSwitch, readVariable, variableOf } from "./settings/environment.ts";

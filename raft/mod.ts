@@ -246,3 +246,5 @@ export {
 export type { Draft, Meta, Round } from "./storage/meta.ts";
 export type { ClusterOrigin } from "./encoding/origin_codec.ts";
 export type { TornTail } from "./storage/wal_recovery.ts";
+export type { BackupSchedule } from "./admin/scheduled_backups.ts";
+export { type EnvNodeOptions, nodeFromEnv } from "./settings/environment.ts";

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { missingUnits } from "../raft/internal.ts";
 import manifest from "../deno.json" with { type: "json" };
 import { Command as Parser } from "jsr:@cliffy/command@^1.2.0";
 import { CompletionsCommand } from "jsr:@cliffy/command@^1.2.0/completions";
@@ -15,12 +16,12 @@ import { demoCommand } from "./cli/demo.ts";
 import { diskCommands } from "./cli/disk.ts";
 import { mapReduceCommands } from "./cli/mapreduce.ts";
 import { nodeCommand } from "./cli/node.ts";
+import { replicateCommands } from "./cli/replicate.ts";
 import { shardCommands } from "./cli/shards.ts";
 import { snapshotCommands } from "./cli/snapshot.ts";
 import { shellCommand, startCommand } from "./cli/start.ts";
 import { tlsCommands } from "./cli/tls.ts";
 import { exitOk, exitUsage } from "./common/failure.ts";
-import { missingUnits } from "./common/missing_units.ts";
 import { unknownCommand } from "./common/suggestions.ts";
 import type { Output } from "./common/output.ts";
 import { type ShellCommand, withShell } from "./common/session.ts";
@@ -34,6 +35,7 @@ const commands: readonly Command<Output>[] = [
   nodeCommand,
   shellCommand,
   ...clusterCommands.map(onCluster),
+  ...replicateCommands,
   ...mapReduceCommands,
   ...shardCommands,
   connectCommand,

@@ -213,6 +213,7 @@ const mistakes: Record<string, readonly [call: (world: World) => unknown, advice
   "new Clerk: tls": [({ idle }) => new Clerk(addresses, { ...idle, tls: untyped({}) }), "tls.cert is missing"],
   "KvServer.inMemory: backup": [() => KvServer.inMemory(untyped({ backup: {} })), 'use "backups"'],
   "KvServer.inMemory: nested": [() => KvServer.inMemory(untyped({ timing: { tickMs: "1" } })), "timing.tickMs is a"],
+  "nodeFromEnv": [() => balsa.nodeFromEnv(untyped("BALSA_")), "must be an object"],
   "ShardServer.start: backups": [() => balsa.ShardServer.start(untyped({ backups: {} })), "snapshot save"],
   "ShardController.join: group": [({ controller }) => controller.join(untyped({ 1: address })), "array of strings"],
   "ShardController.settled: number": [({ controller }) => controller.settled(untyped({})), "give a number"],

@@ -91,7 +91,7 @@ const mayImport: ImportRules = {
     "raft/node/",
   ],
   // This layer assembles a node, so it is the only layer that names every concrete class.
-  "raft/embed/": ["raft/", "!raft/service/", "!raft/replicate/", "!raft/admin/", "!raft/testing/"],
+  "raft/embed/": ["raft/", "!raft/service/", "!raft/replicate/", "!raft/admin/", "!raft/settings/", "!raft/testing/"],
   "raft/embed/replicated_state_machine.ts": [
     "raft/node/",
     "raft/ports/",
@@ -128,9 +128,19 @@ const mayImport: ImportRules = {
     "raft/collections/",
     "raft/encoding/",
     "raft/core/invariant.ts",
+    "raft/admin/backup.ts",
+    "raft/admin/scheduled_backups.ts",
   ],
-  // Offline tools.
-  "raft/admin/": ["raft/", "!raft/testing/"],
+  // Offline tools and backups.
+  "raft/admin/": ["raft/", "!raft/replicate/", "!raft/settings/", "!raft/testing/"],
+  // A node's options as text. The shell's flags and `nodeFromEnv()` share these definitions.
+  "raft/settings/": [
+    "raft/admin/scheduled_backups.ts",
+    "raft/embed/options.ts",
+    "raft/encoding/",
+    "raft/monitoring/events.ts",
+    "raft/ports/",
+  ],
   // Simulated clocks, networks and disks: production code does not import them.
   "raft/testing/": ["raft/"],
   "raft/mod.ts": ["raft/", "!raft/testing/"],
@@ -140,6 +150,7 @@ const mayImport: ImportRules = {
     "raft/mod.ts",
     "raft/embed/open.ts",
     "raft/admin/backup.ts",
+    "raft/admin/scheduled_backups.ts",
     ...replicatedMachine,
     "raft/service/",
     "raft/collections/",
@@ -178,7 +189,7 @@ const mayImport: ImportRules = {
   // The shell uses the stable API, and the internal entry points for everything else.
   "shell/": ["mod.ts", "raft/internal.ts", "kv/internal.ts", "mapreduce/mod.ts"],
   // --version prints the version in deno.json.
-  "shell/program.ts": ["shell/", "deno.json"],
+  "shell/program.ts": ["shell/", "raft/internal.ts", "deno.json"],
 
   // Builds for Node, Bun and web pages.
   "tools/": ["web/tape.ts", "package.json"],

@@ -391,14 +391,16 @@ export interface BackupContents {
  * Restores a backup in memory, as a node would, and counts its contents. Returns null if the backup belongs to a
  * different state machine. Throws if the backup is corrupt.
  */
-export async function contentsOf({ chunks }: Backup): Promise<BackupContents | null> {
-  const machine = new KvMachine();
+export async function contentsOf({ info, chunks }: Backup): Promise<BackupContents | null> {
+  // Check this first, because the sessions precede the state, and hold results in their own machine's encoding.
   try {
-    await new Sessions(machine).restore((await openSnapshot(chunks())).chunks);
+    for await (const _entry of entriesOf({ info, chunks })) break;
   } catch (error) {
     if (error instanceof ForeignStateError) return null;
     throw error;
   }
+  const machine = new KvMachine();
+  await new Sessions(machine).restore((await openSnapshot(chunks())).chunks);
   const { store, locks, leases, table } = machine.state;
   return { keys: store.size, locks: locks.size, leases: leases.size, openKvKeys: table.size };
 }

@@ -13,7 +13,7 @@ import type { KvQuery } from "../operations/queries.ts";
 import type { Outcome, Store } from "../state/store.ts";
 import { LeaseExpirer, proposeAll } from "./leader_tasks.ts";
 import { AccountingUpgrader, quotaFor, QuotaUpdater } from "./quota.ts";
-import { type BackupSchedule, BackupScheduler, validateSchedule } from "./scheduled_backups.ts";
+import { type BackupSchedule, BackupScheduler, validateSchedule } from "../../raft/admin/scheduled_backups.ts";
 import { VersionUpgrader } from "./version_upgrader.ts";
 
 /** The options of one server; see `NodeOptions` and `MachineOptions` for details. */

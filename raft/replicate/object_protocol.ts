@@ -20,6 +20,8 @@
  *
  * @module
  */
+import { CborError } from "../encoding/cbor.ts";
+import type { CborReader } from "../encoding/cbor_reader.ts";
 import type { CborWriter } from "../encoding/cbor_writer.ts";
 import { ShapeError } from "../encoding/fields.ts";
 import { truncate, truncatedMessageOf } from "../encoding/truncate.ts";
@@ -137,15 +139,10 @@ export const objectProtocol: Protocol<ObjectCommand, ObjectResult, FeedQuery, Fe
       else write(to, 2, command.argument, command.name, command.key);
     },
     read(from) {
-      const fields = from.array();
-      const kind = from.unsigned();
-      if (kind === 0) return { kind: "initialize", state: from.bytes() };
-      if (kind === 3 && fields === 1) return { kind: "prepare" };
-      if (kind !== 2 || fields !== 4) return { kind: "call", name: from.text(), argument: from.bytes() };
-      const [argument, name, key] = [from.bytes(), from.text(), from.text()];
-      const problem = key === "" ? null : keyProblem(key);
+      const command = readOwn(readCommand, from);
+      const problem = command.kind === "call" && command.key ? keyProblem(command.key) : null;
       if (problem !== null) throw new ShapeError(`the idempotency key is invalid: ${problem}`);
-      return { kind: "call", name, argument, key };
+      return command;
     },
   },
   result: {
@@ -178,9 +175,30 @@ export const objectProtocol: Protocol<ObjectCommand, ObjectResult, FeedQuery, Fe
   sinceOf: (command) =>
     command.kind === "initialize" || (command.kind === "call" && command.key === undefined) ? 0 : systemVersion,
   keptBytesOf: (result) => result.kind === "done" ? result.value.length : result.details?.length ?? 0,
-  query: feedQueries,
+  query: { ...feedQueries, read: (from) => readOwn(feedQueries.read, from) },
   answer: feedAnswers,
 };
+
+function readCommand(from: CborReader): ObjectCommand {
+  const fields = from.array();
+  const kind = from.unsigned();
+  if (kind === 0) return { kind: "initialize", state: from.bytes() };
+  if (kind === 3 && fields === 1) return { kind: "prepare" };
+  if (kind !== 2 || fields !== 4) return { kind: "call", name: from.text(), argument: from.bytes() };
+  const [argument, name, key] = [from.bytes(), from.text(), from.text()];
+  return { kind: "call", name, argument, key };
+}
+
+/** Decodes a command or a query. One that cannot be decoded is most likely meant for the key/value store. */
+function readOwn<Item>(read: (from: CborReader) => Item, from: CborReader): Item {
+  try {
+    return read(from);
+  } catch (cause) {
+    if (!(cause instanceof ShapeError || cause instanceof CborError)) throw cause;
+    const advice = "this cluster runs a program, not the key/value store; use balsa state, balsa call or connect()";
+    throw new ShapeError(`${advice} (${cause.message})`, { cause });
+  }
+}
 
 function write(to: CborWriter, kind: number, ...fields: readonly (string | number | Uint8Array | null)[]): void {
   to.array(1 + fields.length);

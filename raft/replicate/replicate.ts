@@ -45,6 +45,7 @@ import { Readiness } from "./readiness.ts";
 import { Scheduler } from "./scheduler.ts";
 import type { CommandState, CopiedAnswer, ReadFunction, StorableState } from "./state_types.ts";
 import { Viewers } from "./viewers.ts";
+import { type BackupSchedule, BackupScheduler, backupsKind, validateSchedule } from "../admin/scheduled_backups.ts";
 import { EventLog, type NodeEvent } from "../monitoring/events.ts";
 import { defaultUpgradeAfterMs } from "../node/members_port.ts";
 import { invalidNodeOption, realPlatform } from "../embed/open.ts";
@@ -104,6 +105,8 @@ export interface ReplicateOptions<State extends object, Commands>
    * after an upgrade from a release in which every node ran the commands. Defaults to 10 minutes.
    */
   readonly upgradeAfterMs?: number | undefined;
+  /** Saves backups periodically; off by default. */
+  readonly backups?: BackupSchedule | undefined;
 }
 
 const replicateCheck = new OptionsCheck<ReplicateOptions<object, unknown>>(invalidNodeOption, {
@@ -111,6 +114,7 @@ const replicateCheck = new OptionsCheck<ReplicateOptions<object, unknown>>(inval
   state: "unchecked",
   commands: "unchecked",
   upgradeAfterMs: "number",
+  backups: backupsKind,
   version: "unchecked",
   migrate: "unchecked",
   effects: "unchecked",
@@ -120,7 +124,7 @@ const replicateCheck = new OptionsCheck<ReplicateOptions<object, unknown>>(inval
     retentionMs: "unchecked",
     maxBytes: "unchecked",
   }),
-}, { rejected: { backups: "run balsa snapshot save on a schedule" } });
+});
 
 /** One node of a replicated state. */
 export interface Replicated<State, Commands> extends AsyncDisposable {
@@ -198,11 +202,12 @@ export async function replicate<
 /** Starts one node with a machine in its initial state. `claim` is disposed of with the node. */
 export async function serveObject<State extends object, Commands>(
   machine: ObjectMachine<State>,
-  options: ServiceOptions & Pick<ReplicateOptions<State, Commands>, "upgradeAfterMs">,
+  options: ServiceOptions & Pick<ReplicateOptions<State, Commands>, "upgradeAfterMs" | "backups">,
   claim?: Disposable,
 ): Promise<Replicated<State, Commands>> {
   const { id, onStopped = (error) => logStop(id, error), timeoutMs = 10_000 } = options;
   const { upgradeAfterMs = defaultUpgradeAfterMs, platform: { clock } = realPlatform } = options;
+  if (options.backups) validateSchedule(options.backups);
   let scheduler: Scheduler<State> | null = null;
   const service = await Service.start(machine, {
     ...options,
@@ -218,6 +223,7 @@ export async function serveObject<State extends object, Commands>(
   machine.program.emit = service.tell ?? new EventLog({ node: id, clock, onEvent: warnOnConsole }).tell;
   machine.initialAlterations.splice(0).forEach(machine.program.warn);
   scheduler = new Scheduler(machine, service);
+  const backups = options.backups && new BackupScheduler(options.backups, options, service);
   const client = service.client({ timeoutMs });
   const closing = new AbortController();
   const programs = new MemberPrograms({
@@ -264,6 +270,7 @@ export async function serveObject<State extends object, Commands>(
       closing.abort(new Error("the node was closed"));
       scheduler[Symbol.dispose]();
       await client[Symbol.asyncDispose]();
+      if (backups) await backups.close();
       await service[Symbol.asyncDispose]();
       claim?.[Symbol.dispose]();
     },

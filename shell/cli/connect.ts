@@ -7,8 +7,8 @@
  *
  * @module
  */
+import { readServers, splitAddress } from "../../raft/internal.ts";
 import { ConnectDoor } from "../../kv/internal.ts";
-import { readServers, splitAddress } from "../common/addresses.ts";
 import { CommandFailed, exitOk, UsageError } from "../common/failure.ts";
 import type { Command, Flags } from "../common/command.ts";
 import type { Output } from "../common/output.ts";

@@ -4,6 +4,7 @@
  * @module
  */
 import { resolve } from "node:path";
+import { readServers, readTls } from "../../raft/internal.ts";
 import {
   CoordinatorClient,
   CoordinatorServer,
@@ -13,7 +14,6 @@ import {
   maxReduces,
   minLeaseMs,
 } from "../../mapreduce/mod.ts";
-import { readServers } from "../common/addresses.ts";
 import {
   type Command,
   type Flags,
@@ -32,7 +32,7 @@ import { serverChoices, serverOptionRows } from "../process/node_settings.ts";
 import type { Output } from "../common/output.ts";
 import { onTermination, Termination } from "../process/signals.ts";
 import { checkOption, runOrCheck } from "./node.ts";
-import { readTimeout, readTls } from "../common/target.ts";
+import { readTimeout } from "../common/target.ts";
 
 const clusterOption: Option = [
   "--cluster <name:string>",

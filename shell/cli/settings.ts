@@ -9,20 +9,27 @@
  * join = ["10.0.0.2:7001", "10.0.0.3:7001"]
  * ```
  *
- * `settings_syntax.ts` parses both. The quotes and the trailing comment of an environment variable are stripped, even
+ * `raft/settings/syntax.ts` parses both. The quotes and the trailing comment of an environment variable are stripped, even
  * if the program that set the variable left them in.
  *
- * Flags that select keys or accept data loss can only be given on the command line.
+ * Flags that select keys or a backup, identify a call, or accept data loss can only be given on the command line.
  *
  * @module
  */
 import type { Command as Parser } from "jsr:@cliffy/command@^1.2.0";
-import { decodeText } from "../../raft/internal.ts";
+import {
+  decodeText,
+  parseFile,
+  plainNumber,
+  readSwitch,
+  readVariable,
+  type SettingValue,
+  variableOf,
+} from "../../raft/internal.ts";
 import type { Option } from "../common/command.ts";
 import { clusterCommands } from "../commands/table.ts";
 import { type CommandLine, findCommand } from "../repl/parser.ts";
 import { didYouMean, UsageError } from "../common/failure.ts";
-import { parseFile, parseVariable, plainNumber, type SettingValue } from "./settings_syntax.ts";
 
 /** The sources of settings. */
 export interface SettingsSources {
@@ -111,18 +118,9 @@ export function withPlaces(message: string, places: ReadonlyMap<string, string>)
   return [located, ...[...named].map((flag) => `${flag} is from ${places.get(flag)}`)].join("\n");
 }
 
-function variableOf(name: string): string {
-  return `BALSA_${name.toUpperCase().replaceAll("-", "_")}`;
-}
-
-/** Returns the value of an environment variable. An empty variable counts as unset, as in other programs. */
 function variable(name: string, sources: SettingsSources): Setting | undefined {
-  const written = sources.variable(name)?.trim() ?? "";
-  if (written === "") return undefined;
-  const complain = (problem: string): never => {
-    throw new UsageError(`Cannot use ${name}: ${problem}`);
-  };
-  return { ...parseVariable(written, complain), place: name };
+  const value = readVariable(name, sources.variable(name));
+  return value && { ...value, place: name };
 }
 
 /**
@@ -148,7 +146,8 @@ function settingsOf(command: Parser, path: string): ParserOption[] {
   const commandLineOnly = clusterCommands.find(({ name }) => name === call)?.options
     ?.map(([definition]) => definition.split(" ")[0] ?? "").filter((flag) => !outputFlags.includes(flag)) ?? [];
   return command.getOptions(true).filter(({ name, flags }) =>
-    !["help", "version", "config", "accept-loss"].includes(name) && !(path === "node" && name === "check") &&
+    !["help", "version", "config", "accept-loss", "backup", "idempotency-key"].includes(name) &&
+    !(path === "node" && name === "check") &&
     !flags.some((flag) => commandLineOnly.includes(flag))
   );
 }
@@ -178,9 +177,7 @@ function flagOf(option: ParserOption, { items, written, place }: Setting, source
     if (option.collect) return items.map((item) => `--${name}=${item}`);
     return [`--${name}=${numericType.test(typeDefinition) ? plainNumber(value) : value}`];
   }
-  if (value === "true" || value === "1") return [`--${name}`];
-  if (value === "false" || value === "0") return [];
-  throw new UsageError(`Cannot use ${place}: it is ${JSON.stringify(value)}; write true or false`);
+  return readSwitch(place, value) ? [`--${name}`] : [];
 }
 
 /** Parses a settings file. */

@@ -4,9 +4,9 @@
  *
  * @module
  */
+import { readServers } from "../../raft/internal.ts";
 import { ShardClerk, ShardController, ShardServer } from "../../mod.ts";
 import { checkShardServer } from "../../kv/internal.ts";
-import { readServers } from "../common/addresses.ts";
 import { type Command, type Flags, jsonOption, type Option } from "../common/command.ts";
 import { keyCommands } from "../commands/table.ts";
 import { Narrator } from "../demo/story.ts";

@@ -24,10 +24,14 @@ import {
   isLoopback,
   openBackup,
   parseAddress,
+  programIn,
+  readAddress,
+  readPeers,
+  readServers,
   restoreBackup,
   saveBackup,
+  type StoredProgram,
 } from "../../raft/internal.ts";
-import { readAddress, readPeers, readServers } from "../common/addresses.ts";
 import { type Command, type Flags, jsonOption, type Option } from "../common/command.ts";
 import { CommandFailed, UsageError } from "../common/failure.ts";
 import { defaultClusterName } from "../process/node_settings.ts";
@@ -168,8 +172,13 @@ async function saving<Result>(
 async function verify(output: Output, flags: Flags, [file = ""]: readonly string[]): Promise<void> {
   const backup = await openClusterBackup(file);
   const contents = await contentsOf(backup).catch((error) => unreadable(file, error));
-  if (flags.isSet("json")) return output.result(JSON.stringify({ file, ...backup.info, contents }));
-  const held = contents === null ? "application state that only its own program can read" : describeContents(contents);
+  const program = contents === null ? (await programIn(backup))?.counts : undefined;
+  if (flags.isSet("json")) return output.result(JSON.stringify({ file, ...backup.info, contents, program }));
+  const held = contents !== null
+    ? describeContents(contents)
+    : program !== undefined
+    ? describeProgram(program)
+    : "application state that only its own program can read";
   output.result(`${file} is intact: ${describe(backup.info)}, with ${held}`);
 }
 
@@ -194,9 +203,19 @@ function describeContents({ keys, leases, locks, openKvKeys }: BackupContents): 
   return `${counted(keys, "key")}, ${counted(leases, "lease")}, ${counted(locks, "lock")}${others}`;
 }
 
+function describeProgram({ version, timers, effects, idempotencyKeys }: StoredProgram["counts"]): string {
+  const pending = [counted(timers, "timer"), counted(effects, "effect"), counted(idempotencyKeys, "idempotency key")];
+  return `the state of a program of version ${version}, ${pending.join(", ")}`;
+}
+
 async function exportKeys(output: Output, flags: Flags, [file = ""]: readonly string[]): Promise<void> {
   const backup = await openClusterBackup(file);
-  await printKeys(output, flags, file, (options) => entriesOf(backup, options));
+  await printKeys(output, flags, file, (options) => entriesOf(backup, options)).catch(async (error) => {
+    if (await programIn(backup) === null) throw error;
+    throw new CommandFailed(
+      `Cannot print the keys of ${file}: its cluster runs a program, not the key/value store; use balsa state --backup ${file}`,
+    );
+  });
 }
 
 /** Prints the keys of a backup that match `--prefix`. */

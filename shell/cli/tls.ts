@@ -7,7 +7,7 @@
  */
 import { rm } from "node:fs/promises";
 import { isIP } from "node:net";
-import { readPeers, splitAddress } from "../common/addresses.ts";
+import { readPeers, splitAddress } from "../../raft/internal.ts";
 import { type Command, days } from "../common/command.ts";
 import { CommandFailed } from "../common/failure.ts";
 import type { Output } from "../common/output.ts";

@@ -3,11 +3,11 @@
  *
  * @module
  */
+import { missingUnit } from "../../raft/internal.ts";
 import { Clerk } from "../../mod.ts";
 import type { LeaseState } from "../../kv/internal.ts";
 import { CommandFailed, UsageError } from "../common/failure.ts";
 import { type Flags, jsonOption, milliseconds, readAmount } from "../common/command.ts";
-import { missingUnit } from "../common/missing_units.ts";
 import { counted, palette, renderDuration, renderTable } from "../common/render.ts";
 import { call, printDone, type ShellCommand, type ShellContext } from "../common/session.ts";
 

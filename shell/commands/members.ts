@@ -3,8 +3,7 @@
  *
  * @module
  */
-import type { MemberList } from "../../raft/internal.ts";
-import { readAddress } from "../common/addresses.ts";
+import { type MemberList, readAddress } from "../../raft/internal.ts";
 import { type Flags, jsonOption, wideOption } from "../common/command.ts";
 import { CommandFailed, exitUnknown, UsageError } from "../common/failure.ts";
 import { clusterProblems, palette, renderStatus, renderTable } from "../common/render.ts";

@@ -4,8 +4,19 @@
  *
  * @module
  */
-import { existsSync } from "node:fs";
-import { UsageError } from "./failure.ts";
+import type { Flags } from "../../raft/internal.ts";
+
+export {
+  bytes,
+  dashed,
+  days,
+  Flags,
+  mebibytes,
+  milliseconds,
+  readAmount,
+  type Scale,
+  seconds,
+} from "../../raft/internal.ts";
 
 /** An option. It consists of a definition, such as `--limit <count:integer>`, a description and optional settings. */
 export type Option = readonly [
@@ -59,152 +70,3 @@ export const jsonOption: Option = ["--json", "Print JSON"];
 
 /** The `--wide` option, for commands that shorten their output to fit the terminal. */
 export const wideOption: Option = ["--wide", "Show everything, however wide the terminal is"];
-
-/** The parsed options of a command, including default values. */
-export class Flags {
-  readonly #given: ReadonlyMap<string, unknown>;
-
-  /** `given` is the object that the parser passes to an action. */
-  constructor(given: unknown) {
-    this.#given = new Map(typeof given === "object" && given !== null ? Object.entries(given) : []);
-  }
-
-  /** Returns whether an option was given, or has a default. */
-  has(name: string): boolean {
-    return this.#given.has(name);
-  }
-
-  /** Returns whether a boolean flag was given. */
-  isSet(name: string): boolean {
-    return this.#given.get(name) === true;
-  }
-
-  /** Returns the value of an option, or null if the option was not given. */
-  text(name: string): string | null {
-    const value = this.#given.get(name);
-    return typeof value === "string" ? value : null;
-  }
-
-  /** Returns the value of an option that is required or has a default. */
-  needed(name: string): string {
-    const value = this.text(name);
-    if (value === null) throw new TypeError(`--${dashed(name)} must be required or have a default`);
-    return value;
-  }
-
-  /**
-   * Returns the value of an option that names a directory to create. Throws if the user's shell left a `~` or a
-   * variable in the path unexpanded, as in `--data=~/data`, unless a directory with that literal name exists.
-   */
-  directory(name: string): string {
-    const path = this.needed(name);
-    const [found] = /^~(?=\/|$)|\$\w+|\$\{\w+\}/.exec(path) ?? [];
-    if (found === undefined || existsSync(path)) return path;
-    throw new UsageError(
-      `Cannot use --${
-        dashed(name)
-      } ${path}: your shell did not expand ${found}; write the full path, or put a space instead of = between the flag and the path`,
-    );
-  }
-
-  /** Returns the values of an option that may be repeated. */
-  texts(name: string): readonly string[] {
-    const value = this.#given.get(name);
-    return Array.isArray(value) ? value.map(String) : [];
-  }
-
-  /**
-   * Returns the value of an integer option, or null if the option was not given. The value must be between `min` and
-   * `max`.
-   */
-  integer(name: string, min: number, max: number = Number.MAX_SAFE_INTEGER): number | null {
-    const value = this.#given.get(name);
-    if (value === undefined) return null;
-    if (typeof value === "number" && Number.isSafeInteger(value) && value >= min && value <= max) return value;
-    const range = max === Number.MAX_SAFE_INTEGER ? `of ${min} or more` : `from ${min} to ${max}`;
-    throw new UsageError(`Cannot use --${dashed(name)} ${String(value)}: it takes a whole number ${range}`);
-  }
-
-  /**
-   * Returns the value of an option that takes an amount with a unit, or null if the option was not given. The value
-   * must be between `min` and `max`.
-   */
-  amount(name: string, scale: Scale, min: number, max: number): number | null {
-    const text = this.text(name);
-    return text === null ? null : readAmount(`--${dashed(name)}`, text, scale, min, max);
-  }
-
-  /** Like {@link amount}, for an option that has a default. */
-  neededAmount(name: string, scale: Scale, min: number, max: number): number {
-    return readAmount(`--${dashed(name)}`, this.needed(name), scale, min, max);
-  }
-
-  /** Like {@link integer}, for an option that is required or has a default. */
-  neededInteger(name: string, min: number, max: number): number {
-    const value = this.integer(name, min, max);
-    if (value === null) throw new TypeError(`--${dashed(name)} must be required or have a default`);
-    return value;
-  }
-}
-
-/** Converts an option's camel-case name, such as `maxRaftState`, to its flag without the leading dashes. */
-export function dashed(name: string): string {
-  return name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
-}
-
-/** The units in which an amount can be written. */
-export interface Scale {
-  /** Each unit's factor, relative to the unit that the program uses. */
-  readonly units: Readonly<Record<string, number>>;
-  /** The unit of a number without a suffix. */
-  readonly plain: string;
-  /** Example amounts for error messages. */
-  readonly examples: string;
-}
-
-const times = { ms: 1, s: 1_000, m: 60_000, min: 60_000, h: 3_600_000, d: 86_400_000 };
-const sizes = {
-  B: 1,
-  kB: 1_000,
-  KB: 1_000,
-  MB: 1_000 ** 2,
-  GB: 1_000 ** 3,
-  KiB: 1_024,
-  MiB: 1_024 ** 2,
-  GiB: 1_024 ** 3,
-  Ki: 1_024,
-  Mi: 1_024 ** 2,
-  Gi: 1_024 ** 3,
-};
-
-/** Durations in milliseconds; a plain number means milliseconds. */
-export const milliseconds: Scale = { units: times, plain: "ms", examples: "500ms, 5s or 2m" };
-/**
- * Durations, converted to milliseconds. A plain number means seconds. This scale is for options that have always taken
- * seconds.
- */
-export const seconds: Scale = { units: times, plain: "s", examples: "30s or 2m" };
-/** Durations in days. */
-export const days: Scale = { units: { d: 1 }, plain: "d", examples: "90d" };
-/** Sizes in bytes. */
-export const bytes: Scale = { units: sizes, plain: "B", examples: "500kB or 32MiB" };
-/** Sizes in bytes; a plain number means MiB. */
-export const mebibytes: Scale = { units: sizes, plain: "MiB", examples: "500MiB or 2GiB" };
-
-/**
- * Parses an amount such as `5s`, and returns it in the scale's smallest unit. `what` is the name of the amount, for
- * error messages.
- */
-export function readAmount(what: string, text: string, scale: Scale, min: number, max: number): number {
-  const { units, plain, examples } = scale;
-  const plainText = text.replace(/(?<=\d)_(?=\d)/g, "");
-  const [, digits = plainText, unit = ""] = /^(\d+(?:\.\d+)?)\s*([a-zA-Z]+)$/.exec(plainText) ?? [];
-  const factor = units[unit === "" ? plain : unit];
-  const amount = digits.trim() === "" || factor === undefined ? NaN : Math.round(Number(digits) * factor * 1e3) / 1e3;
-  if (Number.isInteger(amount) && amount >= min && amount <= max) return amount;
-  const limit = (amount: number): string => `${amount / (units[plain] ?? 1)}${plain}`;
-  const range = max >= 2 ** 31 - 1 ? `of ${limit(min)} or more` : `from ${limit(min)} to ${limit(max)}`;
-  throw new UsageError(
-    `Cannot use ${what} ${text}: write an amount ${range}, such as ${examples}; a plain number is in ${plain}`,
-  );
-}

@@ -2,10 +2,13 @@
  * The ways in which a command can fail: the usage is wrong (exit code 2), the command was not carried out (exit code
  * 1), the outcome is unknown (exit code 3), or Balsa has a bug. A stack trace is shown only for a bug.
  *
- * This module imports nothing, because node processes use it as well.
+ * This module imports nothing of the shell, because node processes use it as well.
  *
  * @module
  */
+import { UsageError } from "../../raft/internal.ts";
+
+export { UsageError };
 
 /** Exit code of a command that succeeded. */
 export const exitOk = 0;
@@ -15,12 +18,6 @@ export const exitFailed = 1;
 export const exitUsage = 2;
 /** Exit code of a command that may have taken effect, or may still do so. The caller should check before retrying. */
 export const exitUnknown = 3;
-
-/** An invalid command line. The message explains what to write instead. */
-export class UsageError extends Error {
-  /** Shown by `String(error)`. */
-  override readonly name = "UsageError";
-}
 
 /** A command that failed for an expected reason. */
 export class CommandFailed extends Error {

@@ -63,6 +63,7 @@ const explanations: readonly (readonly [words: RegExp, explanation: string])[] =
 
 /** Commands of `balsa` that the prompt does not have. */
 const commandLineOnly = new Set([
+  "call",
   "connect",
   "demo",
   "disk",
@@ -72,6 +73,7 @@ const commandLineOnly = new Set([
   "shell",
   "snapshot",
   "start",
+  "state",
   "tls",
 ]);
 

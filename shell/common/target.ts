@@ -4,8 +4,7 @@
  * @module
  */
 import type { TlsOptions } from "../../mod.ts";
-import { exposureProblem } from "../../raft/internal.ts";
-import { readServers } from "./addresses.ts";
+import { exposureProblem, readServers, readTls } from "../../raft/internal.ts";
 import { UsageError } from "./failure.ts";
 import { type Flags, milliseconds, type Option } from "./command.ts";
 import type { Output } from "./output.ts";
@@ -51,18 +50,6 @@ export const identityOptions: readonly Option[] = [
   ["--tls-ca <file:string>", "The certificate of the cluster's certificate authority"],
   ["--token <token:string>", "Token from balsa token add; use BALSA_TOKEN to hide it from other users"],
 ];
-
-/** Returns the files for TLS, or undefined if none is given. */
-export function readTls(flags: Flags): TlsOptions | undefined {
-  const [cert, key, ca] = [flags.text("tlsCert"), flags.text("tlsKey"), flags.text("tlsCa")];
-  if (cert !== null && key !== null && ca !== null) return { cert, key, ca };
-  const missing = Object.entries({ "--tls-cert": cert, "--tls-key": key, "--tls-ca": ca })
-    .filter(([, path]) => path === null).map(([flag]) => flag);
-  if (missing.length === 3) return undefined;
-  throw new UsageError(
-    `Cannot use TLS without ${missing.join(" and ")}: --tls-cert, --tls-key and --tls-ca must be given together`,
-  );
-}
 
 /** Returns the TLS files and the access token that a command was given. */
 export function readIdentity(

@@ -5,47 +5,22 @@
  */
 import { dirname, normalize } from "node:path";
 import { parseArgs } from "node:util";
-import type { TlsOptions } from "../../mod.ts";
-import type { BackupSchedule } from "../../kv/internal.ts";
-import { type ConsoleLogOptions, eventLevels } from "../../raft/internal.ts";
-import { readAddress, readPeers, readServers } from "../common/addresses.ts";
+import {
+  eventLevels,
+  logFormats,
+  readNodeSettings,
+  readServers,
+  type ServerSettings,
+  settingNames,
+} from "../../raft/internal.ts";
 import { UsageError } from "../common/failure.ts";
-import { bytes, dashed, Flags, milliseconds, type Option } from "../common/command.ts";
+import { dashed, Flags, type Option } from "../common/command.ts";
 import { runScript } from "../scripts.ts";
-import { readTls } from "../common/target.ts";
+
+export { readNodeSettings };
 
 /** The settings of a node. */
-export interface NodeSettings {
-  /** This node's name. */
-  readonly id: string;
-  /** The address on which the node listens, `HOST:PORT`. */
-  readonly listen: string;
-  /** See `NodeOptions.advertise`. */
-  readonly advertise?: string | undefined;
-  /** The address of each node of a new cluster, including this node, keyed by name. Cannot be combined with `join`. */
-  readonly peers?: Readonly<Record<string, string>> | undefined;
-  /** Addresses of nodes of a running cluster, `HOST:PORT`. Cannot be combined with `peers`. */
-  readonly join?: readonly string[] | undefined;
-  /** The node's data directory. */
-  readonly dataDir: string;
-  /** The cluster's name; nodes of different clusters refuse each other. */
-  readonly clusterName: string;
-  /** Whether the node may listen on a non-loopback address without authentication. */
-  readonly isInsecure: boolean;
-  /** Address of the node's HTTP endpoints, `HOST:PORT`. */
-  readonly http?: string | undefined;
-  /** Maximum number of open client connections. */
-  readonly maxConnections?: number | undefined;
-  /** Format and level of the node's log output. */
-  readonly log?: ConsoleLogOptions | undefined;
-  /** Files for TLS; none by default. */
-  readonly tls?: TlsOptions | undefined;
-  /** See `KvServerOptions.maxRaftState`. */
-  readonly maxRaftState?: number | undefined;
-  /** See `KvServerOptions.backups`. */
-  readonly backups?: BackupSchedule | undefined;
-  /** See `KvServerOptions.upgradeAfterMs`. */
-  readonly upgradeAfterMs?: number | undefined;
+export interface NodeSettings extends ServerSettings {
   /** Additional settings for a server that belongs to a shard group. */
   readonly shards?: ShardSettings | undefined;
 }
@@ -60,8 +35,6 @@ export interface ShardSettings {
 
 /** The default cluster name. */
 export const defaultClusterName = "balsa";
-
-const logFormats = ["text", "json"] as const;
 
 /** The options of every command that runs a server in the foreground. */
 export const serverOptionRows: readonly Option[] = [
@@ -83,70 +56,6 @@ export const serverChoices: Readonly<Record<string, readonly string[]>> = {
   "log-format": logFormats,
   "log-level": eventLevels,
 };
-
-/** Reads the flags of a server. Some invalid combinations are detected only later, when the server starts. */
-export function readNodeSettings(flags: Flags): NodeSettings {
-  const [listen, dataDir, http] = [flags.needed("listen"), flags.directory("data"), flags.text("http")];
-  const advertise = flags.text("advertise");
-  if (dataDir === "") throw new UsageError("Cannot start a node: --data is empty; write a directory");
-  return {
-    id: flags.needed("id"),
-    listen: readAddress("--listen", listen, true),
-    advertise: advertise === null ? undefined : readAddress("--advertise", advertise, true),
-    ...readContacts(flags.text("peers"), flags.text("join")),
-    dataDir,
-    clusterName: flags.text("cluster") ?? "",
-    isInsecure: flags.isSet("insecure"),
-    http: http === null ? undefined : readAddress("--http", http, true),
-    maxConnections: readCount("--max-connections", flags.text("maxConnections")),
-    maxRaftState: flags.amount("maxRaftState", bytes, 1, Number.MAX_SAFE_INTEGER) ?? undefined,
-    backups: readSchedule(flags),
-    upgradeAfterMs: flags.amount("upgradeAfter", milliseconds, 0, Number.MAX_SAFE_INTEGER) ?? undefined,
-    tls: readTls(flags),
-    ...readLogOptions(flags.text("logFormat"), flags.text("logLevel")),
-  };
-}
-
-function readSchedule(flags: Flags): BackupSchedule | undefined {
-  const everyMs = flags.amount("backupEvery", milliseconds, 1_000, Number.MAX_SAFE_INTEGER) ?? undefined;
-  const keep = readCount("--backup-keep", flags.text("backupKeep"));
-  if (flags.has("backups")) return { directory: flags.directory("backups"), everyMs, keep };
-  if (everyMs === undefined && keep === undefined) return undefined;
-  throw new UsageError("Cannot save backups: --backups is missing; add --backups DIRECTORY");
-}
-
-function readCount(flag: string, text: string | null): number | undefined {
-  if (text === null) return undefined;
-  if (/^[1-9]\d{0,14}$/.test(text)) return Number(text);
-  throw new UsageError(`Cannot read ${flag} "${text}": write a whole number, 1 or more`);
-}
-
-function readLogOptions(logFormat: string | null, logLevel: string | null): Pick<NodeSettings, "log"> {
-  if (logFormat === null && logLevel === null) return {};
-  const format = logFormats.find((known) => known === logFormat);
-  if (format === undefined && logFormat !== null) {
-    throw new UsageError(`Cannot read --log-format "${logFormat}": write ${logFormats.join(" or ")}`);
-  }
-  const level = eventLevels.find((known) => known === logLevel);
-  if (level === undefined && logLevel !== null) {
-    throw new UsageError(`Cannot read --log-level "${logLevel}": write ${eventLevels.join(", ")}`);
-  }
-  return { log: { format, level } };
-}
-
-function readContacts(peers: string | null, join: string | null): Pick<NodeSettings, "peers" | "join"> {
-  if (peers !== null && join !== null) {
-    throw new UsageError(
-      "Cannot start a node with both --peers and --join: --peers starts a new cluster, --join joins a running one",
-    );
-  }
-  if (peers !== null) return { peers: readPeers(peers) };
-  if (join !== null) return { join: readServers(join, "--join") };
-  throw new UsageError(
-    "Cannot start a node without --peers or --join: for a new cluster, list all its nodes with --peers n1=HOST:PORT,n2=…; " +
-      "for a running cluster, list some of its nodes with --join HOST:PORT,…",
-  );
-}
 
 /** Makes a node stop when its standard input ends, so that no node outlives the shell that started it. */
 export const untilInputEndsFlag = "--until-input-ends";
@@ -211,29 +120,7 @@ export function fromArguments(args: readonly string[]): NodeSettings {
 }
 
 /** The options that take a value, under the names that {@link Flags} uses. */
-const namesWithValue = [
-  "id",
-  "listen",
-  "advertise",
-  "peers",
-  "join",
-  "data",
-  "cluster",
-  "http",
-  "maxConnections",
-  "logFormat",
-  "logLevel",
-  "backups",
-  "backupEvery",
-  "backupKeep",
-  "maxRaftState",
-  "upgradeAfter",
-  "tlsCert",
-  "tlsKey",
-  "tlsCa",
-  "group",
-  "controllers",
-];
+const namesWithValue = [...settingNames, "group", "controllers"];
 
 /** Parses flags without Cliffy, which a node process does not load. */
 export function readFlags(args: readonly string[]): Readonly<Record<string, unknown>> {

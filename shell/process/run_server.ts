@@ -5,10 +5,9 @@
  * @module
  */
 import type { KvServerOptions } from "../../mod.ts";
-import { consoleLog, EventLog, realClock, type Tell } from "../../raft/internal.ts";
+import { consoleLog, EventLog, missingUnits, realClock, type Tell } from "../../raft/internal.ts";
 import { describeFailure, exitFailed, exitOk } from "../common/failure.ts";
 import { Flags } from "../common/command.ts";
-import { missingUnits } from "../common/missing_units.ts";
 import { fromArguments, type NodeSettings, readFlags, untilInputEndsFlag } from "./node_settings.ts";
 import { listen } from "./signals.ts";
 

@@ -7,9 +7,8 @@
 import { Command } from "jsr:@cliffy/command@^1.2.0";
 import { promptCommands, usageOf } from "../commands/table.ts";
 import { addCommands, asksForHelp, explain, findCommand, hideWord, markValues } from "./parser.ts";
-import { eachLine, TextError } from "../../raft/internal.ts";
+import { eachLine, missingUnits, TextError } from "../../raft/internal.ts";
 import { CommandFailed, exitFailed, exitOk, exitUnknown, exitUsage } from "../common/failure.ts";
-import { missingUnits } from "../common/missing_units.ts";
 import { normalizeWords, suggestionFor, unknownCommand } from "../common/suggestions.ts";
 import { palette, wrap } from "../common/render.ts";
 import { Interrupted, type ShellContext } from "../common/session.ts";

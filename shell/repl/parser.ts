@@ -148,7 +148,9 @@ export function revealWords(message: string): string {
  * remain options, so that the parser reports a misspelt option.
  */
 export function markValues({ command, names, rest }: CommandLine): string[] {
-  const isOnKeys = keyCommands.some(({ name }) => name === (names[0] === "shards" ? names[1] : names[0]));
+  // The argument of `balsa call` may be a negative number.
+  const isOnKeys = names[0] === "call" ||
+    keyCommands.some(({ name }) => name === (names[0] === "shards" ? names[1] : names[0]));
   const marked: string[] = [];
   for (let at = 0; at < rest.length; at++) {
     const word = rest[at] ?? "";

@@ -1,7 +1,7 @@
 /** Tests two things: reading the keys of a snapshot without building a store, and validating a backup schedule. */
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { KvMachine } from "../../../kv/machine/machine.ts";
-import { validateSchedule } from "../../../kv/server/scheduled_backups.ts";
+import { validateSchedule } from "../../../raft/admin/scheduled_backups.ts";
 import { entriesIn, ForeignStateError } from "../../../kv/machine/snapshot.ts";
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
 import { ShapeError } from "../../../raft/encoding/fields.ts";

@@ -1,6 +1,6 @@
 /** Tests a backup directory that hangs. A named pipe stands in for the hung mount. */
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { BackupScheduler } from "../../../kv/server/scheduled_backups.ts";
+import { BackupScheduler } from "../../../raft/admin/scheduled_backups.ts";
 import { MemoryPlatform } from "../../../raft/embed/platform.ts";
 import { createFile } from "../../../raft/ports/nonblocking_files.ts";
 import { RealFileSystem } from "../../../raft/ports/real_file_system.ts";

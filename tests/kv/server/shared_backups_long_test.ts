@@ -1,7 +1,7 @@
 /** Tests two clusters that save scheduled backups in the same directory. Each cluster has a single node named `n1`. */
 import { assertEquals, assertMatch } from "@std/assert";
 import { KvServer } from "../../../kv/mod.ts";
-import { BackupScheduler } from "../../../kv/server/scheduled_backups.ts";
+import { BackupScheduler } from "../../../raft/admin/scheduled_backups.ts";
 import { openBackup, realPlatform, saveBackup } from "../../../raft/mod.ts";
 import type { Clock, Timer } from "../../../raft/ports/clock.ts";
 

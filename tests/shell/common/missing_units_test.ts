@@ -1,7 +1,7 @@
 /** A plain number that was probably meant in a larger unit is accepted with a warning. */
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { Flags } from "../../../shell/common/command.ts";
-import { missingUnits } from "../../../shell/common/missing_units.ts";
+import { missingUnits } from "../../../raft/settings/missing_units.ts";
 import { standardOutput } from "../../../shell/common/output.ts";
 import { runProgram } from "../../../shell/program.ts";
 

@@ -13,11 +13,12 @@
  * @module
  */
 import { readdir, rename, rm, stat } from "node:fs/promises";
-import { BackupError, clusterIdOfBackup, openBackup, saveBackup } from "../../raft/admin/backup.ts";
-import { NodeOptionsError, realPlatform } from "../../raft/embed/open.ts";
-import type { Clock, Random, Timer } from "../../raft/ports/clock.ts";
-import { createDirectory } from "../../raft/ports/nonblocking_files.ts";
-import type { Service, ServiceOptions } from "../../raft/service/server/server.ts";
+import { BackupError, clusterIdOfBackup, openBackup, saveBackup } from "./backup.ts";
+import { invalidNodeOption, NodeOptionsError, realPlatform } from "../embed/open.ts";
+import { type Kind, OptionsCheck } from "../encoding/arguments.ts";
+import type { Clock, Random, Timer } from "../ports/clock.ts";
+import { createDirectory } from "../ports/nonblocking_files.ts";
+import type { Service, ServiceOptions } from "../service/server/server.ts";
 
 /** When and where a server saves backups. */
 export interface BackupSchedule {
@@ -28,6 +29,13 @@ export interface BackupSchedule {
   /** The number of backups to keep; 14 by default. */
   readonly keep?: number | undefined;
 }
+
+/** The kind of the option `backups`. */
+export const backupsKind: Kind = new OptionsCheck<BackupSchedule>(invalidNodeOption, {
+  directory: "string",
+  everyMs: "number",
+  keep: "number",
+}, { required: ["directory"] });
 
 /** The part of the server that the scheduler uses. */
 type SavingService = Pick<Service<unknown, unknown, unknown, unknown>, "ownAddresses" | "status" | "tell" | "metrics">;

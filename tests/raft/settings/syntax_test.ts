@@ -1,6 +1,6 @@
 /** Tests the TOML that a settings file may contain. */
 import { assertEquals, assertThrows } from "@std/assert";
-import { type Assignment, parseFile, plainNumber } from "../../../shell/cli/settings_syntax.ts";
+import { type Assignment, parseFile, plainNumber } from "../../../raft/settings/syntax.ts";
 
 function parse(text: string): Assignment[] {
   return [...parseFile(text, (problem, line) => {

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { dashed, type Flags } from "./command.ts";
+import { dashed, type Flags } from "./flags.ts";
 
 /** The unit of a plain number, the unit that the user may have meant, and the number from which there is no doubt. */
 type Doubt = readonly [plain: string, meant: string, below: number];

@@ -4,8 +4,8 @@
  *
  * @module
  */
-import { UsageError } from "./failure.ts";
-import { truncate } from "../../raft/internal.ts";
+import { UsageError } from "./usage_error.ts";
+import { truncate } from "../encoding/truncate.ts";
 
 /** The two parts of `HOST:PORT`. */
 interface HostAndPort {

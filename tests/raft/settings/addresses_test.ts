@@ -1,5 +1,5 @@
 import { assertEquals, assertThrows } from "@std/assert";
-import { readAddress, readPeers, readServers, splitAddress } from "../../../shell/common/addresses.ts";
+import { readAddress, readPeers, readServers, splitAddress } from "../../../raft/settings/addresses.ts";
 import { UsageError } from "../../../shell/common/failure.ts";
 
 Deno.test("splitAddress reads names, IPv4 and bracketed IPv6 addresses", () => {

@@ -1,0 +1,49 @@
+/**
+ * Reads a backup of `replicate()` without the program's code.
+ *
+ * @module
+ */
+import { withPrototypes } from "./copy.ts";
+import { ObjectMachine } from "./object_machine.ts";
+import { versionCounter } from "./program.ts";
+import { tables } from "./system_area.ts";
+import type { Backup } from "../admin/backup.ts";
+import { CborError } from "../encoding/cbor.ts";
+import { ShapeError } from "../encoding/fields.ts";
+import { openSnapshot } from "../node/state_machine.ts";
+import { SpeculativeSessions } from "../service/server/speculative_sessions.ts";
+
+/** What a backup holds of a program. */
+export interface StoredProgram {
+  /** The state, as a read returns it. */
+  readonly state: unknown;
+  /** The state's version, and the numbers of records beside the state. */
+  readonly counts: Readonly<Record<"version" | "timers" | "effects" | "idempotencyKeys", number>>;
+}
+
+/**
+ * Restores a backup in memory, as a node would. Returns null if it holds no state of a program. Such a state has no
+ * magic number, so any state that cannot be decoded counts as that of another state machine.
+ */
+export async function programIn({ chunks }: Backup): Promise<StoredProgram | null> {
+  const machine = new ObjectMachine<object>({}, {});
+  try {
+    await new SpeculativeSessions(machine).restore((await openSnapshot(chunks())).chunks);
+  } catch (error) {
+    if (error instanceof ShapeError || error instanceof CborError) return null;
+    throw error;
+  } finally {
+    machine.waiting.close();
+  }
+  if (!machine.isInitialized) return null;
+  const { system } = machine;
+  return {
+    state: withPrototypes(machine.state.read((state) => state)),
+    counts: {
+      version: system.number(versionCounter),
+      timers: system.count(tables.timers),
+      effects: system.count(tables.effects),
+      idempotencyKeys: system.count(tables.results),
+    },
+  };
+}

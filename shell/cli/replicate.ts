@@ -1,0 +1,165 @@
+/**
+ * state and call: read the state of a `replicate()` program, and run its commands, without the program's code.
+ *
+ * @module
+ */
+import {
+  CallError,
+  Clerk,
+  CommandError,
+  connect,
+  type Connected,
+  type Replicated,
+  type ReplicatedCommand,
+} from "../../mod.ts";
+import { clusterIdOfBackup, openBackup, programIn } from "../../raft/internal.ts";
+import type { Command, Flags } from "../common/command.ts";
+import { CommandFailed, exitFailed, exitUnknown, UsageError } from "../common/failure.ts";
+import type { Output } from "../common/output.ts";
+import { renderForTerminal } from "../common/render.ts";
+import { jsonLines, readPath, valueAt } from "../common/state_json.ts";
+import { type ClusterTarget, readTarget, targetOptions } from "../common/target.ts";
+import { describeReason, WaitingNotice } from "../common/waiting.ts";
+
+/** The commands for clusters that run a program. */
+export const replicateCommands: readonly Command<Output>[] = [
+  {
+    name: "state",
+    arguments: "[path:string]",
+    description: "Print the state of a replicate() program, or a part of it, as JSON.",
+    options: [...targetOptions, ["--backup <file:string>", "Read this backup instead of a running cluster"]],
+    examples: [
+      ["One account", "balsa state accounts.ann"],
+      ["An order in a backup", "balsa state --backup backup-monday 'orders[7]'"],
+    ],
+    run: printState,
+  },
+  {
+    name: "call",
+    arguments: "<name:string> [json:string]",
+    description: "Run a command of a replicate() program, and print its result as JSON.",
+    options: [
+      ...targetOptions,
+      ["--idempotency-key <key:string>", "A later call with this key gets the first result, and does not run again"],
+    ],
+    examples: [["A transfer", `balsa call transfer '{"from":"ann","to":"bob","amount":40}'`]],
+    run: callCommand,
+  },
+];
+
+type AnyProgram = Replicated<object, Record<string, ReplicatedCommand<object>>>;
+
+/** Default timeout, in milliseconds, for finding out what the cluster runs. */
+const statusTimeoutMs = 10_000;
+/** Output is written in chunks of this many characters. */
+const chunkLength = 64 * 1024;
+
+async function printState(output: Output, flags: Flags, [word = ""]: readonly string[]): Promise<void> {
+  const isBackupFile = !flags.has("backup") && await clusterIdOfBackup(word).catch(() => null) !== null;
+  const file = isBackupFile ? word : flags.text("backup");
+  const steps = readPath(isBackupFile ? "" : word);
+  const state = file !== null
+    ? await stateOfBackup(file)
+    : await withProgram(output, flags, "read the state", (program) => program.read((state) => state));
+  printJson(output, valueAt(state, steps));
+}
+
+async function stateOfBackup(file: string): Promise<unknown> {
+  const program = await programIn(await openBackup(file));
+  if (program !== null) return program.state;
+  throw new CommandFailed(
+    `Cannot print the state of ${file}: it holds no state of a replicate() program; for a store, use balsa snapshot export`,
+  );
+}
+
+async function callCommand(output: Output, flags: Flags, [name = "", json]: readonly string[]): Promise<void> {
+  const argument = json === undefined ? undefined : readArgument(json);
+  const result = await withProgram(output, flags, `call ${renderForTerminal(name)}`, async (program) => {
+    const command = program.call[name];
+    if (command === undefined) throw new CommandFailed(`Cannot call ${name}: no command can have that name`);
+    return await command(argument, { idempotencyKey: flags.text("idempotencyKey") });
+  });
+  if (result !== undefined) printJson(output, result);
+}
+
+function readArgument(json: string): unknown {
+  try {
+    return JSON.parse(json, (_name, value: unknown, { source = "" }: { source?: string } = {}) => {
+      if (!/^-?\d+$/.test(source) || Number.isSafeInteger(value)) return value;
+      throw new RangeError(`${source} would be rounded`);
+    });
+  } catch (error) {
+    const reason = error instanceof Error ? error.message : String(error);
+    throw new UsageError(
+      `Cannot read the argument as JSON: ${renderForTerminal(reason)}; a string needs double quotes, as in '"ann"'`,
+    );
+  }
+}
+
+function printJson(output: Output, value: unknown): void {
+  let chunk = "";
+  for (const line of jsonLines(value)) {
+    if (chunk.length >= chunkLength) {
+      output.result(chunk);
+      if (output.isClosed) return;
+      chunk = "";
+    }
+    chunk += chunk === "" ? line : `\n${line}`;
+  }
+  output.result(chunk);
+}
+
+/** Runs `body` with a client of the cluster's program. `action` completes "Cannot …" in error messages. */
+async function withProgram<Result>(
+  output: Output,
+  flags: Flags,
+  action: string,
+  body: (program: Connected<AnyProgram>) => Promise<Result>,
+): Promise<Result> {
+  const target = await readTarget(flags, output);
+  const { clusterName = "", tls, token, timeoutMs } = target;
+  const server = await findProgram(target, action);
+  const notice = new WaitingNotice(output);
+  await using program = connect<AnyProgram>(
+    [server, ...target.servers.filter((other) => other !== server)],
+    {
+      clusterName,
+      tls,
+      token,
+      timeoutMs: timeoutMs ?? Infinity,
+      onWaiting: (state) => notice.show({ kind: state.reason, text: describeReason(state) }, state.sinceMs),
+    },
+  );
+  try {
+    return await body(program);
+  } catch (error) {
+    if (!(error instanceof Error) || error instanceof CommandFailed) throw error;
+    const isUnknown = error instanceof CallError && error.outcome === "unknown";
+    const code = error instanceof CommandError && error.code !== undefined ? ` (code ${error.code})` : "";
+    const outcome = isUnknown ? "; the call may still take effect" : "";
+    const message = `Cannot ${action}: ${renderForTerminal(error.message + code)}${outcome}`;
+    throw new CommandFailed(message, isUnknown ? exitUnknown : exitFailed);
+  } finally {
+    notice.clear();
+  }
+}
+
+/**
+ * Returns the first server that answers, and throws unless it runs a program. A store must never get a call, because it
+ * would decode the call as a put.
+ */
+async function findProgram(
+  { servers, clusterName = "", tls, token, timeoutMs }: ClusterTarget,
+  action: string,
+): Promise<string> {
+  await using clerk = new Clerk(servers, { clusterName, tls, token });
+  const options = { timeoutMs: timeoutMs ?? statusTimeoutMs };
+  const asked = servers.map(async (server) => ({ server, status: await clerk.status(server, options) }));
+  const { server, status } = await Promise.any(asked).catch(({ errors }: AggregateError) => {
+    throw new CommandFailed(`Cannot ${action}: no server answers\n${errors.map(({ message }) => message).join("\n")}`);
+  });
+  if (status.program !== undefined) return server;
+  throw new CommandFailed(
+    `Cannot ${action}: ${server} does not run a replicate() program; for a key/value store, use get, put and export`,
+  );
+}
