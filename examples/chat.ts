@@ -25,34 +25,33 @@ const chat = await replicate({
   },
 });
 
-/** Yields all messages as server-sent events, once at the start and again after each new message. */
+/** Yields all messages as server-sent events, once at the start and again after each new message or outage. */
 async function* events(): AsyncGenerator<string> {
-  for await (const messages of chat.follow((state) => state.messages)) yield `data: ${JSON.stringify(messages)}\n\n`;
+  const answers = chat.follow((state) => state.messages, { onStale: console.error });
+  for await (const messages of answers) yield `data: ${JSON.stringify(messages)}\n\n`;
 }
 
 const page = `<!doctype html><meta name="viewport" content="width=device-width"><title>Chat</title>
-<style>body { font: 18px system-ui; max-width: 30em; margin: 2em auto; } li { list-style: none; padding: 0.2em; }</style>
-<h1>Chat, from ${id}</h1><ul id="all"></ul>
+<style>body { font: 18px system-ui; max-width: 30em; margin: 2em auto; line-height: 1.6; }</style>
+<h1>Chat, from ${id}</h1><p id="all"></p>
 <form id="form"><input name="name" placeholder="Your name" size="9"> <input name="text" autofocus> <button>Say</button></form>
 <script>
+  let key = crypto.randomUUID(); // kept until the text changes, so a message that is sent again appears once
+  form.oninput = () => key = crypto.randomUUID();
   form.onsubmit = async (event) => {
     event.preventDefault();
-    const message = Object.fromEntries(new FormData(form));
-    if ((await fetch("/", { method: "POST", body: JSON.stringify(message) })).ok) form.text.value = "";
+    const body = JSON.stringify(Object.fromEntries(new FormData(form)));
+    if ((await fetch("/", { method: "POST", body, headers: { "idempotency-key": key } })).ok) form.text.value = "";
   };
-  new EventSource("/events").onmessage = ({ data }) => {
-    all.replaceChildren(...JSON.parse(data).map(({ name, text }) => {
-      const line = document.createElement("li");
-      line.textContent = name + ": " + text;
-      return line;
-    }));
-  };
+  new EventSource("/events").onmessage = ({ data }) =>
+    all.innerText = JSON.parse(data).map(({ name, text }) => (name + ": " + text).replace(/\\s/g, " ")).join("\\n");
 </script>`;
 
 Deno.serve({ hostname: "127.0.0.1", port: 8000 + Number(id.slice(1)) }, async (request) => {
   if (request.method === "POST") {
     const { name, text } = await request.json();
-    await chat.call.say({ name: String(name), text: String(text) });
+    const idempotencyKey = request.headers.get("idempotency-key");
+    await chat.call.say({ name: String(name), text: String(text) }, { idempotencyKey });
     return new Response();
   }
   if (!request.url.endsWith("/events")) {

@@ -16,31 +16,26 @@ const flags = await replicate({
   dataDir: `./data/flags/${id}`,
   state: () => ({ on: new Set<string>() }),
   commands: {
-    set({ on }, { name, isOn }: { name: string; isOn: boolean }) {
-      if (isOn) on.add(name);
-      else on.delete(name);
-    },
+    enable: ({ on }, name: string) => void on.add(name),
+    disable: ({ on }, name: string) => on.delete(name),
   },
 });
 
-/** A local copy of the flags: `known.has("dark mode")` needs no network round trip. */
-let known: ReadonlySet<string> = new Set();
-async function follow(): Promise<void> {
-  for await (const on of flags.follow((state) => state.on)) known = on;
-}
-follow().catch((error) => console.error(`${id} is disconnected and keeps its last known flags: ${error.message}`));
+/** A local copy of the flags: `known.includes("dark mode")` needs no network round trip. */
+let known: readonly string[] = [];
+const select = ({ on }: { on: ReadonlySet<string> }): string[] => [...on];
+const onStale = ({ message }: Error): void => console.error(`${id} keeps its last known flags: ${message}`);
 
 /** Yields the flags as server-sent events, once at the start and again after each change. */
 async function* events(): AsyncGenerator<string> {
-  for await (const on of flags.follow((state) => [...state.on])) yield `data: ${JSON.stringify(on)}\n\n`;
+  for await (const on of flags.follow(select, { onStale })) yield `data: ${JSON.stringify(on)}\n\n`;
 }
 
 const page = (): string =>
   `<!doctype html><meta name="viewport" content="width=device-width"><title>Flags</title>
 <style>
-  body { font: 18px system-ui; max-width: 30em; margin: 2em auto; ${
-    known.has("dark mode") ? "color-scheme: dark" : ""
-  } }
+  body { font: 18px system-ui; max-width: 30em; margin: 2em auto; }
+  html { color-scheme: ${known.includes("dark mode") ? "dark" : "light"}; }
   label { display: block; padding: 0.4em; }
 </style>
 <h1>Flags, from ${id}</h1><div id="all"></div>
@@ -56,10 +51,12 @@ const page = (): string =>
 Deno.serve({ hostname: "127.0.0.1", port: 8000 + Number(id.slice(1)) }, async ({ method, url }) => {
   const name = decodeURIComponent(new URL(url).pathname.slice(1));
   if (method === "PUT" || method === "DELETE") {
-    await flags.call.set({ name, isOn: method === "PUT" });
+    await (method === "PUT" ? flags.call.enable(name) : flags.call.disable(name));
     return new Response();
   }
   if (name !== "events") return new Response(page(), { headers: { "content-type": "text/html; charset=utf-8" } });
   const body = ReadableStream.from(events()).pipeThrough(new TextEncoderStream());
   return new Response(body, { headers: { "content-type": "text/event-stream" } });
 });
+
+for await (known of flags.follow(select, { onStale }));

@@ -5,6 +5,7 @@
  */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { isDeepStrictEqual } from "node:util";
+import { connect, type Replicated, type ReplicatedMap } from "../../mod.ts";
 import { freePorts } from "../support/free_ports.ts";
 import { until } from "../support/until.ts";
 
@@ -14,6 +15,8 @@ const examples = new URL("../../examples/", import.meta.url);
 class Application implements AsyncDisposable {
   /** The URLs of the application's web servers, without a trailing slash. */
   readonly hosts: readonly string[];
+  /** The addresses of its nodes. */
+  nodes: readonly string[] = [];
   /** The application's output so far. */
   text = "";
   readonly #folder: string;
@@ -50,6 +53,7 @@ class Application implements AsyncDisposable {
     const imports = { "@balsa/balsa": new URL("../mod.ts", examples).href };
     await Deno.writeTextFile(`${folder}/deno.json`, JSON.stringify({ imports }));
     const application = new Application(folder, name, ports.slice(3).map((port) => `http://127.0.0.1:${port}`));
+    application.nodes = ports.slice(0, 3).map((port) => `127.0.0.1:${port}`);
     const answers = (host: string): Promise<boolean> =>
       fetch(host).then(async (answer) => await answer.body?.cancel() === undefined && answer.ok, () => false);
     await until(
@@ -60,10 +64,10 @@ class Application implements AsyncDisposable {
     return application;
   }
 
-  /** Kills one of the three processes. */
-  kill(id: string): void {
+  /** Sends a signal to one of the three processes. */
+  kill(id: string, signal: Deno.Signal = "SIGKILL"): void {
     const [, pid] = new RegExp(`${id} is process (\\d+)`).exec(this.text) ?? [];
-    Deno.kill(Number(pid), "SIGKILL");
+    Deno.kill(Number(pid), signal);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -75,11 +79,11 @@ class Application implements AsyncDisposable {
 }
 
 Deno.test("example jobs: a webhook is sent when due, is retried until accepted, and survives the loss of a node", async () => {
-  const received: { readonly body: string; readonly atMs: number }[] = [];
+  const received: { readonly body: string; readonly key: string | null; readonly atMs: number }[] = [];
   const [port = 0] = freePorts(1);
   await using _receiver = Deno.serve({ hostname: "127.0.0.1", port, onListen: () => {} }, async (request) => {
     const body = await request.text();
-    received.push({ body, atMs: Date.now() });
+    received.push({ body, key: request.headers.get("idempotency-key"), atMs: Date.now() });
     const tries = received.filter((one) => one.body === body).length;
     return new Response(null, { status: body === "stubborn" && tries < 3 ? 500 : 200 });
   });
@@ -87,17 +91,19 @@ Deno.test("example jobs: a webhook is sent when due, is retried until accepted, 
   const [first = "", second = "", third = ""] = application.hosts;
   const add = async (host: string, body: string, inMs: number): Promise<void> => {
     const job = JSON.stringify({ url: `http://127.0.0.1:${port}`, body, inMs });
-    const { status } = await fetch(host, { method: "POST", body: job });
-    assertEquals(status, 202);
+    const answer = await fetch(host, { method: "POST", body: job, headers: { "idempotency-key": body } });
+    assertEquals([answer.status, await answer.json()], [202, body === "later" ? 1 : 2]);
   };
   const addedMs = Date.now();
   await add(first, "later", 3_000);
   await add(second, "stubborn", 0);
+  await add(third, "later", 3_000);
   application.kill("n1");
   await until("both webhooks to be accepted", async () => JSON.stringify(await (await fetch(third)).json()) === "[]");
-  assertEquals(received.filter(({ body }) => body === "stubborn").length, 3);
+  // A failover may repeat a webhook, but never under another key.
+  assert(received.filter(({ body }) => body === "stubborn").length >= 3, "the webhook was not retried until accepted");
+  assertEquals(new Set(received.map(({ key }) => key)).size, 2);
   const later = received.filter(({ body }) => body === "later");
-  assertEquals(later.length, 1);
   assert((later[0]?.atMs ?? 0) - addedMs >= 2_900, "the webhook was sent before it was due");
 });
 
@@ -109,11 +115,14 @@ Deno.test("example limiter: ten requests are allowed across all servers, and fur
   };
   // Until a leader is elected, the limiter counts nothing and allows every request.
   await until("requests to be counted", async () => (await ask(0, "first")).status === 429);
+  await using client = connect<Replicated<{ clients: ReplicatedMap<string, number> }, unknown>>(application.nodes);
+  const isEmpty = (): Promise<boolean> => client.read(({ clients }) => clients.size === 0);
+  await until("a new window, in which idle clients are forgotten", isEmpty, { intervalMs: 100 });
+  assertEquals((await ask(1, "first")).status, 200);
   const answers = await Promise.all(Array.from({ length: 25 }, (_, at) => ask(at, "ann")));
   assertEquals(answers.filter(({ status }) => status === 200).length, 10);
   assertMatch(answers.find(({ status }) => status === 429)?.text ?? "", /^Too many requests: wait \d+ s$/m);
   assertEquals((await ask(0, "bob")).status, 200);
-  await until("the limit to reset", async () => (await ask(1, "ann")).status === 200);
 });
 
 /** Yields the parsed JSON messages of an application's event stream. */
@@ -156,12 +165,17 @@ Deno.test("example chat: a message reaches the pages of all servers, even after 
   const events = texts();
   await untilEvent(events, []);
   const say = async (host: string, text: string): Promise<void> => {
-    const answer = await fetch(host, { method: "POST", body: JSON.stringify({ name: "ann", text }) });
+    const answer = await fetch(host, {
+      method: "POST",
+      body: JSON.stringify({ name: "ann", text }),
+      headers: { "idempotency-key": text },
+    });
     assertEquals([answer.status, await answer.text()], [200, ""]);
   };
   await say(first, "hello");
   await untilEvent(events, ["hello"]);
   application.kill("n1");
+  await say(second, "hello");
   await say(second, "still here?");
   await untilEvent(events, ["hello", "still here?"]);
   await events.return(undefined);
@@ -212,4 +226,18 @@ Deno.test("example registry: when the leader is killed, it is deregistered and a
   const leader = await untilOnly(all);
   application.kill(leader);
   await untilOnly(all.filter((id) => id !== leader));
+});
+
+Deno.test("example flags: a server that was cut off for longer than the timeout follows the flags again", async () => {
+  await using application = await Application.start("flags");
+  const [first = ""] = application.hosts;
+  for (const id of ["n2", "n3"]) application.kill(id, "SIGSTOP");
+  try {
+    await until("n1 to report the outage", () => application.text.includes("n1 keeps its last known flags"));
+  } finally {
+    for (const id of ["n2", "n3"]) application.kill(id, "SIGCONT");
+  }
+  const answer = await fetch(`${first}/dark%20mode`, { method: "PUT" });
+  assertEquals([answer.status, await answer.text()], [200, ""]);
+  await until("the page to turn dark", async () => (await (await fetch(first)).text()).includes("color-scheme: dark"));
 });
