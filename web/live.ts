@@ -5,10 +5,13 @@
  * @module
  */
 import { byId, html, setAttributes, setText } from "./elements.ts";
+import { Curve } from "./curve.ts";
 import {
+  callRateBetween,
   changesBetween,
   cutLinks,
   frameOf,
+  keyCountOf,
   problemOf,
   statisticsOf,
   summaryOf,
@@ -32,6 +35,7 @@ const listedNotes = 100;
 const main = byId("cluster", HTMLElement);
 const state = byId("state", HTMLParagraphElement);
 const notes = byId("notes", HTMLOListElement);
+const curve = new Curve(byId("curve", SVGSVGElement));
 
 let shown: ClusterStatus | null = null;
 let tape = emptyTape([]);
@@ -81,12 +85,24 @@ function drawNodes(cluster: ClusterStatus): void {
   }));
 }
 
+function drawLoad(cluster: ClusterStatus): void {
+  const keys = keyCountOf(cluster);
+  byId("store", HTMLElement).hidden = keys === null;
+  setText(byId("keys", HTMLElement), keys?.toLocaleString("en") ?? "");
+  const rate = shown === null ? null : callRateBetween(shown, cluster);
+  if (rate === null) return;
+  setText(byId("rate", HTMLElement), Math.ceil(rate).toLocaleString("en"));
+  const peak = Math.ceil(curve.add(cluster.atMs, rate)).toLocaleString("en");
+  setText(byId("peak", HTMLElement), `Last two minutes; peak ${peak}`);
+}
+
 function show(cluster: ClusterStatus): void {
   const summary = summaryOf(cluster);
   document.title = `${summary}: ${cluster.clusterName}`;
   setText(byId("title", HTMLHeadingElement), summary);
   setText(byId("seen", HTMLParagraphElement), `Cluster ${cluster.clusterName}, as ${cluster.self} sees it`);
   main.hidden = false;
+  drawLoad(cluster);
   drawStage(cluster);
   drawNodes(cluster);
   const changes = shown === null ? [verdictOf(cluster).text] : changesBetween(shown, cluster);

@@ -134,6 +134,26 @@ export function problemOf(report: MemberReport): string {
   return isDiskFull ? "The disk is full: the node accepts no writes until space is freed" : "";
 }
 
+/** Returns the number of keys as the most up-to-date member reports it; null if the state is not a store. */
+export function keyCountOf({ members }: ClusterStatus): number | null {
+  const statuses = members.flatMap((member) => running(member) ?? []);
+  const { keys, openKvKeys = 0 } = statuses.sort((one, other) => other.lastApplied - one.lastApplied)[0]?.figures ?? {};
+  return keys === undefined ? null : Number(keys) + Number(openKvKeys);
+}
+
+/** Returns the calls per second that the members answered between two statuses; null unless `now` is the later one. */
+export function callRateBetween(before: ClusterStatus, now: ClusterStatus): number | null {
+  if (now.atMs <= before.atMs) return null;
+  const earlier = new Map(before.members.map((member) => [member.id, running(member)?.calls]));
+  let calls = 0;
+  for (const member of now.members) {
+    const [from, to] = [earlier.get(member.id), running(member)?.calls];
+    // A member that has restarted counts from 0 again.
+    if (from !== undefined && to !== undefined) calls += to < from ? to : to - from;
+  }
+  return 1_000 * calls / (now.atMs - before.atMs);
+}
+
 /** Returns a member's statistics as pairs of label and formatted value. */
 export function statisticsOf(status: ServiceStatus, cluster: ClusterStatus): [name: string, value: string][] {
   const committed = Math.max(...cluster.members.map((member) => running(member)?.commitIndex ?? 0));

@@ -67,6 +67,8 @@ export interface ServiceStatus {
   readonly snapshotBytes: number;
   /** Number of client sessions. */
   readonly sessions: number;
+  /** Number of clients' commands and queries that this node has answered since it started. Watches do not count. */
+  readonly calls?: number;
   /** Number of open client connections. */
   readonly connections: number;
   /** Maximum number of open client connections. */
@@ -99,6 +101,7 @@ type NodeStatusFields = Pick<
   | "clusterName"
   | "clusterId"
   | "sessions"
+  | "calls"
   | "connections"
   | "maxConnections"
   | "concerns"
@@ -157,6 +160,7 @@ const defaults: ServiceStatus = {
   snapshotIndex: 0,
   snapshotBytes: 0,
   sessions: 0,
+  calls: 0,
   connections: 0,
   maxConnections: 0,
   syncMs: 0,
@@ -272,6 +276,8 @@ export interface ClusterStatus {
   readonly voters: readonly string[];
   /** All members, sorted by name. A node that is not in a cluster yet reports only itself. */
   readonly members: readonly MemberReport[];
+  /** When the members were asked, in milliseconds on the reporting node's monotonic clock. */
+  readonly atMs: number;
 }
 
 /**
@@ -287,6 +293,7 @@ export async function askCluster(
   signal: AbortSignal,
 ): Promise<ClusterStatus> {
   const { id, clusterName } = own;
+  const atMs = clock.monotonicMs();
   const options = { network, clock, clusterName, timeoutMs: askTimeoutMs, signal };
   const others = own.peers.map(async (peer): Promise<MemberReport> => {
     const member = { id: peer.id, address: peer.address };
@@ -299,6 +306,7 @@ export async function askCluster(
   const reports = [{ id, address, kind: "up", status: own } as const, ...await Promise.all(others)];
   return {
     self: id,
+    atMs,
     clusterName,
     voters: members.configuration.voters.map(nameOf),
     members: reports.sort((one, other) => one.id.localeCompare(other.id, "en", { numeric: true })),

@@ -96,6 +96,11 @@ Deno.test({
     await page.open(`http://${endpoints[0]}/`);
     await page.untilText("#state", /^All 3 members answer; n\d leads term \d+\.$/);
     assertEquals([(await page.texts("#nodes article")).length, (await page.texts("#stage .node")).length], [3, 3]);
+    await page.untilText("#keys", /^0$/);
+    await page.untilText("#rate", /^0$/);
+    await machines.put("a", "b", ...names);
+    await page.untilText("#keys", /^1$/);
+    await page.untilText("#peak", /peak [1-9]/);
     await machines.kill("n2", "n3");
     await page.untilText("#state", /^No majority: n2 and n3 do not answer n1\./);
     assertEquals(page.errors, []);

@@ -1,9 +1,11 @@
 /** Tests the text of the live status page, and checks that the generated page is up to date. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import {
+  callRateBetween,
   changesBetween,
   cutLinks,
   frameOf,
+  keyCountOf,
   leaderOf,
   problemOf,
   statisticsOf,
@@ -29,7 +31,7 @@ function down(id: string): MemberReport {
 
 /** Returns the status of a cluster with three voters, as n1 reports it. */
 function cluster(...members: MemberReport[]): ClusterStatus {
-  return { self: "n1", clusterName: "balsa", voters: ["n1", "n2", "n3"], members };
+  return { self: "n1", clusterName: "balsa", voters: ["n1", "n2", "n3"], members, atMs: 0 };
 }
 
 const peers = (isConnected: boolean) =>
@@ -115,6 +117,24 @@ Deno.test("live page: a member's statistics and problems are formatted for displ
     "silent",
     "stopped",
   ]);
+});
+
+Deno.test("live page: the number of keys comes from the most up-to-date member", () => {
+  const ahead = up("n2", { lastApplied: 10, figures: { keys: 5, openKvKeys: 2 } });
+  assertEquals(keyCountOf(cluster(up("n1", { figures: { keys: 4 } }), ahead, down("n3"))), 7);
+  assertEquals([keyCountOf(healthy), keyCountOf(cluster(down("n1")))], [null, null]);
+});
+
+Deno.test("live page: the call rate sums over members, and has no spike when one returns or restarts", () => {
+  const before = cluster(up("n1", { calls: 100 }), up("n2", { calls: 900 }), down("n3"));
+  const after = (...calls: number[]) => ({
+    ...cluster(...calls.map((calls, at) => up(`n${at + 1}`, { calls }))),
+    atMs: 2_000,
+  });
+  assertEquals(callRateBetween(before, after(120, 1_000, 50_000)), 60);
+  assertEquals(callRateBetween(before, after(120, 4)), 12);
+  // The node caches its status, so two polls may return the same one.
+  assertEquals(callRateBetween(before, before), null);
 });
 
 Deno.test("live page: the generated file in raft/monitoring is up to date", async () => {

@@ -214,6 +214,7 @@ export class GroupService {
       node: replica.node,
       refusal: (reason, leader) => node.refusal(reason, leader),
       status: () => node.status(),
+      countCalls: node.countCalls,
     };
   }
 

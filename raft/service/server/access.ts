@@ -72,6 +72,7 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
   readonly refusal: Served<Command, Result, Query, Answer>["refusal"];
   readonly status: Served<Command, Result, Query, Answer>["status"];
   readonly views: Served<Command, Result, Query, Answer>["views"];
+  readonly countCalls: Served<Command, Result, Query, Answer>["countCalls"];
   readonly #options: AccessOptions<Command, Result, Query, Answer>;
   readonly #caller: KnownCaller;
 
@@ -84,6 +85,7 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
     this.node = served.node;
     this.refusal = served.refusal;
     this.status = served.status;
+    this.countCalls = served.countCalls;
     this.views = served.views === undefined ? undefined : this.#checkedViews(served.views);
   }
 

@@ -44,6 +44,8 @@ export interface Served<Command, Result, Query, Answer> {
   refusal(reason: NotDoneReason, leader: string | null): Refusal;
   /** The node's status. */
   status(): ServiceStatus;
+  /** Adds answered commands or queries to the status. */
+  readonly countCalls?: ((count: number) => void) | undefined;
   /** Views of the state, for backups and exports. Undefined if the backend is only a part of a machine. */
   readonly views?: Pick<Views<Query>, "first" | "next"> | undefined;
 }
@@ -71,6 +73,7 @@ export function answerRequest<Command, Result, Query, Answer>(
       return execute(served, request, respond, client.version ?? Infinity);
     case "read":
       return read(served, request.queries, request.consistency, respond, (answers) => {
+        served.countCalls?.(answers.length);
         respond(listReply(answers, served.machine.protocol.answer));
       });
     case "wait":
@@ -131,6 +134,7 @@ function execute<Command, Result, Query, Answer>(
       const results = resultFor === undefined || clientVersion >= served.node.clusterVersion
         ? result.results
         : result.results.map((one) => one === null ? null : resultFor(one, clientVersion));
+      served.countCalls?.(results.length);
       respond(listReply(results, shape));
     } else if (result.kind === "tokens") respond(listReply(result.results, tokensResult));
     else if (result.kind === "opened") respond(doneToCbor(result.session));

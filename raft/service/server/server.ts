@@ -133,6 +133,7 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
       node: replica.node,
       refusal: (reason, leader) => node.refusal(reason, leader),
       status: () => this.status(),
+      countCalls: node.countCalls,
       views: this.#views,
     };
   }
@@ -438,6 +439,9 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
   readonly replica: ReplicatedStateMachine<Command, Result, Query, Answer>;
   readonly #options: ServiceOptions;
   readonly #statistics: RequestHandler<never>["figures"];
+  #calls = 0;
+  /** Adds answered commands or queries to the status. */
+  readonly countCalls = (count: number): void => void (this.#calls += count);
 
   private constructor(
     options: ServiceOptions,
@@ -506,6 +510,7 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
       version: this.replica.node.version,
       clusterName: this.#options.clusterName ?? "balsa",
       clusterId: members.clusterId,
+      calls: this.#calls,
       connections: clientCount(),
       maxConnections,
       concerns: concerns(),

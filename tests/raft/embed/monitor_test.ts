@@ -91,6 +91,18 @@ Deno.test("monitor: /status.json reports all members, for a store and for a shar
   }
 });
 
+Deno.test("monitor: the status counts each answered read and write, also within a batch", async () => {
+  const { platform } = options();
+  const peers = { n1: "127.0.0.1:1" };
+  await using server = await KvServer.start({ id: "n1", listen: peers.n1, peers, dataDir: "n1", platform });
+  await using clerk = server.clerk();
+  await clerk.put("a", "1");
+  await clerk.get("a");
+  const before = server.status().calls ?? NaN;
+  await Promise.all([clerk.put("b", "1"), clerk.put("c", "1"), clerk.get("a"), clerk.get("b"), clerk.get("c")]);
+  assertEquals(server.status().calls, before + 5);
+});
+
 Deno.test("monitor: a node whose HTTP port is in use does not start, and leaves nothing open", async () => {
   const given = options();
   {

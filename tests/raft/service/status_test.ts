@@ -22,6 +22,7 @@ const status: ServiceStatus = {
   snapshotIndex: 4,
   snapshotBytes: 100,
   sessions: 1,
+  calls: 7,
   connections: 2,
   maxConnections: 9,
   syncMs: 0.25,
