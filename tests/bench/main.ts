@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { writeChart } from "./chart.ts";
 import { pageHtml } from "./page.ts";
 import { type Findings, tableText } from "./report.ts";
 import { against } from "./sections/against.ts";
@@ -59,7 +60,7 @@ async function useTempDirectory(): Promise<void> {
   new Deno.Command("sh", { args: ["-c", script, directory], stdin: "piped", stdout: "null" }).spawn().unref();
 }
 
-async function run({ sizes, only, against: peers, json, html }: BenchArguments): Promise<void> {
+async function run({ sizes, only, against: peers, json, html, chart }: BenchArguments): Promise<void> {
   const unknown = only.filter((name) => !(name in sections));
   if (unknown.length > 0) {
     throw new Error(`Cannot run ${unknown.join(", ")}: the parts are ${parts}`);
@@ -77,6 +78,8 @@ async function run({ sizes, only, against: peers, json, html }: BenchArguments):
   if (json !== undefined) await Deno.writeTextFile(json, JSON.stringify({ machine, sizes, sections: found }, null, 2));
   const title = `Balsa on ${machine.os}, ${machine.processors} processors, Deno ${machine.deno}`;
   if (html !== undefined) await Deno.writeTextFile(html, pageHtml(title, found));
+  const [comparison] = found.flatMap(({ charts }) => charts);
+  if (chart !== undefined && comparison !== undefined) await writeChart(chart, comparison);
 }
 
 if (import.meta.main) {

@@ -70,7 +70,7 @@ export type PeerName = typeof peerNames[number];
 export const usage = `deno task bench [--quick] [--only PART,PART…] [--json FILE] [--html FILE]
                 [--seconds N] [--puts N] [--entries N] [--keys N] [--clerks N] [--appends N] [--members 3,5,7]
                 [--missed-mebibytes N] [--text-mebibytes N] [--trials N]
-deno task bench --against PEER,PEER… [--seconds N] [--trials N] [--json FILE] [--html FILE]
+deno task bench --against PEER,PEER… [--seconds N] [--trials N] [--json FILE] [--html FILE] [--chart FILE]
 Peers: ${peerNames.join(", ")}, or all`;
 
 /** The parsed command line. */
@@ -83,6 +83,8 @@ export interface BenchArguments {
   /** The output files for the JSON results and the HTML report. */
   readonly json: string | undefined;
   readonly html: string | undefined;
+  /** The output file for the SVG chart of a comparison. */
+  readonly chart: string | undefined;
 }
 
 /** Parses the command line. Throws if it is invalid. */
@@ -106,8 +108,17 @@ export function benchArguments(args: readonly string[]): BenchArguments {
       against: text,
       json: text,
       html: text,
+      chart: text,
     },
   });
+  if (values.chart !== undefined && values.against === undefined) {
+    throw new Error(
+      "Cannot use --chart without a comparison: add --against, or use --html for the charts of the parts",
+    );
+  }
+  if (values.only !== undefined && values.against !== undefined) {
+    throw new Error("Cannot use --only with --against: a comparison runs instead of the parts");
+  }
   const base = values.quick ? quickSizes : values.against === undefined ? defaultSizes : againstSizes;
   const number = (name: string, given: string | undefined, fallback: number): number => {
     const value = given === undefined ? fallback : Number(given);
@@ -131,6 +142,7 @@ export function benchArguments(args: readonly string[]): BenchArguments {
     against: values.against === undefined ? null : readPeers(values.against),
     json: values.json,
     html: values.html,
+    chart: values.chart,
   };
 }
 

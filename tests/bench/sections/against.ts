@@ -44,7 +44,7 @@ const peers: Readonly<Record<PeerName, Peer>> = {
     packages: { "gcc": "cc", "libraft-dev": "/usr/include/raft/uv.h", "libuv1-dev": "/usr/include/uv.h" },
     run: async (seconds) => [
       putSeries(
-        "canonical/raft (C), called in the leader's process",
+        "canonical/raft (C), in its leader",
         await measureLibrary("canonical.c", compileC, levels, seconds),
       ),
     ],
@@ -57,7 +57,7 @@ const peers: Readonly<Record<PeerName, Peer>> = {
     },
     run: async (seconds) => [
       putSeries(
-        "hashicorp/raft (Go), called in the leader's process",
+        "hashicorp/raft (Go), in its leader",
         await measureLibrary("hashicorp.go", compileGo, levels, seconds),
       ),
     ],
@@ -72,7 +72,7 @@ const peers: Readonly<Record<PeerName, Peer>> = {
   redis: {
     packages: { "redis-server": "redis-server", "redis-tools": "redis-benchmark" },
     run: async (seconds) => [
-      putSeries("Redis, one server, one client per call in flight", await measureRedis(keys, levels, seconds)),
+      putSeries("Redis, one server, one client per call", await measureRedis(keys, levels, seconds)),
     ],
   },
 };
@@ -95,7 +95,7 @@ export async function against(names: readonly PeerName[], { seconds, trials }: S
   return {
     tables: kinds.map((kind) => tableOf(kind, found, trials)),
     charts: [{
-      title: titles.puts,
+      title: "Durable puts per second (higher is better)",
       xLabel: "calls in flight",
       yLabel: "puts/s",
       lines: byTitle("puts", found).map(([name, own]) => ({
@@ -141,7 +141,7 @@ async function measureBalsa(seconds: number, withGetsAndCpu: boolean): Promise<S
   await using clerks = new Clerks(cluster);
   const points = [];
   for (const level of levels) points.push(await measure(level, seconds, await clerks.puts(level, keys)));
-  return [...found, putSeries("Balsa, one client per call in flight", points)];
+  return [...found, putSeries("Balsa, one client per call", points)];
 }
 
 /** Measures puts on a cluster that this process calls directly. Optionally also measures gets and CPU time. */
