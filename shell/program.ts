@@ -29,7 +29,7 @@ import { configOption, machineSettings, type SettingsSources, withPlaces, withSe
 import { identityOptions, readTarget, targetOptions } from "./common/target.ts";
 
 /** All commands, in the order in which help shows them. */
-const commands: readonly Command<Output>[] = [
+export const commands: readonly Command<Output>[] = [
   startCommand,
   demoCommand,
   nodeCommand,

@@ -193,6 +193,8 @@ const mayImport: ImportRules = {
 
   // Builds for Node, Bun and web pages.
   "tools/": ["web/tape.ts", "package.json"],
+  // The page of flags is generated from the definitions of the commands.
+  "tools/flags_page.ts": ["shell/", "raft/internal.ts"],
   // A release has one module per entry point, so the build needs the names that each entry point exports.
   "tools/release.ts": ["tools/", "raft/mod.ts", "kv/mod.ts", "raft/testing/mod.ts"],
   // The playground, the live page and the trace replay. Like a test, they inspect the core.

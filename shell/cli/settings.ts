@@ -139,17 +139,19 @@ function warnOfMisspelt(names: ReadonlySet<string>, sources: SettingsSources, no
 /** Flags that change only a command's output, not its effect. */
 const outputFlags = ["--json", "--consistency", "--check"];
 
-/** Returns the options of `command` that can also be set in the environment or in the settings file. */
-function settingsOf(command: Parser, path: string): ParserOption[] {
+/** Returns whether the option `name` of the command `path` can also be set in the environment or in the settings file. */
+export function isSetting(path: string, name: string): boolean {
   // A sharded store has the same commands as a single cluster, with the prefix "shards".
   const call = path.replace(/^shards /, "");
-  const commandLineOnly = clusterCommands.find(({ name }) => name === call)?.options
+  const commandLineOnly = clusterCommands.find((command) => command.name === call)?.options
     ?.map(([definition]) => definition.split(" ")[0] ?? "").filter((flag) => !outputFlags.includes(flag)) ?? [];
-  return command.getOptions(true).filter(({ name, flags }) =>
-    !["help", "version", "config", "accept-loss", "backup", "idempotency-key"].includes(name) &&
+  return !["help", "version", "config", "accept-loss", "backup", "idempotency-key"].includes(name) &&
     !(path === "node" && name === "check") &&
-    !flags.some((flag) => commandLineOnly.includes(flag))
-  );
+    !commandLineOnly.includes(`--${name}`);
+}
+
+function settingsOf(command: Parser, path: string): ParserOption[] {
+  return command.getOptions(true).filter(({ name }) => isSetting(path, name));
 }
 
 /** Returns the names of the settings of all commands, so that a node and a shell can share a file. */

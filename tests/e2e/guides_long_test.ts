@@ -156,7 +156,7 @@ async function paste(name: string, checksOutput: boolean): Promise<void> {
   }
 }
 
-const guidesWithOutput = ["store"];
+const guidesWithOutput = ["store", "state_machine"];
 const guides = [
   ...guidesWithOutput,
   "embedding",
