@@ -109,11 +109,9 @@ Deno.test("members: add, move and remove work on real nodes; invalid changes hav
     }
     assertEquals(await table(), [`n1 ${n1} leader yes`, `n2 ${n2} voter yes`]);
 
-    assertEquals(await balsa("leader", "transfer", "n2", ...servers), {
-      exitCode: 0,
-      results: `n2 at ${n2}`,
-      notes: "",
-    });
+    const led = await balsa("leader", "transfer", "n2", ...servers);
+    // A transfer that takes more than a second prints what it is waiting for.
+    assertEquals([led.exitCode, led.results, led.notes.replace(/^Waiting: .*\n?/gm, "")], [0, `n2 at ${n2}`, ""]);
     assertEquals((await balsa("leader", ...servers)).results, `n2 at ${n2}`);
     await using _elsewhere = await start("n2", moved, "empty");
     assertMatch(
