@@ -119,6 +119,8 @@ export interface CopyObserver {
 export interface Run {
   /** See `TransactionKind`. */
   readonly kind: "read" | "command" | "oldCommand";
+  /** Yields the members of `Object.prototype` that objects inherit (`inherited.ts`); null if they inherit none. */
+  readonly names: { lookUp(name: string): unknown } | null;
   /** Observes the copies of values that are stored whole; undefined if nobody wants to be warned. */
   readonly valueObserver: CopyObserver | undefined;
   /** Calls `settle` when the command has returned, and `close` when it has ended, with or without success. */

@@ -2,12 +2,15 @@
  * Decides what `object.constructor`, `object.hasOwnProperty` and the like yield if a state object has no such key.
  *
  * Libraries expect the members of `Object.prototype`. But in `accounts[name] ?? 0` the name is data, and a user who is
- * called "constructor" must not find a function there. A proxy cannot tell the two apart, so each run guesses:
+ * called "constructor" must not find a function there, wherever the name has come from. A proxy cannot tell the two
+ * apart, so a name is an ordinary key unless the program's code shows that it means the member:
  *
- * - In a command, a name is inherited unless it is one of the strings in the argument.
- * - In a read, whose inputs are unknown, a name is inherited only if the selector's source code has it after a dot.
+ * - The run has failed by calling the method by its literal name. It is then undone and repeated with that member.
+ * - The source code of the command or selector has `.constructor`, and the argument does not have that string. A run
+ *   that disproves this guess is repeated without the member.
+ * - `isDeepStrictEqual` asks for `constructor`.
  *
- * A run that disproves a guess is undone and repeated with the opposite guess. `__proto__` is always an ordinary key.
+ * `__proto__` is always an ordinary key.
  *
  * @module
  */
@@ -19,10 +22,15 @@ const members = new Map<string, unknown>(
     .map((name) => [name, Reflect.get(Object.prototype, name)]),
 );
 
+/** The program's function that a run calls, and the encoded argument that it gets. */
+export interface Invocation {
+  readonly code?: ((...values: never[]) => unknown) | undefined;
+  readonly argument?: Uint8Array;
+}
+
 /** The guesses for one call of a command, or for one read. */
 export class InheritedNames {
-  /** The encoded argument of a command, or the selector of a read. */
-  readonly #source: Uint8Array | ((state: never) => unknown) | undefined;
+  readonly #invocation: Invocation;
   /** Whether each name that was looked up is inherited. */
   #guesses: Map<string, boolean> | null = null;
   /** Names whose guess was corrected. Each is corrected at most once, which limits the number of runs. */
@@ -32,8 +40,8 @@ export class InheritedNames {
   /** An inherited name that this run has also assigned, which shows that it is a key. */
   #assigned: string | null = null;
 
-  constructor(source: Uint8Array | ((state: never) => unknown) | undefined) {
-    this.#source = source;
+  constructor(invocation: Invocation) {
+    this.#invocation = invocation;
   }
 
   /** Whether `name` can be inherited at all. */
@@ -41,27 +49,33 @@ export class InheritedNames {
     return members.has(name);
   }
 
+  /** Whether a correction has turned an inherited name into a key. */
+  get hasWithdrawn(): boolean {
+    return [...this.#corrected ?? []].some((name) => !this.#guesses?.get(name));
+  }
+
   /** Returns the value of a name that an object lacks; see {@link InheritedNames.has}. */
   lookUp(name: string): unknown {
     const guesses = this.#guesses ??= new Map<string, boolean>();
     if (!guesses.has(name)) guesses.set(name, this.#guess(name));
-    if (!guesses.get(name)) return undefined;
+    if (!guesses.get(name)) return name === "constructor" && isComparing() ? Object : undefined;
     this.#last = name;
     return members.get(name);
   }
 
   #guess(name: string): boolean {
-    const source = this.#source;
-    if (source === undefined) return true;
-    if (typeof source === "function") return Function.prototype.toString.call(source).includes(`.${name}`);
+    const { code, argument } = this.#invocation;
+    if (name !== "constructor" || code === undefined) return false;
+    if (!Function.prototype.toString.call(code).includes(".constructor")) return false;
     // CBOR encodes a short string as 0x60 plus its length, followed by its bytes.
     const encoded = String.fromCharCode(0x60 + name.length) + name;
-    return !Buffer.from(source.buffer, source.byteOffset, source.length).includes(encoded);
+    return argument === undefined ||
+      !Buffer.from(argument.buffer, argument.byteOffset, argument.length).includes(encoded);
   }
 
   /** Records that the run has assigned a name after it got the inherited value from the same object. */
   onAssigned(name: string): void {
-    if (!this.#corrected?.has(name)) this.#assigned ??= name;
+    if (this.#guesses?.get(name) && !this.#corrected?.has(name)) this.#assigned ??= name;
   }
 
   /** Throws if the run has disproved a guess without failing. */
@@ -89,4 +103,9 @@ export class InheritedNames {
     }
     return this.#last;
   }
+}
+
+/** Whether the runtime's `isDeepStrictEqual` is running. It compares the constructors of objects. */
+function isComparing(): boolean {
+  return String(new Error().stack).includes("internal/util/comparisons");
 }

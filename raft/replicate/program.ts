@@ -117,6 +117,7 @@ export class Program<State extends object> {
   readonly effects: Readonly<Record<string, ReplicatedEffect>>;
   readonly every: ReadonlyMap<string, number>;
   readonly version: number;
+  readonly migrate: ProgramOptions<State>["migrate"];
   readonly effectTimeoutMs: number;
   readonly retentionMs: number;
   readonly maxResultsBytes: number;
@@ -126,7 +127,6 @@ export class Program<State extends object> {
   readonly warn: (alteration: Alteration) => void = warnOnce((event, message) => this.emit(event, message));
   /** Why this node's last attempt to prepare the state failed; null if it did not. */
   failure: string | null = null;
-  readonly #migrate: ProgramOptions<State>["migrate"];
   readonly #fields: readonly string[];
   /** Fields that were missing before cluster version 7, so that a command may have deleted them. */
   readonly #presumedDeleted = new Set<string>();
@@ -155,7 +155,7 @@ export class Program<State extends object> {
     this.commands = commands;
     this.effects = effects;
     this.version = version;
-    this.#migrate = migrate;
+    this.migrate = migrate;
     this.#fields = initial.fields();
     this.effectTimeoutMs = positive("effectTimeoutMs", effectTimeoutMs);
     this.retentionMs = positive("idempotency.retentionMs", retentionMs);
@@ -208,9 +208,15 @@ export class Program<State extends object> {
 
   /** Returns the fields that must be filled in. */
   newFields(stored: Stored<State>, clusterVersion: number): string[] {
-    const fields = this.absentFields(stored).filter((field) => !this.#presumedDeleted.has(field));
-    if (clusterVersion >= systemVersion || this.version > 0) return fields;
-    for (const field of fields) {
+    if (clusterVersion < systemVersion) this.presumeDeletions(stored);
+    return this.absentFields(stored).filter((field) => !this.#presumedDeleted.has(field));
+  }
+
+  /** Counts the absent fields as deleted, unless the program has a version. Call it only before cluster version 7. */
+  presumeDeletions(stored: Stored<State>): void {
+    if (this.version > 0) return;
+    for (const field of this.absentFields(stored)) {
+      if (this.#presumedDeleted.has(field)) continue;
       this.#presumedDeleted.add(field);
       this.emit(
         "fieldMissing",
@@ -220,7 +226,6 @@ export class Program<State extends object> {
           `may have deleted it before cluster version ${systemVersion}. If the field is new, assign it in migrate()`,
       );
     }
-    return [];
   }
 
   /** Records every absent field as deleted. The new fields must have been filled in. */
@@ -232,7 +237,7 @@ export class Program<State extends object> {
   upgrade(state: State, fields: readonly string[], from: number, context: ReplicatedContext): unknown {
     for (const field of fields) Reflect.set(state, field, this.initial.field(field));
     if (from === this.version) return undefined;
-    const returned: unknown = this.#migrate?.(state as State & Record<string, unknown>, from, context);
+    const returned: unknown = this.migrate?.(state as State & Record<string, unknown>, from, context);
     const isNewState = typeof returned === "object" && returned !== null && returned !== state &&
       this.#fields.length > 0 && this.#fields.every((field) => Object.hasOwn(returned, field));
     if (isNewState) throw new StateError("migrate() has returned a new state: change the state that it was given");

@@ -19,7 +19,8 @@ import { describeNumber } from "../encoding/fields.ts";
 import { closeCopy, lateChange } from "./closed_copies.ts";
 import { bytesOfText, decodeOrdinary, decodePlain, encodePlain, textOfBytes } from "./codec.ts";
 import { entriesOf } from "./container.ts";
-import { current, isOldRun, isOpaque, LargeCollection, type Place, StateError } from "./copy.ts";
+import { current, isOldRun, LargeCollection, type Place, StateError } from "./copy.ts";
+import { frozenValue, isFreezable, mutableValue } from "./map_values.ts";
 import { OptionsCheck } from "../encoding/arguments.ts";
 
 // An order-preserving encoding of keys as strings. Numbers sort before strings. A number becomes the 8 bytes of its
@@ -227,7 +228,7 @@ export class ReplicatedMap<Key extends string | number, Value> extends LargeColl
     if (before === undefined) {
       throw new StateError(`Cannot update ${describeKey(key)}: there is no such entry. Pass an initial value`);
     }
-    const draft = decodeOrdinary(bytesOfText(before)) as Value;
+    const draft = mutableValue(decodeOrdinary(bytesOfText(before))) as Value;
     const returned = change(draft);
     const value = returned === undefined ? draft : returned as Value;
     if (typeof draft === "object" && value !== draft && encodeValue(key, draft) !== before) {
@@ -341,9 +342,10 @@ export class ReplicatedMap<Key extends string | number, Value> extends LargeColl
     const loan = this.#loans?.get(text);
     if (loan?.encoded === encoded) return loan.value as Value;
     const { run } = current;
-    const value = (run?.kind === "oldCommand" ? decodePlain : decodeOrdinary)(bytesOfText(encoded));
-    const isImmutable = freeze(value);
-    if (isImmutable || run?.kind !== "command" || this.#entries.get(text) !== encoded) return value as Value;
+    const decoded = (run?.kind === "oldCommand" ? decodePlain : decodeOrdinary)(bytesOfText(encoded));
+    const isLendable = run?.kind === "command" && !isFreezable(decoded);
+    const value = frozenValue(decoded);
+    if (!isLendable || this.#entries.get(text) !== encoded) return value as Value;
     if (this.#loans === null) run.onEnd(() => this.#settle(), () => this.#endLoans());
     (this.#loans ??= new Map()).set(text, { value, encoded });
     return value as Value;
@@ -447,18 +449,6 @@ function mixText(state: number, text: string): number {
   let mixed = state;
   for (let at = 0; at < text.length; at++) mixed = mixWord(mixed, text.charCodeAt(at));
   return mixed;
-}
-
-/** Freezes the objects and arrays in a value, so that a mutation throws. Returns whether nothing else is mutable. */
-function freeze(value: unknown): boolean {
-  if (typeof value !== "object" || value === null) return true;
-  if (isOpaque(value)) return false;
-  const isCollection = value instanceof Map || value instanceof Set;
-  let isImmutable = !isCollection;
-  for (const inner of isCollection ? value.values() : Object.values(value)) isImmutable = freeze(inner) && isImmutable;
-  // Freezing a Map or a Set would only prevent `closeCopy`.
-  if (!isCollection || isOldRun()) Object.freeze(value);
-  return isImmutable;
 }
 
 function closeValue(value: unknown, place: Place): void {

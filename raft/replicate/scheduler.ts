@@ -138,10 +138,8 @@ export class Scheduler<State extends object> implements Disposable {
   async #upgradeCluster(signal: AbortSignal): Promise<number> {
     const [machine, service] = [this.#machine, this.#service];
     const { program } = machine;
-    if (!program.needsSystemArea) {
-      if (machine.isInitialized) program.newFields(machine, service.node.clusterVersion);
-      return maxSleepMs;
-    }
+    if (machine.isInitialized) program.presumeDeletions(machine);
+    if (!program.needsSystemArea) return maxSleepMs;
     const obstacle = await service.raiseVersion(systemVersion, 0);
     if (obstacle === null) return catchUpMs;
     if (obstacle !== "notUnderstood" || signal.aborted) return retryMs;

@@ -15,6 +15,7 @@ import { decodeOrdinary } from "./codec.ts";
 import { type Alteration, StateBrokenError, StateError } from "./copy.ts";
 import { detailsOf, stackOf } from "./error_details.ts";
 import { fingerprintOf, forgetExpired, recall, refusalIfFull, remember } from "./idempotency.ts";
+import type { Invocation } from "./inherited.ts";
 import {
   encodedUndefined,
   encodeResult,
@@ -148,7 +149,7 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
     this.#recordIn(changes);
     const upgrade = (state: State, context: ReplicatedContext): unknown =>
       program.upgrade(state, fields, from, context);
-    const result = this.#transact("migrate", upgrade, nowMs, copies.dropped);
+    const result = this.#transact("migrate", upgrade, nowMs, copies.dropped, { code: program.migrate });
     if (result.kind !== "done") return `cannot ${steps}: ${result.message}`;
     program.emit("stateUpgrading", `The leader changes the stored state to ${steps}`);
     return null;
@@ -188,7 +189,8 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
 
   /** See {@link Running.finish}. */
   finish(changes: CborWriter): void {
-    if (!this.#hasSystemArea || !this.#isInitialized) return;
+    if (!this.#isInitialized) return;
+    if (!this.#hasSystemArea) return this.#program.presumeDeletions(this);
     this.#program.recordDeletions(this);
     this.system.flush(changes);
   }
@@ -270,7 +272,7 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
       (state, context) => run.call(program.commands, state, decodeOrdinary(argument), context),
       nowMs,
       resultCopies,
-      argument,
+      { code: run, argument },
     );
   }
 
@@ -280,7 +282,7 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
     body: (state: State, context: ReplicatedContext) => unknown,
     clusterTimeMs: number,
     resultCopies: number,
-    argument?: Uint8Array,
+    invocation: Invocation,
   ): ObjectResult {
     if (this.#refusal !== undefined) return { kind: "wrong", message: this.#refusal };
     const schedule = this.#schedule;
@@ -311,7 +313,7 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
           return undefined;
         },
         this.#recorder,
-        argument,
+        invocation,
       );
       schedule.commit(clusterTimeMs);
       this.#announceGrowth();

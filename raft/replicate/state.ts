@@ -54,7 +54,7 @@ import {
   StateError,
   withPrototypes,
 } from "./copy.ts";
-import { InheritedNames } from "./inherited.ts";
+import { InheritedNames, type Invocation } from "./inherited.ts";
 import { moveFinder } from "./moved_maps.ts";
 import { createProxy } from "./proxies.ts";
 import { encodedEntries, putEncoded, ReplicatedMap } from "./replicated_map.ts";
@@ -298,12 +298,12 @@ export class PlainState<State extends object> {
    * method throws a {@link StateBrokenError} on a stack overflow, because the stack size depends on the host. An
    * overflow that the command catches itself is not detected.
    *
-   * `argument` is the command's encoded argument. A command that uses a name such as `constructor` as a key may be
-   * undone and called again; see `inherited.ts`.
+   * A command that calls a method such as `hasOwnProperty` is undone and called again; see `inherited.ts`, which also
+   * needs `invocation`.
    */
-  run<Result>(command: (state: State) => Result, changes?: ChangeRecorder, argument?: Uint8Array): Result {
+  run<Result>(command: (state: State) => Result, changes?: ChangeRecorder, invocation?: Invocation): Result {
     if (changes === undefined) return this.#run(command, new Transaction(this.entries, "oldCommand", createProxy));
-    const names = new InheritedNames(argument);
+    const names = new InheritedNames(invocation ?? { code: command });
     return untilConsistent(
       names,
       () =>
@@ -387,7 +387,7 @@ export class PlainState<State extends object> {
 
   /** Reads the state and returns a plain copy of the answer. Any write by the selector throws an error. */
   read<Answer>(selector: (state: State) => Answer): Answer {
-    const names = new InheritedNames(selector);
+    const names = new InheritedNames({ code: selector });
     return untilConsistent(names, () => {
       const transaction = new Transaction(0, "read", createProxy, names);
       return this.#within(transaction, () => {
@@ -489,9 +489,9 @@ function untilConsistent<Result>(names: InheritedNames, run: () => Result): Resu
       return run();
     } catch (error) {
       if (error instanceof StateBrokenError) throw error;
-      // If a new guess only causes another TypeError, then the first one was a bug in the program.
+      // If withdrawing a member only causes another TypeError, then the first one was a bug in the program.
       if (!names.correct(error)) throw error instanceof TypeError ? first ?? error : error;
-      if (error instanceof TypeError) first ??= error;
+      if (error instanceof TypeError && names.hasWithdrawn) first ??= error;
     }
   }
 }

@@ -31,6 +31,7 @@ async function start<State extends object>(state: () => State) {
     state: state as () => object,
     commands: {
       run: (state, argument: unknown, context) => next(state as State, argument as never, context) as object,
+      isPlain: (state, name: string) => [Reflect.get(state, "user").constructor === Object, Reflect.get(state, name)],
     },
   });
   const run = <Argument = undefined>(step: Step<State, Argument>, argument?: Argument): Promise<unknown> => {
@@ -56,7 +57,7 @@ Deno.test("state: idioms have the same results and effects as on ordinary object
   const argument = { patch: { name: undefined }, same: new Set([1]), parsed: JSON.parse('{"__proto__":{"x":1}}') };
   const steps: Step<Plain, typeof argument>[] = [
     (s, a) => [s.user.hasOwnProperty("name"), s.user.hasOwnProperty("x"), a.hasOwnProperty("patch")],
-    (s, a) => [s instanceof Object, a.patch instanceof Object, s.user.constructor === Object, `${s.user}`],
+    (s, a) => [s instanceof Object, a.patch instanceof Object, `${s.user}`],
     (s) => [isDeepStrictEqual(s.user, initial().user), isDeepStrictEqual(initial().user, s.user)],
     (s, a) => [isDeepStrictEqual(s.mine, s.theirs), isDeepStrictEqual(s.mine, a.same), isDeepStrictEqual(s, initial())],
     (s) => [s.map instanceof Map, s.mine.constructor === Set, new Map(s.map), new Set([5]).union(s.mine), [...s.mine]],
@@ -75,7 +76,44 @@ Deno.test("state: idioms have the same results and effects as on ordinary object
   for (const step of steps) {
     assertEquals(await node.run(step, argument), step(plain, argument, null as never), String(step));
   }
+  assertEquals(await node.app.call.isPlain("ann"), [true, undefined]);
+  assertEquals((await node.app.call.isPlain("constructor"))[1], undefined);
+  assertEquals(await node.read((s) => isDeepStrictEqual({ n: 1 }, s.map.get(1))), true);
   assertEquals(node.warnings, []);
+});
+
+Deno.test("state: a name that a command has computed or stored is not inherited", async () => {
+  await using node = await start(() => ({ accounts: {} as Record<string, { cents: number }>, payee: "constructor" }));
+  const pay = (account: { cents: number } | undefined): boolean => account !== undefined && ++account.cents !== 0;
+  assertEquals(await node.run((s, name) => pay(s.accounts[name.toLowerCase()]), "Constructor"), false);
+  assertEquals(await node.run((s, name) => pay(s.accounts[name.trim()]), " toString"), false);
+  assertEquals(await node.run((s) => pay(s.accounts[s.payee])), false);
+  const name: string = "toString";
+  assertEquals(await node.read((s) => s.accounts[name] === undefined && s.payee.toString()), "constructor");
+});
+
+Deno.test("state: the values of a ReplicatedMap inherit like the rest of the state", async () => {
+  const poll = () => ({ votes: {} as Record<string, number>, rounds: [{} as Record<string, number>] });
+  await using node = await start(() => ({ polls: new ReplicatedMap([[1, poll()]]) }));
+  const { run, read } = node;
+  assertEquals(await run((s) => [isDeepStrictEqual(poll(), s.polls.get(1)), structuredClone(s.polls.get(1))]), [
+    true,
+    poll(),
+  ]);
+  assertEquals(await run((s) => [s.polls.get(1) instanceof Object, s.polls.get(1)?.hasOwnProperty("votes")]), [
+    true,
+    true,
+  ]);
+  for (const name of ["constructor", "valueOf", "__proto__"]) {
+    const isAbsent = ({ votes, rounds }: ReturnType<typeof poll>): boolean =>
+      votes[name] === undefined && !(name in votes) && rounds[0]?.[name] === undefined;
+    assertEquals([await run((s) => isAbsent(s.polls.get(1)!)), await read((s) => isAbsent(s.polls.get(1)!))], [
+      true,
+      true,
+    ]);
+    await run((s) => void s.polls.update(1, ({ votes }) => void (votes[name] = (votes[name] ?? 0) + 1)));
+    assertEquals(await read((s) => s.polls.get(1)?.votes[name]), 1);
+  }
 });
 
 Deno.test("state: a name of Object.prototype is an ordinary key where it is data", async () => {

@@ -92,6 +92,28 @@ test("a field that was deleted before cluster version 7 stays deleted", async (s
   assertEquals([Object.keys(await shops.state()), shops.hasEvent("fieldMissing")], [["price"], true]);
 });
 
+test("a field that was deleted before cluster version 7 stays deleted if `every` causes the switch", async (shops) => {
+  await shops.deploy(first, shops.ids, 6);
+  await shops.server("n1").call.drop("coupon");
+  const leader = shops.leader();
+  for (const id of shops.ids.toSorted((one, other) => Number(one === leader) - Number(other === leader))) {
+    await shops.deploy({ ...first, every: { sell: 1000 } }, [id]);
+    await shops.simulation.sleep(1000);
+  }
+  await shops.simulation.sleep(5000);
+  assertEquals([Object.keys(await shops.state()), shops.server("n1").status().clusterVersion], [["price"], 7]);
+});
+
+test("a field that is deleted just before the switch to cluster version 7 stays deleted", async (shops) => {
+  await shops.deploy(first, shops.ids, 6);
+  await shops.server("n1").call.sell();
+  await shops.deploy(first);
+  const { call } = shops.server("n1");
+  await call.drop("coupon");
+  await call.sell(undefined, { idempotencyKey: "switches at once" });
+  assertEquals([Object.keys(await shops.state()), shops.server("n1").status().clusterVersion], [["price"], 7]);
+});
+
 test("a migration takes effect once, before the first read, and not in a new cluster", async (shops) => {
   await shops.deploy(first);
   await shops.server("n1").call.sell();

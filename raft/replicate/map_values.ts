@@ -1,0 +1,62 @@
+/**
+ * Prepares the decoded values of a ReplicatedMap for the program.
+ *
+ * In a command or read, their objects are proxies, so that they inherit like the rest of the state (`inherited.ts`).
+ * Otherwise `rooms.get(id).members[name]` would find a member called "constructor" in every room.
+ *
+ * @module
+ */
+import type { Properties } from "./container.ts";
+import { current, isOldRun, isOpaque } from "./copy.ts";
+import { InheritedNames } from "./inherited.ts";
+
+const plainString = (): string => "[object Object]";
+
+const handler: ProxyHandler<Properties> = {
+  get(target, key): unknown {
+    if (Object.hasOwn(target, key)) return Reflect.get(target, key);
+    if (typeof key === "symbol") return key === Symbol.toPrimitive ? plainString : undefined;
+    if (!InheritedNames.has(key)) return undefined;
+    const names = current.run?.names;
+    return names ? names.lookUp(key) : target[key];
+  },
+  has: Object.hasOwn,
+  set(target, key, value): boolean {
+    // Assigning to `__proto__` would replace the prototype.
+    if (key !== "__proto__") target[key as string] = value;
+    else Object.defineProperty(target, key, { value, writable: true, enumerable: true, configurable: true });
+    return true;
+  },
+};
+
+/** Returns a value that the program may change. Takes ownership of `value`. */
+export function mutableValue(value: unknown): unknown {
+  return prepare(value, false);
+}
+
+/** Returns a value whose objects and arrays are frozen, so that a mutation throws. Takes ownership of `value`. */
+export function frozenValue(value: unknown): unknown {
+  return prepare(value, true);
+}
+
+/** Whether a value contains no Map, Set, Date or Uint8Array, which freezing does not protect. */
+export function isFreezable(value: unknown): boolean {
+  if (typeof value !== "object" || value === null) return true;
+  return !(isOpaque(value) || value instanceof Map || value instanceof Set) && Object.values(value).every(isFreezable);
+}
+
+function prepare(value: unknown, freezes: boolean): unknown {
+  if (typeof value !== "object" || value === null || isOpaque(value)) return value;
+  if (value instanceof Map || value instanceof Set) {
+    if (value instanceof Map) value.forEach((inner, key) => value.set(key, prepare(inner, freezes)));
+    // Freezing a Map or a Set would only prevent `closeCopy`.
+    return freezes && isOldRun() ? Object.freeze(value) : value;
+  }
+  const object = value as Properties;
+  const isArray = Array.isArray(value);
+  for (const key of isArray ? value.keys() : Object.keys(value)) {
+    if (typeof object[key] === "object") object[key] = prepare(object[key], freezes);
+  }
+  if (freezes) Object.freeze(object);
+  return isArray || !current.run?.names ? object : new Proxy(object, handler);
+}
