@@ -188,6 +188,9 @@ const mayImport: ImportRules = {
   "mapreduce/": ["raft/embed/open.ts", "raft/node/state_machine.ts", "raft/service/", "raft/encoding/", "raft/ports/"],
   // The shell uses the stable API, and the internal entry points for everything else.
   "shell/": ["mod.ts", "raft/internal.ts", "kv/internal.ts", "mapreduce/mod.ts"],
+  // These import the HTTP API on demand.
+  "shell/process/run_server.ts": ["shell/", "mod.ts", "raft/internal.ts", "kv/http/node.ts"],
+  "shell/cli/node.ts": ["shell/", "mod.ts", "raft/internal.ts", "kv/http/node.ts"],
   // --version prints the version in deno.json.
   "shell/program.ts": ["shell/", "raft/internal.ts", "deno.json"],
 

@@ -83,9 +83,7 @@ export abstract class RenewedLease implements AsyncDisposable {
   async release(options: CallOptions = {}): Promise<boolean> {
     checks.call.assert("release()", options);
     if (this.#isReleased || this.#lost.signal.aborted) return false;
-    this.#isReleased = true;
-    this.#timer?.cancel();
-    this.#timer = null;
+    this.stopRenewing();
     const timeoutMs = this.remainingMs;
     const { end, scope } = this.#options;
     try {
@@ -94,6 +92,17 @@ export abstract class RenewedLease implements AsyncDisposable {
       if (scope?.isReplaced) return false;
       throw error;
     }
+  }
+
+  /**
+   * Stops the renewals without releasing the lease, so that another program can take it over.
+   *
+   * @internal
+   */
+  stopRenewing(): void {
+    this.#isReleased = true;
+    this.#timer?.cancel();
+    this.#timer = null;
   }
 
   /** Releases the lease. If the cluster does not answer, the lease is left to expire and no error is thrown. */

@@ -8,7 +8,7 @@
 const methods = new Set(["GET ", "HEAD", "POST", "PUT ", "DELE", "OPTI", "PATC"]);
 
 const hint = "This is the port on which a Balsa node speaks its own protocol, not HTTP: " +
-  "use the `balsa` command or a Clerk, or the node's `--http` port for monitoring.\n";
+  "use the `balsa` command or a Clerk, the node's `--api` port for keys, or its `--http` port for monitoring.\n";
 
 /** Why such a connection is closed, for the log. */
 export const httpRefusal = "it sent an HTTP request, but this port does not serve HTTP";

@@ -8,10 +8,12 @@ import { checkNode, type NodeFindings } from "../../raft/internal.ts";
 import type { Command, Flags, Option } from "../common/command.ts";
 import { exitOk, UsageError } from "../common/failure.ts";
 import {
+  apiOptionRows,
   defaultClusterName,
   readNodeSettings,
   serverChoices,
   serverOptionRows,
+  type ShardSettings,
   upgradeOption,
 } from "../process/node_settings.ts";
 import type { Output } from "../common/output.ts";
@@ -35,9 +37,10 @@ export const nodeCommand: Command<Output> = {
     ["--data <directory:string>", "Data directory; created if missing", { required: true }],
     ["--cluster <name:string>", "The cluster's name", { default: defaultClusterName }],
     ...serverOptionRows,
+    ...apiOptionRows,
     [
       "--insecure",
-      "Allow --listen on a non-loopback address without --tls-cert: anyone who reaches the port can read and write",
+      "Allow --listen and --api beyond loopback without authentication: anyone who reaches the port can read and write",
     ],
     ["--backups <directory:string>", "Save backups of the cluster in this directory; nodes may share a directory"],
     ["--backup-every <time:string>", "Time between two backups, such as 1d; 6h by default"],
@@ -59,10 +62,13 @@ export async function runOrCheck(
   flags: Flags,
   start: StartServer,
   check: (options: KvServerOptions) => Promise<NodeFindings> = checkNode,
+  shards?: ShardSettings,
 ): Promise<number> {
-  const settings = readNodeSettings(flags);
+  const settings = { ...readNodeSettings(flags), shards };
   if (!flags.isSet("check")) return await runInForeground(settings, start);
-  const { problems, remarks } = await check(serverOptions(settings, () => {}));
+  const options = serverOptions(settings, () => {});
+  if (settings.api !== undefined) (await import("../../kv/http/node.ts")).checkApi(settings.api, options);
+  const { problems, remarks } = await check(options);
   for (const remark of remarks) output.note(remark);
   if (problems.length > 0) {
     throw new UsageError(problems.map(([option, text]) => `${flagsOf[option] ?? `--${option}`}: ${text}`).join("\n"));

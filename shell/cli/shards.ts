@@ -12,7 +12,7 @@ import { keyCommands } from "../commands/table.ts";
 import { Narrator } from "../demo/story.ts";
 import { exitFailed, exitOk } from "../common/failure.ts";
 import { LocalShards } from "../process/local_cluster.ts";
-import { serverChoices, serverOptionRows, upgradeOption } from "../process/node_settings.ts";
+import { apiOptionRows, serverChoices, serverOptionRows, upgradeOption } from "../process/node_settings.ts";
 import type { Output } from "../common/output.ts";
 import { counted, palette, renderDuration, renderShards } from "../common/render.ts";
 import { Announcer } from "../repl/repl.ts";
@@ -78,8 +78,9 @@ export const shardCommands: readonly Command<Output>[] = [
       ],
       ["--join <addresses:string>", "Instead of --peers: servers of the running group, HOST:PORT,HOST:PORT,…"],
       ["--data <directory:string>", "Data directory; created if missing", { required: true }],
-      ["--insecure", "Allow --listen on a non-loopback address without authentication"],
+      ["--insecure", "Allow --listen and --api beyond loopback without authentication"],
       ...serverOptionRows,
+      ...apiOptionRows,
       upgradeOption,
       checkOption,
     ],
@@ -92,6 +93,7 @@ export const shardCommands: readonly Command<Output>[] = [
         flags,
         (own) => ShardServer.start({ ...own, group, controllers }),
         (own) => checkShardServer({ ...own, group, controllers }),
+        { group, controllers },
       );
     },
   },

@@ -98,6 +98,8 @@ const nodeCount = 3;
  * 7081.
  */
 const pageOffset = 80;
+/** Offset from a node's port to the port of its HTTP API. */
+const apiOffset = 90;
 
 /** Options of {@link LocalCluster.start}. */
 interface LocalClusterOptions {
@@ -153,6 +155,7 @@ export class LocalCluster implements AsyncDisposable, LocalNodes {
     const ids = Array.from({ length: nodeCount }, (_, index) => `n${index + 1}`);
     const ports = choosePorts(options.firstPort, nodeCount);
     const pages = choosePorts(options.firstPort === 0 ? 0 : options.firstPort + pageOffset, nodeCount);
+    const apis = choosePorts(options.firstPort === 0 ? 0 : options.firstPort + apiOffset, nodeCount);
     const peers = Object.fromEntries(ids.map((id, index) => [id, `127.0.0.1:${ports[index]}`]));
     const children = ids.map((id, index) =>
       startNode({
@@ -164,6 +167,8 @@ export class LocalCluster implements AsyncDisposable, LocalNodes {
         isInsecure: false,
         tls: options.tls,
         http: `127.0.0.1:${pages[index]}`,
+        // The API asks for no client certificate, so it would open a cluster that was meant to need one.
+        api: options.tls === undefined ? { listen: `127.0.0.1:${apis[index]}` } : undefined,
       }, options.onLost)
     );
     const cluster = new LocalCluster(children, options.onLost);

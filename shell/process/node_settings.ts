@@ -8,7 +8,8 @@ import { parseArgs } from "node:util";
 import {
   eventLevels,
   logFormats,
-  readNodeSettings,
+  readAddress,
+  readNodeSettings as readServerSettings,
   readServers,
   type ServerSettings,
   settingNames,
@@ -17,12 +18,22 @@ import { UsageError } from "../common/failure.ts";
 import { dashed, Flags, type Option } from "../common/command.ts";
 import { runScript } from "../scripts.ts";
 
-export { readNodeSettings };
-
 /** The settings of a node. */
 export interface NodeSettings extends ServerSettings {
+  /** The node's HTTP API; none by default. */
+  readonly api?: ApiSettings | undefined;
   /** Additional settings for a server that belongs to a shard group. */
   readonly shards?: ShardSettings | undefined;
+}
+
+/** The settings of the HTTP API. */
+export interface ApiSettings {
+  /** The address on which it listens, `HOST:PORT`. */
+  readonly listen: string;
+  /** See `HttpApiOptions.origins`. */
+  readonly origins?: readonly string[] | undefined;
+  /** See `HttpApiOptions.hosts`. */
+  readonly hosts?: readonly string[] | undefined;
 }
 
 /** The group of a shard server, and the controller's addresses. */
@@ -45,6 +56,13 @@ export const serverOptionRows: readonly Option[] = [
   ["--log-level <level:string:log-level>", "Lowest level that the log shows: info, warn or error"],
 ];
 
+/** The options of the HTTP API. */
+export const apiOptionRows: readonly Option[] = [
+  ["--api <address:string>", "HOST:PORT that serves the keys over HTTP; beyond loopback it needs TLS and tokens"],
+  ["--api-origins <list:string>", "Origins whose web pages may use the API (CORS): https://HOST,…"],
+  ["--api-hosts <list:string>", "More host names for an API on loopback, such as that of a reverse proxy"],
+];
+
 /** The `--upgrade-after` option of key/value nodes. */
 export const upgradeOption: Option = [
   "--upgrade-after <time:string>",
@@ -56,6 +74,19 @@ export const serverChoices: Readonly<Record<string, readonly string[]>> = {
   "log-format": logFormats,
   "log-level": eventLevels,
 };
+
+/** Reads the flags of a node. */
+export function readNodeSettings(flags: Flags): NodeSettings {
+  return { ...readServerSettings(flags), ...readApi(flags) };
+}
+
+function readApi(flags: Flags): Pick<NodeSettings, "api"> {
+  const listen = flags.text("api");
+  const [origins, hosts] = ["apiOrigins", "apiHosts"].map((name) => flags.text(name)?.split(/\s*,\s*/));
+  if (listen !== null) return { api: { listen: readAddress("--api", listen, true), origins, hosts } };
+  if (origins === undefined && hosts === undefined) return {};
+  throw new UsageError("Cannot use --api-origins or --api-hosts: --api is missing; add --api HOST:PORT");
+}
 
 /** Makes a node stop when its standard input ends, so that no node outlives the shell that started it. */
 export const untilInputEndsFlag = "--until-input-ends";
@@ -72,6 +103,7 @@ export function toArguments(settings: NodeSettings): string[] {
     clusterName,
     isInsecure,
     http,
+    api,
     maxConnections,
     log,
     tls,
@@ -90,6 +122,9 @@ export function toArguments(settings: NodeSettings): string[] {
     ...(join === undefined ? [] : [`--join=${join.join(",")}`]),
     ...(isInsecure ? ["--insecure"] : []),
     ...(http === undefined ? [] : [`--http=${http}`]),
+    ...(api === undefined ? [] : [`--api=${api.listen}`]),
+    ...(api?.origins === undefined ? [] : [`--api-origins=${api.origins.join(",")}`]),
+    ...(api?.hosts === undefined ? [] : [`--api-hosts=${api.hosts.join(",")}`]),
     ...(maxConnections === undefined ? [] : [`--max-connections=${maxConnections}`]),
     ...(log?.format === undefined ? [] : [`--log-format=${log.format}`]),
     ...(log?.level === undefined ? [] : [`--log-level=${log.level}`]),
@@ -120,7 +155,7 @@ export function fromArguments(args: readonly string[]): NodeSettings {
 }
 
 /** The options that take a value, under the names that {@link Flags} uses. */
-const namesWithValue = [...settingNames, "group", "controllers"];
+const namesWithValue = [...settingNames, "api", "apiOrigins", "apiHosts", "group", "controllers"];
 
 /** Parses flags without Cliffy, which a node process does not load. */
 export function readFlags(args: readonly string[]): Readonly<Record<string, unknown>> {

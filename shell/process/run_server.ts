@@ -22,7 +22,7 @@ export async function untilInputEnds(): Promise<void> {
 
 /** Converts settings to a server's options. The server writes events to the log, and calls `onStopped` when it stops. */
 export function serverOptions(
-  { isInsecure: insecure, log, shards: _shards, ...settings }: NodeSettings,
+  { isInsecure: insecure, log, shards: _shards, api: _api, ...settings }: NodeSettings,
   onStopped: (reason: Error | null) => void,
 ): KvServerOptions {
   return { ...settings, insecure, onStopped, onEvent: consoleLog(log) };
@@ -86,7 +86,14 @@ async function runOnce(
   const ended = Promise.withResolvers<Error | null>();
   stop.addEventListener("abort", () => ended.resolve(null), { once: true });
   if (stop.aborted) ended.resolve(null);
-  const starting = start(serverOptions(settings, ended.resolve));
+  const options = serverOptions(settings, ended.resolve);
+  const { api, shards } = settings;
+  // The API is imported only on demand, so that other commands start no slower.
+  const starting = api === undefined
+    ? start(options)
+    : import("../../kv/http/node.ts").then(({ startWithApi }) =>
+      startWithApi({ ...api, controllers: shards?.controllers, emit }, options, start)
+    );
   // Startup can take a long time, because a node with a damaged directory first searches for a leader.
   let isStarting = true;
   const started = starting.finally(() => isStarting = false);

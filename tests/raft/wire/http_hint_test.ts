@@ -15,7 +15,10 @@ async function assertHints(network: Network, address = "127.0.0.1:0"): Promise<v
       const body = method.startsWith("P") ? "x".repeat(10_000) : null;
       const response = await fetch(`http://${listener.address}/color`, { method, body });
       assertEquals(response.status, 400, method);
-      assertMatch(await response.text(), method === "HEAD" ? /^$/ : /^This is .* Balsa node .*`balsa` command.*\.\n$/);
+      assertMatch(
+        await response.text(),
+        method === "HEAD" ? /^$/ : /^This is .* Balsa node .*`balsa` command.*`--api`.*\.\n$/,
+      );
     }
   } finally {
     listener.close();

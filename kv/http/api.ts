@@ -1,0 +1,364 @@
+/**
+ * The request handler of the HTTP API. It is an ordinary client of the cluster.
+ *
+ * Access:
+ * 1. **The cluster authorizes every call, with the request's own token.** Each token has its own Clerk, and the handler
+ *    caches neither rights nor data. A connection with a node's certificate and no token has full access, so with TLS a
+ *    request without a token is sent with {@link noToken}.
+ * 2. **A foreign web page can neither read nor write.** Browsers send `Origin` with every request that can write or whose
+ *    response a script can read, and it must be the API's own or a listed one. `Host` must be a known name, because a
+ *    page that rebinds its own name to this address has a matching origin. GET never writes.
+ * 3. **A stored value never runs in a browser.** It is served as plain text, bytes or JSON, with sniffing turned off.
+ * 4. **Everything a client can occupy is bounded**; see `callers.ts`. Beyond a limit, a request is refused at once.
+ *
+ * Outcomes:
+ * 5. **A request takes effect at most once.** The Clerk's session deduplicates its retries, and the handler never
+ *    repeats a write that may have been executed. A request with an incomplete body is not executed.
+ * 6. **2xx means done. 500 and 504 mean unknown. Any other status means that the write was not executed and never will
+ *    be.** Without a response, the outcome is unknown.
+ *
+ * @module
+ */
+import { browserResponse } from "./browser.ts";
+import { type Caller, Callers } from "./callers.ts";
+import { openApiDocument } from "./openapi.ts";
+import { failure, json, noContent, Problem, problem, type Reply, tokenMissing } from "./replies.ts";
+import { decode, type Incoming, incomingOf, invalid, type Query, readQuery, valueOf } from "./request.ts";
+import { type Call, type Route, routes } from "./routes.ts";
+import { checkOf, clerkKinds } from "../client/checks.ts";
+import { Clerk } from "../client/clerk.ts";
+import { ClerkError } from "../client/errors.ts";
+import { type ClerkOptions, defaultTimeoutMs } from "../client/options.ts";
+import { maxValueBytes } from "../limits.ts";
+import { ShardClerk } from "../shards/client/clerk.ts";
+import type { Value } from "../values.ts";
+import { quote } from "../../raft/encoding/truncate.ts";
+import { isLoopback } from "../../raft/ports/network.ts";
+
+/** Options of an {@link HttpApi}; all have defaults. The inherited ones apply to its connections to the cluster. */
+export interface HttpApiOptions
+  extends
+    Pick<ClerkOptions, "clusterName" | "timeoutMs" | "attemptTimeoutMs" | "tls" | "network" | "clock" | "random"> {
+  /** Whether the addresses are those of a sharded store's controller; false by default. */
+  readonly sharded?: boolean | undefined;
+  /** The host names under which the API is served in addition to loopback, without ports. "*" allows any name. */
+  readonly hosts?: readonly string[] | undefined;
+  /** The origins whose web pages may use the API (CORS), such as "https://app.example.com"; none by default. */
+  readonly origins?: readonly string[] | undefined;
+  /**
+   * Whether to refuse all calls while the cluster has no access tokens, and so would allow anything; false by default.
+   * Set it if other machines can reach the API.
+   */
+  readonly requireTokens?: boolean | undefined;
+  /** Maximum number of access tokens in use at once. Each has its own connections to the cluster. 64 by default. */
+  readonly maxClerks?: number | undefined;
+}
+
+const { clusterName, timeoutMs, attemptTimeoutMs, tls, network, clock, random } = clerkKinds;
+const optionsCheck = checkOf<HttpApiOptions>({
+  ...{ clusterName, timeoutMs, attemptTimeoutMs, tls, network, clock, random },
+  sharded: "boolean",
+  hosts: "strings",
+  origins: "strings",
+  requireTokens: "boolean",
+  maxClerks: "number",
+}, { rejected: { token: "each request brings its own token in the Authorization header" } });
+
+/** A token that no cluster can have, because its name is invalid. */
+const noToken = "(none).";
+
+/** Maximum size of a transaction's JSON, in bytes. It leaves space for escapes in a value of the maximum size. */
+const maxTransactionBytes = 2 * maxValueBytes;
+
+/** Bodies up to this many bytes are bounded by the number of requests alone, so slow uploads cannot block them. */
+const smallBodyBytes = 16 * 1024;
+
+/** The number of ranges that are read at once. More could keep a node's event loop from sending heartbeats. */
+const maxHeavyCalls = 4;
+
+/** How long it is assumed that the cluster still has tokens, in milliseconds. */
+const tokensKnownMs = 1_000;
+
+const noQuery: Query = {};
+
+/** The routes by method, keyed by the part of the path before its parameter. */
+const routesByPath = new Map<string, Map<string, Route>>();
+for (const route of routes) {
+  const path = route.path.replace(/\{\w+\}$/, "");
+  routesByPath.set(path, (routesByPath.get(path) ?? new Map()).set(route.method, route));
+}
+
+/** Throws unless `hosts` and `origins` are written as browsers send them. Otherwise they would silently never match. */
+export function checkSites({ hosts = [], origins = [] }: Pick<HttpApiOptions, "hosts" | "origins">): void {
+  const origin = origins.find((origin) => URL.parse(origin)?.origin !== origin);
+  const host = hosts.find((host) => host !== "*" && URL.parse(`http://${host}`)?.hostname !== host);
+  if (origin === undefined && host === undefined) return;
+  const reason = origin === undefined
+    ? `the host ${quote(host)}: write a name in lower case without a port, such as kv.example.com`
+    : `the origin ${quote(origin)}: write a scheme and a host without a path, such as https://app.example.com`;
+  throw new ClerkError("invalid", `Cannot allow ${reason}`);
+}
+
+/**
+ * Serves a key/value store over HTTP; `docs/http.md` describes the routes.
+ *
+ * @example Mounting the API in `Deno.serve`
+ * ```ts
+ * import { KvServer } from "@balsa/balsa";
+ * import { HttpApi } from "@balsa/balsa/http";
+ *
+ * const dataDir = await Deno.makeTempDir();
+ * await using server = await KvServer.start({ id: "n1", listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" }, dataDir });
+ * await using api = new HttpApi([server.address]);
+ * await using http = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, api.fetch);
+ *
+ * const url = `http://127.0.0.1:${http.addr.port}/v1/kv/color`;
+ * await fetch(url, { method: "PUT", body: "blue" });
+ * console.log(await (await fetch(url)).text()); // blue
+ * ```
+ */
+export class HttpApi implements AsyncDisposable {
+  readonly #options: HttpApiOptions;
+  readonly #callers: Callers;
+  /** When the cluster was last seen to have tokens, in monotonic milliseconds. */
+  #tokensSeenMs = -Infinity;
+  #tokensCheck: Promise<void> | null = null;
+  #heavyCalls = 0;
+  readonly #heavyQueue: (() => void)[] = [];
+
+  /** `addresses` lists servers of the cluster, as `HOST:PORT`. Connects lazily, on the first request. */
+  constructor(addresses: readonly string[], options: HttpApiOptions = {}) {
+    optionsCheck.assert("new HttpApi()", options);
+    checkSites(options);
+    const { sharded, hosts: _hosts, origins: _origins, requireTokens: _required, maxClerks = 64, ...rest } = options;
+    this.#options = options;
+    // Without TLS, a Clerk is never taken for a node, and cannot send a token to another machine.
+    const anonymous = options.tls === undefined ? undefined : noToken;
+    const connect = (token: string): Clerk | ShardClerk =>
+      new (sharded ? ShardClerk : Clerk)(addresses, { ...rest, token: token || anonymous });
+    this.#callers = new Callers(connect, maxClerks);
+    // Reports invalid addresses and certificates now instead of at the first request.
+    this.#callers.get("");
+  }
+
+  /** Answers a request. It never rejects, and needs no `this`, so it can be passed to `Deno.serve` or a router. */
+  readonly fetch = async (request: Request): Promise<Response> => {
+    const reply = await this.answer(incomingOf(request));
+    if (reply instanceof Response) return reply;
+    const { status, headers, body } = reply;
+    return new Response(request.method === "HEAD" ? null : body as BodyInit | null, { status, headers });
+  };
+
+  /**
+   * Like {@link fetch}, without the cost of a `Request` and a `Response`.
+   *
+   * @internal
+   */
+  async answer(request: Incoming): Promise<Reply | Response> {
+    const origin = request.header("origin");
+    const isListed = origin !== null && this.#options.origins?.includes(origin) === true;
+    let reply: Reply | Response;
+    try {
+      this.#checkSite(request, isListed ? null : origin);
+      reply = isListed && request.method === "OPTIONS" ? preflight : await this.#route(request);
+    } catch (error) {
+      reply = failure(error, request.header("authorization") !== null);
+    }
+    return isListed ? withCors(reply, origin) : reply;
+  }
+
+  /** Ends all watches and closes all connections. Writes in flight fail with "unknown". */
+  close(): Promise<void> {
+    return this.#callers.close();
+  }
+
+  /** Same as {@link close}. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  #checkSite({ host }: Incoming, origin: string | null): void {
+    const name = host.replace(/:\d+$/, "").toLowerCase();
+    const { hosts = [] } = this.#options;
+    if (!isLoopback(name) && name !== "[::1]" && !hosts.includes("*") && !hosts.includes(name)) {
+      const advice = "use 127.0.0.1, or allow the name with --api-hosts or the option hosts";
+      throw new Problem("forbidden", `Cannot serve the host ${quote(host)}: ${advice}`);
+    }
+    if (origin !== null && URL.parse(origin)?.host !== host) {
+      const advice = "allow it with --api-origins or the option origins";
+      throw new Problem("forbidden", `Cannot serve a page of the origin ${quote(origin)}: ${advice}`);
+    }
+  }
+
+  #route(request: Incoming): Promise<Reply | Response> | Reply | Response {
+    const { target } = request;
+    const queryAt = target.indexOf("?");
+    const path = queryAt === -1 ? target : target.slice(0, queryAt);
+    const nameAt = path.indexOf("/", "/v1/".length) + 1 || path.length;
+    const methods = routesByPath.get(path.slice(0, nameAt));
+    const route = methods?.get(request.method === "HEAD" ? "GET" : request.method);
+    if (route === undefined) return withoutRoute(request.method, path, methods);
+    let name = decode(path.slice(nameAt));
+    let query = noQuery;
+    const hasName = route.path.endsWith("}");
+    if (queryAt !== -1) {
+      // Clients remove dot segments from a path, so `?key=` can stand in for the path parameter.
+      const allowed = [...Object.keys(route.query ?? {}), ...hasName && name === "" ? ["key"] : []];
+      query = readQuery(target.slice(queryAt + 1), allowed);
+      if (hasName) name ||= query.key ?? "";
+    }
+    if (hasName && name === "") throw invalid(`the path ends too early; write ${route.path}, or list /v1/keys`);
+    if (route.method !== "GET") checkWrite(request, route, query);
+    return this.#call(request, route, name, query);
+  }
+
+  async #call(request: Incoming, route: Route, name: string, query: Query): Promise<Reply | Response> {
+    const token = tokenOf(request);
+    if (this.#options.requireTokens) {
+      if (token === "") return tokenMissing;
+      await this.#requireTokens();
+    }
+    const caller = this.#callers.get(token);
+    const maxBytes = route.body === "Transaction" ? maxTransactionBytes : maxValueBytes;
+    const declared = route.body === undefined ? 0 : Number(request.header("content-length") ?? maxBytes);
+    if (!(declared <= maxBytes)) throw tooLarge(maxBytes);
+    const bodyBytes = declared > smallBodyBytes ? declared : 0;
+    caller.take("requests");
+    let takenBytes = 0;
+    try {
+      if (bodyBytes > 0) caller.take("bodyBytes", bodyBytes);
+      takenBytes = bodyBytes;
+      const body = route.body === undefined ? "" : await readBody(request, maxBytes);
+      const { timeoutMs = defaultTimeoutMs } = this.#options;
+      const call = { request, caller, clerk: caller.clerk, name, query, body, timeoutMs };
+      const reply = await (route.isHeavy ? this.#runHeavy(route, call) : route.run(call));
+      caller.isProven = true;
+      if (request.method !== "HEAD" || !(reply instanceof Response)) return reply;
+      await reply.body?.cancel();
+      return new Response(null, reply);
+    } finally {
+      caller.release("bodyBytes", takenBytes);
+      caller.release("requests");
+    }
+  }
+
+  async #runHeavy(route: Route, call: Call): Promise<Reply | Response> {
+    const { clock } = call.clerk;
+    const deadlineMs = clock.monotonicMs() + call.timeoutMs;
+    if (this.#heavyCalls < maxHeavyCalls) this.#heavyCalls++;
+    else await new Promise<void>((resolve) => this.#heavyQueue.push(resolve));
+    try {
+      if (clock.monotonicMs() < deadlineMs) return await route.run(call);
+      return problem("timeout", `Cannot read the range: earlier ranges took more than ${call.timeoutMs} ms`);
+    } finally {
+      const next = this.#heavyQueue.shift();
+      if (next === undefined) this.#heavyCalls--;
+      else next();
+    }
+  }
+
+  /** Throws unless the cluster refuses a client without a token. Concurrent requests share one check. */
+  #requireTokens(): Promise<void> {
+    const caller = this.#callers.get("");
+    if (caller.clerk.clock.monotonicMs() < this.#tokensSeenMs + tokensKnownMs) return Promise.resolve();
+    return this.#tokensCheck ??= this.#checkTokens(caller).finally(() => this.#tokensCheck = null);
+  }
+
+  async #checkTokens(caller: Caller): Promise<void> {
+    const { clerk } = caller;
+    const hadTokens = this.#tokensSeenMs > -Infinity;
+    caller.take("requests");
+    try {
+      await clerk.getValue("any", hadTokens ? { timeoutMs: tokensKnownMs } : {});
+    } catch (error) {
+      // One unavailable shard must not close the API for all others, so a timeout leaves the last result in force.
+      const code = error instanceof ClerkError ? error.code : null;
+      if (code !== "forbidden" && !(code === "timeout" && hadTokens)) throw error;
+      [caller.isProven, this.#tokensSeenMs] = [true, clerk.clock.monotonicMs()];
+      return;
+    } finally {
+      caller.release("requests");
+    }
+    this.#tokensSeenMs = -Infinity;
+    const reason = "the cluster has no access tokens, so anybody could write; create one with balsa token add";
+    throw new Problem("forbidden", `Cannot serve the request: ${reason}`);
+  }
+}
+
+function withoutRoute(method: string, path: string, methods: Map<string, Route> | undefined): Reply | Response {
+  const isPage = path === "/" || path === "/openapi.json";
+  if (isPage && (method === "GET" || method === "HEAD")) {
+    return path === "/" ? browserResponse() : json(openApiDocument());
+  }
+  if (!isPage && methods === undefined) {
+    return problem("noRoute", `Cannot find ${quote(path)}: keys are under /v1/kv/; /openapi.json lists all routes`);
+  }
+  const allow = [...methods?.keys() ?? ["GET"]].join(", ");
+  return problem("wrongMethod", `Cannot ${method} ${quote(path)}: use ${allow}; with curl, add -X METHOD`, { allow });
+}
+
+/** Rejects a write that lacks a parameter, or that has a precondition or a body which its route would ignore. */
+function checkWrite(request: Incoming, route: Route, query: Query): void {
+  for (const header of ["If-Match", "If-None-Match"] as const) {
+    if (route.headers?.includes(header) || request.header(header.toLowerCase()) === null) continue;
+    throw invalid(`this route does not support ${header}; use a transaction`);
+  }
+  if (route.body !== undefined) return;
+  if (Number(request.header("content-length")) > 0 || request.header("transfer-encoding") !== null) {
+    throw invalid("this route takes no body; give its parameters in the query, as in ?name=value");
+  }
+  for (const [name, text] of Object.entries(route.query ?? {})) {
+    if (text.endsWith("!") && !(name in query)) throw invalid(`the parameter ${name} is missing`);
+  }
+}
+
+/** Returns the request's token, or "" if it has none. */
+function tokenOf(request: Incoming): string {
+  const header = request.header("authorization");
+  if (header === null) return "";
+  const [, token] = /^Bearer +([\w-]{1,64}\.[\w-]{1,128})$/i.exec(header) ?? [];
+  if (token !== undefined) return token;
+  throw new Problem(
+    "unauthorized",
+    "Cannot read the Authorization header: write Bearer and a token from balsa token add",
+  );
+}
+
+function tooLarge(maxBytes: number): Problem {
+  return new Problem("valueTooLarge", `Cannot read the body: it has more than ${maxBytes} bytes`);
+}
+
+async function readBody(request: Incoming, maxBytes: number): Promise<Value> {
+  const type = request.header("content-type");
+  if (request.header("content-encoding") !== null || type?.startsWith("multipart/form-data")) {
+    throw invalid("the body is compressed or is a form; send the plain value, as with curl --data-binary");
+  }
+  let bytes: Uint8Array | null;
+  try {
+    bytes = await request.body(maxBytes);
+  } catch {
+    throw invalid("the body is incomplete");
+  }
+  if (bytes === null) throw tooLarge(maxBytes);
+  return valueOf(bytes, type);
+}
+
+const preflight: Reply = {
+  ...noContent,
+  headers: {
+    "access-control-allow-methods": "GET, PUT, POST, DELETE",
+    "access-control-allow-headers": "authorization, content-type, if-match, if-none-match, last-event-id",
+    "access-control-max-age": "600",
+  },
+};
+
+function withCors(reply: Reply | Response, origin: string): Reply | Response {
+  const cors = {
+    "access-control-allow-origin": origin,
+    "access-control-expose-headers": "etag, retry-after",
+    vary: "origin",
+  };
+  if (!(reply instanceof Response)) return { ...reply, headers: { ...reply.headers, ...cors } };
+  for (const [name, value] of Object.entries(cors)) reply.headers.set(name, value);
+  return reply;
+}

@@ -1,0 +1,103 @@
+/**
+ * One Clerk for each access token in use, and the limits on what callers may have in flight.
+ *
+ * @module
+ */
+import { Problem } from "./replies.ts";
+import type { Clerk } from "../client/clerk.ts";
+import type { ShardClerk } from "../shards/client/clerk.ts";
+
+const mebibyte = 1024 * 1024;
+
+/** The maximum of each resource that can be in use at once: for one token, and for all tokens together. */
+export const httpLimits = {
+  requests: { each: 2_048, all: 4_096, what: "requests in flight" },
+  /** Watches and waiting lock requests. A watch buffers at most `clerkWatchBytes` of changes. */
+  streams: { each: 256, all: 1_024, what: "watches and waiting lock requests" },
+  bodyBytes: { each: 32 * mebibyte, all: 64 * mebibyte, what: "bytes of large request bodies in flight" },
+} as const;
+
+type Resource = keyof typeof httpLimits;
+type Usage = Record<Resource, number>;
+
+const noUsage = (): Usage => ({ requests: 0, streams: 0, bodyBytes: 0 });
+
+/** The holders of one token, or all clients without a token. */
+export class Caller {
+  readonly clerk: Clerk | ShardClerk;
+  /** Whether a request has succeeded, which shows that the token is not a guess. */
+  isProven = false;
+  readonly #own = noUsage();
+  readonly #all: Usage;
+
+  constructor(clerk: Clerk | ShardClerk, all: Usage) {
+    this.clerk = clerk;
+    this.#all = all;
+  }
+
+  /** Whether the Clerk can be closed without failing a request. */
+  get isIdle(): boolean {
+    return this.#own.requests === 0 && this.#own.streams === 0;
+  }
+
+  /** Reserves an amount of a resource, or throws if that would exceed a limit. */
+  take(resource: Resource, amount = 1): void {
+    const { each, all, what } = httpLimits[resource];
+    const isOwn = this.#own[resource] + amount > each;
+    if (isOwn || this.#all[resource] + amount > all) {
+      const limit = isOwn ? `${each} ${what} per access token` : `${all} ${what}`;
+      throw new Problem("overloaded", `Cannot serve the request: the limit is ${limit}; retry, or use another node`);
+    }
+    this.release(resource, -amount);
+  }
+
+  /** Returns what {@link take} has reserved. */
+  release(resource: Resource, amount = 1): void {
+    this.#own[resource] -= amount;
+    this.#all[resource] -= amount;
+  }
+}
+
+/** The callers, keyed by token; "" stands for no token. */
+export class Callers {
+  readonly #connect: (token: string) => Clerk | ShardClerk;
+  readonly #maxCallers: number;
+  /** In order of creation. */
+  readonly #callers = new Map<string, Caller>();
+  readonly #usage = noUsage();
+  #isClosed = false;
+
+  constructor(connect: (token: string) => Clerk | ShardClerk, maxCallers: number) {
+    this.#connect = connect;
+    this.#maxCallers = maxCallers;
+  }
+
+  /** Returns the caller with this token. It may be evicted in any later turn in which it is idle. */
+  get(token: string): Caller {
+    let caller = this.#callers.get(token);
+    if (caller !== undefined) return caller;
+    if (this.#isClosed) throw new Problem("closed", "Cannot serve the request: the API is closed; use another node");
+    if (this.#callers.size >= this.#maxCallers) this.#evict();
+    caller = new Caller(this.#connect(token), this.#usage);
+    this.#callers.set(token, caller);
+    return caller;
+  }
+
+  /** Closes all Clerks, which ends their requests and watches. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await Promise.all([...this.#callers.values()].map(({ clerk }) => clerk.close()));
+  }
+
+  /** Unproven callers go first, so that requests with wrong tokens do not cost the others their connections. */
+  #evict(): void {
+    const idle = [...this.#callers].filter(([, { isIdle }]) => isIdle);
+    const [token, caller] = idle.find(([, { isProven }]) => !isProven) ?? idle[0] ?? [];
+    if (token === undefined || caller === undefined) {
+      const reason = `${this.#maxCallers} other access tokens are in use`;
+      throw new Problem("overloaded", `Cannot serve the request: ${reason}; retry, or use another node`);
+    }
+    this.#callers.delete(token);
+    void caller.clerk.close();
+  }
+}

@@ -1,0 +1,227 @@
+/**
+ * Serves the HTTP API next to a node, for `balsa node --api`.
+ *
+ * It uses `node:http`, because `Deno.serve` cannot limit its connections, and a node must stop if they take its last file
+ * descriptor.
+ *
+ * @module
+ */
+import { once } from "node:events";
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
+import { checkSites, HttpApi, type HttpApiOptions } from "./api.ts";
+import type { Reply } from "./replies.ts";
+import { type Incoming, joined } from "./request.ts";
+import { stalledMs } from "./watch.ts";
+import { KvServer, type KvServerOptions } from "../kv_server.ts";
+import { maxKeyBytes } from "../limits.ts";
+import { controllerClusterName } from "../shards/config.ts";
+import type { Tell } from "../../raft/mod.ts";
+import { NodeOptionsError, realPlatform } from "../../raft/embed/open.ts";
+import { utf8Bytes } from "../../raft/encoding/fields.ts";
+import { describeListenError, formatAddress, isLoopback, parseAddress } from "../../raft/ports/network.ts";
+import { TlsFiles, type TlsOptions } from "../../raft/ports/tls_files.ts";
+
+/** The settings of a node's API. */
+export interface NodeApiOptions extends Pick<HttpApiOptions, "hosts" | "origins"> {
+  /** The address to listen on, `HOST:PORT`. */
+  readonly listen: string;
+  /** The controller's servers, if the node belongs to a shard group. */
+  readonly controllers?: readonly string[] | undefined;
+  /** Writes to the node's log. */
+  readonly emit?: Tell;
+}
+
+/** A running node. */
+type RunningNode = AsyncDisposable & { readonly address: string };
+
+/** In bytes. The URL of a range may hold four percent-encoded keys of the maximum size. */
+const maxHeaderSize = 16 * maxKeyBytes;
+const maxConnections = 4_096;
+const maxClerks = 64;
+/** A Clerk has up to three connections to a cluster, or two to each shard group. */
+const descriptorsPerClerk = 16;
+const maxDescriptors = maxConnections + maxClerks * descriptorsPerClerk;
+
+/** Divides a quarter of the free descriptors among the API's connections and its Clerks. The node gets the rest. */
+export function apiBudgetOf(free: number): { descriptors: number; connections: number; clerks: number } {
+  const descriptors = Math.min(maxDescriptors, Math.floor(free / 4));
+  const clerks = Math.max(2, Math.floor(maxClerks * descriptors / maxDescriptors));
+  return { descriptors, clerks, connections: Math.max(8, descriptors - clerks * descriptorsPerClerk) };
+}
+
+/** Throws a {@link NodeOptionsError} unless a node with these options may serve this API. */
+export function checkApi(api: NodeApiOptions, { tls, insecure, listen, http }: KvServerOptions): void {
+  const { hostname, port } = parseAddress(api.listen);
+  if (port !== 0 && (api.listen === listen || api.listen === http)) {
+    throw new NodeOptionsError(`Cannot serve the API on ${api.listen}: the node uses that port; give \`api\` its own`);
+  }
+  if (!isLoopback(hostname) && tls === undefined && !insecure) {
+    throw new NodeOptionsError(
+      `Cannot serve the API on ${api.listen}: without TLS and access tokens, any program that reaches the port could ` +
+        "read and write; give the node a certificate, use a loopback address, or set `insecure` if the network is trusted",
+    );
+  }
+  try {
+    checkSites(api);
+  } catch (error) {
+    throw new NodeOptionsError(error instanceof Error ? error.message : String(error));
+  }
+}
+
+/** Starts a node and its API. Disposing of the result stops both. */
+export async function startWithApi(
+  settings: NodeApiOptions,
+  options: KvServerOptions,
+  start: (options: KvServerOptions) => Promise<RunningNode>,
+): Promise<RunningNode & { readonly apiUrl: string }> {
+  checkApi(settings, options);
+  const { tls, insecure, peers = {}, join = [], id, clusterName = "balsa", platform = realPlatform } = options;
+  let budget = apiBudgetOf(Infinity);
+  const freeDescriptors = (directory: string, enough: number): number => {
+    const free = platform.freeDescriptors?.(directory, Math.max(enough + maxDescriptors, 4 * maxDescriptors));
+    budget = apiBudgetOf(free ?? Infinity);
+    return (free ?? Infinity) - budget.descriptors;
+  };
+  await using stack = new AsyncDisposableStack();
+  const node = stack.use(await start({ ...options, platform: { ...platform, freeDescriptors } }));
+  const own = node instanceof KvServer ? node.service.ownAddresses : [];
+  const others = Object.entries(peers).flatMap(([name, address]) => name === id ? [] : [address]);
+  const { controllers, origins, hosts } = settings;
+  const isLocal = isLoopback(parseAddress(settings.listen).hostname);
+  const api = new HttpApi(controllers ?? [...own, ...others, ...join], {
+    ...(controllers === undefined && { clusterName }),
+    sharded: controllers !== undefined || clusterName === controllerClusterName,
+    tls,
+    origins,
+    // A page that rebinds its name fails the certificate check, and `insecure` trusts whoever reaches the port.
+    hosts: hosts ?? (isLocal ? [] : ["*"]),
+    requireTokens: !isLocal && !insecure,
+    maxClerks: budget.clerks,
+  });
+  const server = tls === undefined ? createServer({ maxHeaderSize }) : await secureServer(tls);
+  stack.defer(async () => {
+    const closed = new Promise((resolve) => server.close(resolve));
+    await api.close();
+    // Lets the requests that have just failed write their responses.
+    await new Promise((resolve) => setTimeout(resolve));
+    server.closeAllConnections();
+    await closed;
+  });
+  const apiUrl = `${tls === undefined ? "http" : "https"}://${await serve(server, api, settings, budget.connections)}`;
+  settings.emit?.("httpListening", `serves the API on ${apiUrl}, for up to ${budget.connections} connections`);
+  const running = stack.move();
+  return { address: node.address, apiUrl, [Symbol.asyncDispose]: () => running.disposeAsync() };
+}
+
+/** Returns an HTTPS server that presents the node's current certificate. Clients authenticate with tokens instead. */
+async function secureServer(tls: TlsOptions): Promise<Server> {
+  const files = new TlsFiles(tls);
+  let { cert, key } = files.contents;
+  const server = (await import("node:https")).createServer({ cert, key, maxHeaderSize, handshakeTimeout: stalledMs });
+  return server.prependListener("connection", () => {
+    const { contents } = files;
+    if (contents.cert === cert) return;
+    ({ cert, key } = contents);
+    server.setSecureContext({ cert, key });
+  });
+}
+
+/** Starts listening, and returns the address. */
+function serve(server: Server, api: HttpApi, { listen, emit }: NodeApiOptions, connections: number): Promise<string> {
+  server.maxConnections = connections;
+  server.headersTimeout = server.requestTimeout = server.keepAliveTimeout = stalledMs;
+  server.on("request", (request, response) => {
+    api.answer(new NodeIncoming(request, response))
+      .then((reply) => reply instanceof Response ? stream(reply, response) : send(reply, response))
+      .catch(() => response.destroy());
+  });
+  let reportedMs = -Infinity;
+  server.on("drop", () => {
+    if (performance.now() < reportedMs + 60_000) return;
+    reportedMs = performance.now();
+    emit?.(
+      "connectionsFull",
+      `refuses connections to the API, which has ${connections}; spread clients over more nodes`,
+    );
+  });
+  const { hostname: host, port } = parseAddress(listen);
+  return new Promise((resolve, reject) => {
+    // Later errors are failures to accept a connection, which must not crash the process.
+    server.on("error", (cause) => {
+      reject(new Error(`Cannot serve the API on ${listen}: ${describeListenError(cause, host)}`, { cause }));
+    });
+    server.listen({ host, port, backlog: connections }, () => {
+      const bound = server.address();
+      resolve(formatAddress({ hostname: host, port: typeof bound === "object" ? bound?.port ?? port : port }));
+    });
+  });
+}
+
+/** A response of at least this many bytes may not fit into the socket's buffer. */
+const largeBytes = 16 * 1024;
+
+function send({ status, headers, body }: Reply, response: ServerResponse): void {
+  if (body === null) return void response.writeHead(status, headers).end();
+  const length = typeof body === "string" ? utf8Bytes(body) : body.length;
+  if (length >= largeBytes) response.setTimeout(stalledMs, () => response.destroy());
+  response.writeHead(status, { ...headers, "content-length": length }).end(body);
+}
+
+/** Takes the next chunk only when the socket has accepted the previous one. */
+async function stream({ status, headers, body }: Response, response: ServerResponse): Promise<void> {
+  response.writeHead(status, Object.fromEntries(headers));
+  const reader = body?.getReader();
+  const closed = new AbortController();
+  const onClose = (): void => {
+    closed.abort();
+    reader?.cancel().catch(() => {});
+  };
+  if (response.destroyed || response.socket?.destroyed) return onClose();
+  response.once("close", onClose);
+  for (let chunk = await reader?.read(); chunk?.done === false; chunk = await reader?.read()) {
+    if (response.write(chunk.value)) continue;
+    const timer = setTimeout(() => response.destroy(), stalledMs);
+    await once(response, "drain", { signal: closed.signal }).finally(() => clearTimeout(timer));
+  }
+  response.end();
+}
+
+/** Adapts a request of `node:http`. */
+class NodeIncoming implements Incoming {
+  readonly method: string;
+  readonly host: string;
+  readonly target: string;
+  readonly #request: IncomingMessage;
+  readonly #response: ServerResponse;
+
+  constructor(request: IncomingMessage, response: ServerResponse) {
+    this.method = request.method ?? "";
+    this.host = request.headers.host ?? "";
+    this.target = request.url ?? "";
+    this.#request = request;
+    this.#response = response;
+  }
+
+  header(name: string): string | null {
+    return this.#request.headers[name]?.toString() ?? null;
+  }
+
+  body(maxBytes: number): Promise<Uint8Array | null> {
+    return new Promise((resolve, reject) => {
+      if (this.#request.destroyed) return reject(new Error("the client has disconnected"));
+      const chunks: Uint8Array[] = [];
+      let length = 0;
+      this.#request.on("error", reject).on("data", (chunk: Uint8Array) => {
+        if ((length += chunk.length) <= maxBytes) chunks.push(chunk);
+        else resolve(null);
+      }).on("end", () => resolve(length <= maxBytes ? joined(chunks, length) : null));
+    });
+  }
+
+  signal(): AbortSignal {
+    if (this.#response.destroyed) return AbortSignal.abort();
+    const closed = new AbortController();
+    this.#response.once("close", () => closed.abort());
+    return closed.signal;
+  }
+}

@@ -1,0 +1,131 @@
+/**
+ * The API's responses: values, JSON, and errors as problem details (RFC 9457).
+ *
+ * @module
+ */
+import { Buffer } from "node:buffer";
+import { ClerkError, type ClerkErrorCode } from "../client/errors.ts";
+import type { Value } from "../values.ts";
+
+/** A response with a complete body. It is cheaper than a `Response`, which a node's own server does not need. */
+export interface Reply {
+  readonly status: number;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body: Value | null;
+}
+
+/** Keeps a browser from caching a body, guessing its type, or handing it to a page of another origin. */
+export const safeHeaders = {
+  "cache-control": "no-store",
+  "x-content-type-options": "nosniff",
+  "cross-origin-resource-policy": "same-origin",
+} as const;
+
+/** The reply to a write that has no result. */
+export const noContent: Reply = { status: 204, headers: {}, body: null };
+
+const jsonHeaders = { "content-type": "application/json", ...safeHeaders };
+
+/** Returns a reply with a JSON body. */
+export function json(body: unknown, status = 200): Reply {
+  return { status, headers: jsonHeaders, body: `${JSON.stringify(body)}\n` };
+}
+
+/** Returns a reply whose body is a stored value. The type never depends on the content or on the request. */
+export function valueReply(body: Value, etag: string): Reply {
+  const type = typeof body === "string" ? "text/plain; charset=utf-8" : "application/octet-stream";
+  return { status: 200, headers: { "content-type": type, etag, ...safeHeaders }, body };
+}
+
+/** Returns a value as a JSON field, like `balsa --json`: `value` for a string, and `bytes` in hexadecimal otherwise. */
+export function valueField(value: Value): { value: string } | { bytes: string } {
+  if (typeof value === "string") return { value };
+  return { bytes: Buffer.from(value.buffer, value.byteOffset, value.length).toString("hex") };
+}
+
+const clerkStatuses: Readonly<Record<ClerkErrorCode, number>> = {
+  invalid: 400,
+  forbidden: 403,
+  unknownLease: 404,
+  wrongType: 409,
+  notANumber: 409,
+  outOfRange: 409,
+  leaseFull: 409,
+  leaseLost: 409,
+  lockLost: 409,
+  compacted: 410,
+  valueTooLarge: 413,
+  crossShard: 422,
+  tooManyWatches: 429,
+  timeout: 503,
+  aborted: 503,
+  closed: 503,
+  unknown: 504,
+  storeFull: 507,
+  diskFull: 507,
+};
+
+/** The HTTP status of each error code: the Clerk's codes, and those of results and refusals that only HTTP has. */
+export const statuses = {
+  ...clerkStatuses,
+  unauthorized: 401,
+  noKey: 404,
+  noRoute: 404,
+  wrongMethod: 405,
+  lockHeld: 409,
+  lockNotHeld: 409,
+  versionMismatch: 412,
+  overloaded: 429,
+  internal: 500,
+  unsupported: 501,
+} as const;
+
+/** The code of an error. */
+export type ProblemCode = keyof typeof statuses;
+
+/** A failed request. */
+export class Problem extends Error {
+  override readonly name = "Problem";
+  readonly code: ProblemCode;
+  readonly headers: Readonly<Record<string, string>>;
+
+  constructor(code: ProblemCode, message: string, headers: Readonly<Record<string, string>> = {}) {
+    super(message);
+    this.code = code;
+    this.headers = headers;
+  }
+}
+
+/** Returns an error reply. Unlike throwing a {@link Problem}, this collects no stack trace. */
+export function problem(code: ProblemCode, detail: string, headers: Readonly<Record<string, string>> = {}): Reply {
+  const status = statuses[code];
+  const outcome = code === "unknown" || code === "internal" ? "unknown" : "notDone";
+  return {
+    status,
+    headers: {
+      "content-type": "application/problem+json",
+      ...safeHeaders,
+      ...(status === 401 && { "www-authenticate": "Bearer" }),
+      ...((status === 429 || status === 503) && { "retry-after": "1" }),
+      ...headers,
+    },
+    body: `${JSON.stringify({ status, code, outcome, detail })}\n`,
+  };
+}
+
+/** The reply to a request that needs a token and has none. */
+export const tokenMissing: Reply = problem(
+  "unauthorized",
+  "Cannot serve the request without an access token: send the header Authorization: Bearer TOKEN",
+);
+
+/** Returns the reply for a thrown value. */
+export function failure(error: unknown, hasToken: boolean): Reply {
+  if (error instanceof Problem) return problem(error.code, error.message, error.headers);
+  if (!(error instanceof ClerkError)) return problem("internal", `This is a bug in Balsa; please report it: ${error}`);
+  if (error.code !== "forbidden") return problem(error.code, error.message);
+  if (!hasToken) return tokenMissing;
+  // The protocol has one refusal for an unknown token and for a missing right.
+  const isUnknown = error.message.endsWith("does not know the client's token; it may have been removed");
+  return problem(isUnknown ? "unauthorized" : "forbidden", error.message);
+}

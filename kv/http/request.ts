@@ -1,0 +1,183 @@
+/**
+ * Reads the parts of a request: its key, query parameters, preconditions and body. Input that would be altered or
+ * ignored is rejected.
+ *
+ * @module
+ */
+import { Problem } from "./replies.ts";
+import type { Value } from "../values.ts";
+import { quote } from "../../raft/encoding/truncate.ts";
+import { consistencies } from "../../raft/service/client/options.ts";
+
+/** A request, from a fetch `Request` or from `node:http`. */
+export interface Incoming {
+  readonly method: string;
+  /** The host and port that the client has asked for. */
+  readonly host: string;
+  /** The path and query, still percent-encoded. */
+  readonly target: string;
+  /** Returns a header, given its name in lower case. */
+  header(name: string): string | null;
+  /** Reads the body. Returns null if it is longer than `maxBytes`, and rejects if it is cut off. */
+  body(maxBytes: number): Promise<Uint8Array | null>;
+  /** Returns a signal that is aborted when the client disconnects. */
+  signal(): AbortSignal;
+}
+
+/** A type of query parameter. */
+export interface ParameterType<Parsed> {
+  /** Describes valid input, for error messages. */
+  readonly expected: string;
+  /** The JSON Schema for the OpenAPI document. */
+  readonly schema: object;
+  /** Returns undefined for invalid input. */
+  parse(text: string): Parsed | undefined;
+}
+
+const text: ParameterType<string> = { expected: "a string", schema: { type: "string" }, parse: (text) => text };
+
+/** An integer. Its range is checked by the Clerk. */
+export const integer: ParameterType<number> = {
+  expected: "a whole number",
+  schema: { type: "integer", format: "int64" },
+  parse: (text) => /^-?\d{1,15}$/.test(text) ? Number(text) : undefined,
+};
+
+const boolean: ParameterType<boolean> = {
+  expected: "true or false",
+  schema: { type: "boolean" },
+  parse: (text) => /^(true|false)$/i.test(text) ? text.toLowerCase() === "true" : undefined,
+};
+
+const unitsMs: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+const durationPattern = /^(\d{1,12}(?:\.\d{1,3})?)(ms|s|m|h|d)$/;
+
+/** The unit is required, because other stores read a plain number as seconds and Balsa's shell as milliseconds. */
+const duration: ParameterType<number> = {
+  expected: "a duration with a unit, such as 500ms, 10s, 5m, 2h or 7d",
+  schema: { type: "string", pattern: durationPattern.source, example: "10s" },
+  parse(text) {
+    const [, digits, unit = ""] = durationPattern.exec(text) ?? [];
+    return digits === undefined ? undefined : Math.round(Number(digits) * (unitsMs[unit] ?? 1));
+  },
+};
+
+const consistency: ParameterType<typeof consistencies[number]> = {
+  expected: consistencies.join(" or "),
+  schema: { type: "string", enum: consistencies },
+  parse: (text) => consistencies.find((known) => known === text),
+};
+
+/** The type of every query parameter. Durations are parsed to milliseconds. */
+export const parameterTypes = {
+  key: text,
+  prefix: text,
+  from: text,
+  to: text,
+  cursor: text,
+  after: text,
+  limit: integer,
+  lease: integer,
+  token: integer,
+  by: integer,
+  reverse: boolean,
+  values: boolean,
+  ttl: duration,
+  wait: duration,
+  consistency,
+} as const;
+
+/** The parsed query parameters of a request. */
+export type Query = {
+  readonly [Name in keyof typeof parameterTypes]?: NonNullable<ReturnType<typeof parameterTypes[Name]["parse"]>>;
+};
+
+/** Returns the error for a malformed request. */
+export function invalid(reason: string): Problem {
+  return new Problem("invalid", `Cannot read the request: ${reason}`);
+}
+
+/** Decodes percent-encoded UTF-8. `URLSearchParams` would silently turn invalid input into another key. */
+export function decode(encoded: string): string {
+  try {
+    return encoded.includes("%") ? decodeURIComponent(encoded) : encoded;
+  } catch {
+    throw invalid(`${quote(encoded)} is not percent-encoded UTF-8; write a percent sign as %25`);
+  }
+}
+
+/** Parses a query string in which only the parameters in `allowed` may occur. */
+export function readQuery(search: string, allowed: readonly string[]): Query {
+  const query: Record<string, unknown> = {};
+  for (const pair of search.replaceAll("+", " ").split("&")) {
+    if (pair === "") continue;
+    const [name = "", given = ""] = pair.split(/=(.*)/s, 2).map(decode);
+    if (!allowed.includes(name)) {
+      const known = allowed.length === 0 ? "this route has none" : `this route has ${allowed.join(", ")}`;
+      throw invalid(`the parameter ${quote(name)} is unknown; ${known}. In a key, write a question mark as %3F`);
+    }
+    if (name in query) throw invalid(`the parameter ${name} is given twice`);
+    const { parse, expected } = parameterTypes[name as keyof Query];
+    query[name] = parse(given);
+    if (query[name] === undefined) throw invalid(`${name} is ${quote(given)}; give ${expected}`);
+  }
+  return query;
+}
+
+/** Returns the version that a write expects: 0 for a missing key, "any" for an existing key, or null for no condition. */
+export function expectedVersion(request: Incoming): number | "any" | null {
+  const [match, noneMatch] = [request.header("if-match"), request.header("if-none-match")];
+  if (noneMatch !== null) {
+    if (noneMatch === "*" && match === null) return 0;
+    throw invalid("on a write, If-None-Match can only be *, and cannot be combined with If-Match");
+  }
+  if (match === null) return null;
+  if (match === "*") return "any";
+  // The quotes are optional, because shells remove them.
+  const [, , version] = /^("?)([1-9]\d{0,14})\1$/.exec(match) ?? [];
+  if (version !== undefined) return Number(version);
+  throw invalid(`If-Match is ${quote(match)}; give the key's ETag, or use If-None-Match: * to create the key`);
+}
+
+const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+
+/** Returns a body as a string if it is UTF-8 and is not declared as binary, and as bytes otherwise. */
+export function valueOf(body: Uint8Array, contentType: string | null): Value {
+  if (contentType !== null && /^application\/octet-stream\b/i.test(contentType)) return body;
+  try {
+    return utf8.decode(body);
+  } catch {
+    return body;
+  }
+}
+
+/** Adapts a fetch `Request`. */
+export function incomingOf(request: Request): Incoming {
+  const { url, method, headers } = request;
+  // `new URL` would remove dot segments from a key.
+  const [, host = "", target = "/"] = /^\w+:\/\/([^/?#]*)([^#]+)?/.exec(url) ?? [];
+  return {
+    method,
+    host,
+    target,
+    header: (name) => headers.get(name),
+    signal: () => request.signal,
+    async body(maxBytes) {
+      const chunks: Uint8Array[] = [];
+      let length = 0;
+      for await (const chunk of request.body ?? []) {
+        if ((length += chunk.length) > maxBytes) return null;
+        chunks.push(chunk);
+      }
+      return joined(chunks, length);
+    },
+  };
+}
+
+/** Concatenates the chunks of a body. */
+export function joined(chunks: readonly Uint8Array[], length: number): Uint8Array {
+  if (chunks.length === 1 && chunks[0] !== undefined) return chunks[0];
+  const whole = new Uint8Array(length);
+  chunks.reduce((at, chunk) => (whole.set(chunk, at), at + chunk.length), 0);
+  return whole;
+}

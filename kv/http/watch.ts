@@ -1,0 +1,152 @@
+/**
+ * A watch as server-sent events.
+ *
+ * An event's id is a position: `INDEX` after the last change of a command, and `INDEX.COUNT` after its first COUNT
+ * changes. A stream that resumes from an id continues with exactly the next change. If it cannot, it starts with `reset`
+ * instead of `start`, so a gap is never silent.
+ *
+ * The stream asks the watch for a change only when the client has taken the previous one. A client that does not read
+ * therefore costs one answer of the cluster, and only until `stalledMs` has passed.
+ *
+ * @module
+ */
+import type { Caller } from "./callers.ts";
+import { Problem, safeHeaders, valueField } from "./replies.ts";
+import { invalid } from "./request.ts";
+import { Clerk } from "../client/clerk.ts";
+import { CompactedError } from "../client/errors.ts";
+import type { Watch, WatchTarget } from "../client/watch.ts";
+import { quote } from "../../raft/encoding/truncate.ts";
+import type { Timer } from "../../raft/ports/clock.ts";
+
+/** The interval of comments on an idle stream, in milliseconds. They keep proxies from closing it. */
+const keepaliveMs = 15_000;
+
+/** A stream ends if the client has taken nothing for this many milliseconds. */
+export const stalledMs = 30_000;
+
+const encoder = new TextEncoder();
+
+/** The next change is that of command `index` which follows its first `skip` changes. */
+interface Position {
+  readonly index: number;
+  readonly skip: number;
+}
+
+function positionAfter(id: string): Position {
+  const [, index, skip] = /^(\d{1,15})(?:\.([1-9]\d{0,8}))?$/.exec(id) ?? [];
+  if (index === undefined || (index === "0" && skip !== undefined)) {
+    throw invalid(`the watch position is ${quote(id)}; give the id of an event, or the index of a range`);
+  }
+  return skip === undefined ? { index: Number(index) + 1, skip: 0 } : { index: Number(index), skip: Number(skip) };
+}
+
+function event(name: string, { index, skip }: Position, data: object): string {
+  // JSON has no raw line breaks, so a key or value cannot end the event.
+  return `event: ${name}\nid: ${skip === 0 ? index - 1 : `${index}.${skip}`}\ndata: ${JSON.stringify(data)}\n\n`;
+}
+
+/** Yields the events of a watch. The first one shows that the cluster has authorized it. */
+async function* events(
+  { clerk }: Caller,
+  target: WatchTarget,
+  from: Position | null,
+  signal: AbortSignal,
+): AsyncGenerator<string, void> {
+  for (let name = from === null ? "start" : "reset";; name = "reset", from = null) {
+    let watch: Watch = clerk.watch(target, { signal });
+    try {
+      let position: Position = { index: await watch.started, skip: 0 };
+      // Each shard has its own indexes, so a prefix of a sharded store has no position to resume from.
+      if (from !== null && (clerk instanceof Clerk || "key" in target)) {
+        // A position in the future is from another cluster, unless the node that has answered is merely behind.
+        const prefix = "key" in target ? target.key : target.prefix;
+        const isKnown = from.index <= position.index ||
+          (clerk instanceof Clerk && from.index <= (await clerk.keys({ prefix, limit: 1, signal })).index + 1);
+        if (isKnown) {
+          await watch.return();
+          [name, position, watch] = ["start", from, clerk.watch(target, { signal, fromIndex: from.index })];
+        }
+      }
+      yield `retry: 1000\n${event(name, position, { index: position.index - 1 })}`;
+      let count = 0;
+      for await (const change of watch) {
+        if (change.kind === "snapshot") continue;
+        const { key, index, isLast } = change;
+        const isSent = ++count <= position.skip && index === position.index;
+        if (isLast) count = 0;
+        if (isSent) continue;
+        const value = change.kind === "put" && { ...valueField(change.value), version: change.version };
+        yield event(change.kind, { index: isLast ? index + 1 : index, skip: count }, { key, ...value, index });
+      }
+      return;
+    } catch (error) {
+      if (!(error instanceof CompactedError)) throw error;
+    } finally {
+      await watch.return();
+    }
+  }
+}
+
+/** Starts a watch after the event `lastId`, or from now. Rejects if the cluster refuses it or does not answer. */
+export async function watchResponse(
+  caller: Caller,
+  target: WatchTarget,
+  lastId: string | undefined,
+  timeoutMs: number,
+): Promise<Response> {
+  const { clock } = caller.clerk;
+  const stop = new AbortController();
+  const source = events(caller, target, lastId === undefined ? null : positionAfter(lastId), stop.signal);
+  caller.take("streams");
+  let timer: Timer = clock.after(timeoutMs, () => stop.abort());
+  stop.signal.addEventListener("abort", () => {
+    timer.cancel();
+    caller.release("streams");
+    source.return().catch(() => {});
+  });
+  let next = source.next();
+  try {
+    await next;
+  } catch (error) {
+    const isLate = stop.signal.aborted;
+    stop.abort();
+    throw isLate ? new Problem("timeout", `Cannot watch: no answer within ${timeoutMs} ms`) : error;
+  }
+  const awaitClient = (stream: ReadableStreamDefaultController): void => {
+    timer.cancel();
+    if (stop.signal.aborted) return stream.close();
+    timer = clock.after(stalledMs, () => {
+      stop.abort();
+      stream.close();
+    });
+  };
+  let isPending = true;
+  const body = new ReadableStream<Uint8Array>({
+    start: awaitClient,
+    cancel: () => stop.abort(),
+    pull: (stream) =>
+      new Promise<void>((pulled) => {
+        if (!isPending) [next, isPending] = [source.next(), true];
+        // After an error the stream just ends. The client's reconnection then gets the reason as a status.
+        void next.catch(() => null).then((result) => {
+          isPending = false;
+          if (stop.signal.aborted) return;
+          if (result?.done === false) stream.enqueue(encoder.encode(result.value));
+          else stop.abort();
+          awaitClient(stream);
+          pulled();
+        });
+        const keepAlive = (): void => {
+          // Comments that the client has not taken do not accumulate.
+          if (stream.desiredSize === 0) stream.enqueue(encoder.encode(":\n\n"));
+          timer = clock.after(keepaliveMs, keepAlive);
+        };
+        timer.cancel();
+        timer = clock.after(keepaliveMs, keepAlive);
+      }),
+  }, { highWaterMark: 0 });
+  return new Response(body, {
+    headers: { "content-type": "text/event-stream", "x-accel-buffering": "no", ...safeHeaders },
+  });
+}
