@@ -50,6 +50,7 @@ const keyRangeKinds: Kinds<KeyRange> = { prefix: "string", from: "string", to: "
 const conditional = "to write conditionally, use putIfVersion, compareAndSet or the compare of a transaction";
 const conditions = { version: conditional, absent: conditional, compare: conditional };
 const expiring = "to make a key expire, give the option to put";
+const leasing = 'use a transaction with a comparison and a "putWithLease"';
 const wholePrefix = "this call deletes every key with the prefix; to delete only some, use scan and delete";
 
 /** The checks of a Clerk's options, by the call that takes them. */
@@ -59,7 +60,7 @@ export const checks = {
   call: checkOf<CallOptions>(callKinds),
   put: checkOf<PutOptions>({ ttlMs: "unchecked", lease: "number", ...callKinds }, { rejected: conditions }),
   /** The conditional writes that replace a value. */
-  replace: checkOf<TtlOptions>({ ttlMs: "unchecked", ...callKinds }, { rejected: { ...conditions, lease: expiring } }),
+  replace: checkOf<TtlOptions>({ ttlMs: "unchecked", ...callKinds }, { rejected: { ...conditions, lease: leasing } }),
   /** The other calls that write a value. */
   write: checkOf<CallOptions>(callKinds, { rejected: { ...conditions, ttlMs: expiring, lease: expiring } }),
   delete: checkOf<CallOptions>(callKinds, { rejected: { ...conditions, prefix: "use deletePrefix" } }),

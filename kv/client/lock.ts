@@ -93,7 +93,8 @@ export class Lock {
     const { clock } = this.#clerk;
     const attempt = `acquire lock ${quote(this.name)}`;
     let heldUntilMs = 0;
-    const pollOptions = { ...options, attempt, timeoutReason: "another client holds it", nextMs: () => heldUntilMs };
+    const timeoutReason = "another client, or another call of this client, holds it";
+    const pollOptions = { ...options, attempt, timeoutReason, nextMs: () => heldUntilMs };
     return await poll(this.#clerk, pollOptions, async (limits) => {
       // Reading the lock's state is cheaper than trying to acquire the lock. However, cluster time advances only with
       // commands. Once the lease is due to expire, only an attempt to acquire the lock shows whether it has expired.

@@ -131,7 +131,8 @@ function warnOfMisspelt(names: ReadonlySet<string>, sources: SettingsSources, no
   const known = new Set([...names, "config", "lock-token"].map(variableOf));
   for (const name of sources.variables?.() ?? []) {
     if (!name.startsWith("BALSA_") || known.has(name) || /_(?:SERVICE|PORT)(?:_|$)/.test(name)) continue;
-    const hint = didYouMean(name, known);
+    // The common prefix does not count, or any short name would resemble a setting.
+    const hint = didYouMean(name, known, name.length - "BALSA_".length);
     if (hint !== "") note(`balsa: The variable ${name} is not a setting and has no effect;${hint}`);
   }
 }

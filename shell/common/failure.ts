@@ -75,9 +75,9 @@ function isOutcomeUnknown(error: unknown): boolean {
   return ("code" in error && error.code === "unknown") || ("outcome" in error && error.outcome === "unknown");
 }
 
-/** Returns ` did you mean "NAME"?` for the closest known name, or "" if none is close. */
-export function didYouMean(name: string, known: Iterable<string>): string {
-  let [nearest, fewest] = ["", Math.max(1, Math.floor(name.length / 3)) + 1];
+/** Returns ` did you mean "NAME"?` for the closest known name, or "" if more than a third of `length` differs. */
+export function didYouMean(name: string, known: Iterable<string>, length: number = name.length): string {
+  let [nearest, fewest] = ["", Math.max(1, Math.floor(length / 3)) + 1];
   for (const candidate of known) {
     const changes = editDistance(name, candidate);
     if (changes < fewest) [nearest, fewest] = [candidate, changes];

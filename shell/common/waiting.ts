@@ -33,7 +33,8 @@ export function describeWaiting(state: ClientWaiting, reports: readonly ServerRe
     const next = "forward the leader's port as well, or run this command where all nodes can be reached";
     return { kind: "unreachable", text: `Waiting for the leader: ${state.detail}; ${next}` };
   }
-  const members = Math.max(...up.map((report) => report.peers.length + 1));
+  // A node that is still bootstrapping has no peers yet.
+  const members = Math.max(up.length, ...up.map((report) => report.peers.length + 1));
   const majority = Math.floor(members / 2) + 1;
   const answering = `${up.length} of ${members} nodes ${up.length === 1 ? "answers" : "answer"}`;
   if (up.length >= majority) {

@@ -43,6 +43,11 @@ Deno.test("during an election, the notice says that there is no leader yet", () 
   );
 });
 
+Deno.test("while a cluster bootstraps, the notice counts no fewer members than nodes that answer", () => {
+  const starting = ["a:1", "b:2", "c:3"].map((address) => ({ ...follower(address), peers: [] }));
+  assertEquals(describeWaiting(state, starting).text, "Waiting for a leader: 3 of 3 nodes answer, none is leader yet");
+});
+
 Deno.test("if a node is not in a cluster yet, the notice shows the node's own advice", () => {
   const waiting: ReachableServer = { ...follower("b:2"), state: "waiting", waiting: "n4 waits: run this" };
   assertEquals(describeWaiting(state, [down("a:1"), waiting]).text, "n4 waits: run this");
