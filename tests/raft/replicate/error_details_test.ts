@@ -2,6 +2,7 @@
 import { assert, assertEquals, assertInstanceOf, assertMatch, assertRejects } from "@std/assert";
 import type { NodeEvent } from "../../../raft/monitoring/events.ts";
 import { detailsOf, errorFrom } from "../../../raft/replicate/error_details.ts";
+import { failureOf, objectProtocol } from "../../../raft/replicate/object_protocol.ts";
 import { CommandError } from "../../../raft/replicate/replicate.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { AppCluster } from "./app_cluster.ts";
@@ -60,6 +61,13 @@ Deno.test("errors: a cluster of an earlier version logs no details", async () =>
     const error = await assertRejects(async () => await node?.call.take(), CommandError, "taken");
     assertEquals([error.code, "cause" in error], ["taken", false]);
   });
+});
+
+Deno.test("errors: a client of an earlier version gets no details, which it could not decode", () => {
+  const error = Object.assign(new Error("taken"), { code: 409 });
+  const result = failureOf(error, detailsOf(error));
+  assertEquals(objectProtocol.resultFor?.(result, 6), { kind: "threw", message: "taken", code: 409 });
+  assertEquals(objectProtocol.resultFor?.(result, 7), result);
 });
 
 Deno.test("errors: any thrown value has details of a bounded size", () => {

@@ -223,6 +223,11 @@ Deno.test("state: changes to a Set, a Date or bytes in a ReplicatedMap are store
     change(s.fresh.get(1));
   });
   assertEquals([await stored(), await node.read((s) => s.fresh.get(1))], [[value(3), value(7)], value(7)]);
+  await node.run((s) => {
+    change(s.big.get(1));
+    s.big.delete(1);
+  });
+  assertEquals(await stored(), [value(7)], "a changed entry that was deleted is not written back");
 });
 
 Deno.test("state: a change after the command has ended throws with its path, and copies stay readable", async () => {

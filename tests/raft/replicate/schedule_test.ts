@@ -7,6 +7,8 @@ import {
   type ReplicatedContext,
   StateError,
 } from "../../../raft/replicate/replicate.ts";
+import { Schedule } from "../../../raft/replicate/schedule.ts";
+import { SystemArea, tables } from "../../../raft/replicate/system_area.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { AppCluster } from "./app_cluster.ts";
 
@@ -88,6 +90,20 @@ test("timers run in order, not early, and a key replaces or cancels", {}, async 
   assertEquals([await cluster.notes(), cluster.figure("timers")], [["first"], 3]);
   await cluster.simulation.sleep(1400);
   assertEquals([await cluster.notes(), cluster.figure("timers")], [["first", "second", "third", "last"], undefined]);
+});
+
+Deno.test("schedule: a timer that has run or was cancelled leaves no record of its key", () => {
+  const system = new SystemArea();
+  const schedule = new Schedule(system, { has: () => true, effect: () => undefined, every: new Map() }, {
+    next: () => 0,
+  });
+  schedule.open();
+  for (const key of ["runs", "cancelled"]) schedule.after(0, "note", undefined, { key });
+  schedule.cancel("cancelled");
+  schedule.commit(0);
+  assertEquals(system.count(tables.timerKeys), 1);
+  schedule.take(system.due(tables.timers, 0, 1)[0]);
+  assertEquals([system.count(tables.timers), system.count(tables.timerKeys)], [0, 0]);
 });
 
 test("a command that throws schedules and cancels nothing", {}, async (cluster) => {
