@@ -28,6 +28,8 @@ async function pageAddress(profile: string): Promise<string | null> {
 export class BrowserPage implements AsyncDisposable {
   /** The console errors so far: uncaught exceptions, `console.error`, failed loads and security policy violations. */
   readonly errors: string[] = [];
+  /** Matches the console errors that are expected, and therefore left out of {@link errors}. */
+  expectedErrors: RegExp | null = null;
   readonly #socket: WebSocket;
   readonly #resources: AsyncDisposableStack;
   readonly #calls = new Map<number, (reply: Incoming) => void>();
@@ -128,6 +130,6 @@ export class BrowserPage implements AsyncDisposable {
     const isError = method === "Runtime.exceptionThrown" ||
       (method === "Runtime.consoleAPICalled" && params?.type === "error") ||
       (method === "Log.entryAdded" && params?.entry?.level === "error");
-    if (isError) this.errors.push(JSON.stringify(params));
+    if (isError && !this.expectedErrors?.test(JSON.stringify(params))) this.errors.push(JSON.stringify(params));
   }
 }

@@ -1,4 +1,4 @@
-/** Tests the text of the live status page, and checks that the generated page is up to date. */
+/** Tests the text of the live status page, and checks that the generated pages are up to date. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import {
   callRateBetween,
@@ -18,7 +18,7 @@ import {
   type ServiceStatus,
   statusFromCbor,
 } from "../../raft/service/status.ts";
-import { livePageFile, livePageModule } from "../../tools/live_page.ts";
+import { browserPageFile, browserPageModule, livePageFile, livePageModule } from "../../tools/live_page.ts";
 
 function up(id: string, changes: Partial<ServiceStatus> = {}): MemberReport {
   const fields = { id, state: "running", role: "follower", term: 4, commitIndex: 9, lastApplied: 9 };
@@ -140,4 +140,9 @@ Deno.test("live page: the call rate sums over members, and has no spike when one
 Deno.test("live page: the generated file in raft/monitoring is up to date", async () => {
   const isSame = await Deno.readTextFile(livePageFile) === await livePageModule();
   assert(isSame, "raft/monitoring/live_page.ts is out of date; run: deno task live-page");
+});
+
+Deno.test("key browser: the generated file in kv/http is up to date", async () => {
+  const isSame = await Deno.readTextFile(browserPageFile) === await browserPageModule();
+  assert(isSame, "kv/http/browser_page.ts is out of date; run: deno task live-page");
 });

@@ -1,0 +1,338 @@
+/**
+ * Uses the HTTP API of three real nodes from Chromium: the key browser, pages of other origins, and `EventSource`.
+ *
+ * @module
+ */
+import { assert, assertEquals } from "@std/assert";
+import { type Clerk, TokensClient } from "../../mod.ts";
+import { nodeCommandLine } from "../../shell/process/node_settings.ts";
+import { BrowserPage } from "../runtimes/browser_page.ts";
+import { skipsChromium } from "../runtimes/chromium.ts";
+import { freeAddress } from "../support/free_ports.ts";
+import { ProcessCluster } from "../support/process_cluster.ts";
+import { until } from "../support/until.ts";
+
+interface World {
+  readonly page: BrowserPage;
+  readonly cluster: ProcessCluster;
+  readonly clerk: Clerk;
+  /** The URL of each node's API, by name. */
+  readonly apis: Readonly<Record<string, string>>;
+  /** The API that serves the key browser. */
+  readonly api: string;
+  /** The origins of two empty pages. The nodes list only the first in `--api-origins`. */
+  readonly listed: string;
+  readonly foreign: string;
+}
+
+const literal = JSON.stringify;
+
+async function untilValue(page: BrowserPage, expression: string, expected: unknown): Promise<void> {
+  let found = "";
+  const isEqual = async () => (found = literal(await page.evaluate(expression))) === literal(expected);
+  const details = () => `it is ${found}; console: ${page.errors}`;
+  await until(`${expression} to be ${literal(expected)}`, isEqual, { details });
+}
+
+/** Clicks an element once a user could. */
+function click(page: BrowserPage, selector: string): Promise<void> {
+  const attempt = `((it) => it?.checkVisibility() && !it.disabled && (it.click(), true))`;
+  return untilValue(page, `${attempt}(document.querySelector(${literal(selector)}))`, true);
+}
+
+/** Replaces the text of a field once a user could. */
+function type(page: BrowserPage, id: string, text: string): Promise<void> {
+  const attempt = `((it) => it.checkVisibility() && !it.readOnly &&
+    (it.value = ${literal(text)}, it.dispatchEvent(new Event("input"))))`;
+  return untilValue(page, `${attempt}(document.getElementById("${id}"))`, true);
+}
+
+function untilKeys(page: BrowserPage, keys: readonly string[]): Promise<void> {
+  return untilValue(page, `[...document.querySelectorAll("#keys .key")].map((it) => it.textContent)`, keys);
+}
+
+function untilEditor(page: BrowserPage, value: string): Promise<void> {
+  return untilValue(page, `document.getElementById("value").value`, value);
+}
+
+function select(page: BrowserPage, key: string): Promise<void> {
+  return click(page, `#keys button:has([title=${literal(key)}])`);
+}
+
+/** Opens the key browser. Its questions are answered with the page's variable `answer`. */
+async function openBrowser({ page, api }: World, prefix: string, state = /^Live$/): Promise<void> {
+  await page.open(`${api}/#${new URLSearchParams({ prefix })}`);
+  await page.untilText("#state", state);
+  await page.evaluate("var answer = true; confirm = () => answer");
+}
+
+async function browse(world: World): Promise<void> {
+  const { page, clerk } = world;
+  const keys = Array.from({ length: 120 }, (_, at) => `users/${1000 + at}`);
+  await Promise.all([...keys, "usual", "zebra"].map((key) => clerk.put(key, `value of ${key}`)));
+  await openBrowser(world, "");
+  await type(page, "prefix", "users/");
+  await untilValue(page, "location.hash", "#prefix=users%2F");
+  await untilKeys(page, keys.slice(0, 50));
+  for (const [button, from] of [["#next", 50], ["#next", 100], ["#previous", 50]] as const) {
+    await click(page, button);
+    await untilKeys(page, keys.slice(from, from + 50));
+    assertEquals(await page.evaluate(`document.getElementById("next").disabled`), from === 100);
+  }
+  await select(page, "users/1077");
+  await untilEditor(page, "value of users/1077");
+  await type(page, "prefix", "nothing");
+  await page.untilText("#notice", /^No key has this prefix/);
+  const requests = await page.evaluate(`performance.getEntriesByType("resource").map((it) => it.name)`) as string[];
+  const ranges = requests.filter((url) => url.includes("/v1/keys"));
+  assert(ranges.length >= 4 && ranges.every((url) => url.includes("limit=50&values=false")), `${ranges}`);
+  assertEquals(requests.filter((url) => !url.startsWith(`${world.api}/v1/`)), []);
+}
+
+async function edit(world: World): Promise<void> {
+  const { page, clerk } = world;
+  const key = "edit/../a?b=%&é+";
+  await openBrowser(world, "edit/");
+  await click(page, "#new");
+  await type(page, "name", key);
+  await type(page, "value", "\ufefffirst\nline");
+  await click(page, "#save");
+  await page.untilText("#result", /^Saved/);
+  assertEquals(await clerk.get(key), "\ufefffirst\nline");
+  await click(page, "#close");
+  await select(page, key);
+  await untilEditor(page, "\ufefffirst\nline");
+
+  for (const [theirs, button, winner] of [["one", "#discard", "one"], ["two", "#overwrite", "mine"]] as const) {
+    await type(page, "value", "mine");
+    await clerk.put(key, theirs);
+    await page.untilText("#result", /has changed since you opened it/);
+    await click(page, "#save");
+    await page.untilText("#result", /^Not saved: the key has changed/);
+    assertEquals([await page.texts("#theirs"), await clerk.get(key)], [[theirs], theirs]);
+    await untilEditor(page, "mine");
+    await click(page, button);
+    await page.untilText("#result", /^(Saved\.)?$/);
+    await untilEditor(page, winner);
+    assertEquals(await clerk.get(key), winner);
+  }
+
+  await click(page, "#new");
+  await type(page, "name", key);
+  await click(page, "#save");
+  await page.untilText("#result", /^Not saved: the key exists already/);
+  await click(page, "#discard");
+
+  // An edit keeps the editor on the old version, so this delete is based on it.
+  await type(page, "value", "draft");
+  await clerk.put(key, "newer");
+  await click(page, "#delete");
+  await page.untilText("#result", /^Not deleted/);
+  assertEquals(await clerk.get(key), "newer");
+  await page.evaluate("answer = false");
+  await click(page, "#close");
+  await untilEditor(page, "draft");
+  await page.evaluate("answer = true");
+  await select(page, key);
+  await untilEditor(page, "newer");
+  await click(page, "#delete");
+  await page.untilText("#details", /^The key does not exist/);
+  await untilKeys(page, []);
+  assertEquals(await clerk.count({ prefix: "edit/" }), 0);
+}
+
+async function seeChanges(world: World): Promise<void> {
+  const { page, clerk } = world;
+  await openBrowser(world, "live/");
+  await clerk.put("live/b", "1");
+  await select(page, "live/b");
+  await untilEditor(page, "1");
+  await clerk.put("live/a", "1");
+  await clerk.put("live/b", "2");
+  await untilKeys(page, ["live/a", "live/b"]);
+  await untilEditor(page, "2");
+  await clerk.delete("live/a");
+  await untilKeys(page, ["live/b"]);
+  await page.untilText("#changes li:first-child", /live\/adeleted$/);
+  assertEquals(await page.texts("#changes .key"), ["live/a", "live/b", "live/a", "live/b"]);
+
+  await clerk.put("live/b", "3", { ttlMs: 3_600_000 });
+  await page.untilText("#details", /expires/);
+  for (const [value, shown] of [[new Uint8Array([0, 255]), "00 ff"], ["a\r\nb", "a\nb"]] as const) {
+    await clerk.put("live/b", value);
+    await untilEditor(page, shown);
+    assertEquals(await page.evaluate(`document.getElementById("save").checkVisibility()`), false);
+  }
+}
+
+async function showMarkup(world: World): Promise<void> {
+  const { page, clerk, api } = world;
+  const markup = "<script>ran=1</script></textarea><img src=x onerror=ran=1>";
+  const injected = `[typeof ran, document.querySelectorAll("img, script:not([type])").length]`;
+  await openBrowser(world, "<script>");
+  await clerk.put(markup, markup);
+  await untilKeys(page, [markup]);
+  await select(page, markup);
+  await untilEditor(page, markup);
+  await type(page, "value", "mine");
+  await clerk.put(markup, markup);
+  await click(page, "#save");
+  await page.untilText("#theirs", /./);
+  await page.untilText("#changes .key", /./);
+  for (const selector of ["#key", "#theirs", "#changes .key"]) assertEquals((await page.texts(selector))[0], markup);
+  assertEquals(await page.evaluate(injected), ["undefined", 0]);
+  await click(page, "#discard");
+
+  await page.open(`${api}/v1/kv/${encodeURIComponent(markup)}`);
+  await page.untilText("body", new RegExp(`^${RegExp.escape(markup)}$`));
+  assertEquals(await page.evaluate(injected), ["undefined", 0]);
+}
+
+/** Reads and writes from a page of `origin`. Returns what the page has read and which keys it has changed. */
+async function useFrom(origin: string, { page, clerk, api }: World): Promise<unknown[]> {
+  await clerk.deletePrefix("cross/");
+  await clerk.put("cross/delete", "var included = 1");
+  await page.open(origin);
+  await page.untilText("h1", /^Empty$/);
+  await page.evaluate(`(async (v1) => {
+    const read = (path) => fetch(v1 + path).then((response) => response.ok, () => false);
+    const write = (path, init) => fetch(v1 + path, init).catch(() => {});
+    const add = (html) => new Promise((resolve) => {
+      const element = Object.assign(document.createElement(html.tag), html, { onload: resolve, onerror: resolve });
+      document.body.append(element);
+    });
+    const events = new EventSource(v1 + "watch?prefix=");
+    const isWatching = new Promise((resolve) => {
+      events.onopen = () => resolve(true);
+      events.onerror = () => resolve(false);
+    });
+    const reads = [await read("kv/cross/delete"), await read("keys"), await isWatching];
+    events.close();
+    await add({ tag: "script", src: v1 + "kv/cross/delete" });
+    await write("kv/cross/put", { method: "PUT", body: "x" });
+    await write("kv/cross/delete", { method: "DELETE" });
+    // A browser sends this one without asking the server first.
+    await write("append/cross/append", { method: "POST", body: "x", mode: "no-cors" });
+    globalThis.reads = [...reads, typeof included];
+  })(${literal(`${api}/v1/`)})`);
+  await untilValue(page, "typeof reads", "object");
+  const { entries } = await clerk.keys({ prefix: "cross/" });
+  return [await page.evaluate("reads"), entries.map(({ key }) => key)];
+}
+
+async function useFromOtherOrigins(world: World): Promise<void> {
+  const { page, listed, foreign, api } = world;
+  page.expectedErrors = /"source":"network"|CORS policy|frame-ancestors|Refused to execute script/;
+  assertEquals(await useFrom(listed, world), [[true, true, true, "undefined"], ["cross/append", "cross/put"]]);
+  assertEquals(await useFrom(foreign, world), [[false, false, false, "undefined"], ["cross/delete"]]);
+  // In a frame, a foreign page could trick the user into clicking "Delete".
+  page.expectedErrors = null;
+  await page.evaluate(`document.body.append(Object.assign(document.createElement("iframe"), { src: "${api}/" }))`);
+  await until("the frame to be refused", () => page.errors.some((error) => error.includes("frame-ancestors")));
+  await page.open("about:blank");
+  page.errors.length = 0;
+}
+
+async function watchAcrossKill({ page, cluster, clerk, apis, listed }: World): Promise<void> {
+  await page.open(listed);
+  await page.untilText("h1", /^Empty$/);
+  // One stream from each node: the leader's breaks and resumes, and the other two last through the election.
+  await page.evaluate(`var seen = ${literal(Object.values(apis))}.map((api) => {
+    const [events, own] = [new EventSource(api + "/v1/watch?prefix=kill/"), { starts: 0, values: [] }];
+    events.addEventListener("start", () => own.starts++);
+    events.addEventListener("reset", () => own.values.push("reset"));
+    events.addEventListener("put", ({ data }) => own.values.push(JSON.parse(data).value));
+    return own;
+  })`);
+  await untilValue(page, "seen.every(({ starts }) => starts > 0)", true);
+  const written: string[] = [];
+  const write = async (count: number): Promise<void> => {
+    for (let left = count; left > 0; left--) {
+      await clerk.put(`kill/${left % 3}`, String(written.length));
+      written.push(String(written.length));
+    }
+  };
+  await write(10);
+  const leader = await cluster.leader();
+  await Promise.all([write(10), cluster.kill(leader)]);
+  await write(10);
+  cluster.start(leader);
+  await untilValue(page, `seen[${cluster.ids.indexOf(leader)}].starts > 1`, true);
+  await write(10);
+  await untilValue(page, "seen.map(({ values }) => values)", [written, written, written]);
+}
+
+async function enterToken(world: World): Promise<void> {
+  const { page, cluster, clerk } = world;
+  await clerk.put("shop/a", "1");
+  await using first = new TokensClient(cluster.addresses);
+  const admin = await first.add({ name: "root", admin: true, read: true, write: true, prefix: "" });
+  await using tokens = new TokensClient(cluster.addresses, { token: admin });
+  const reader = await tokens.add({ name: "reader", admin: false, read: true, write: false, prefix: "shop/" });
+  const use = async (token: string): Promise<void> => {
+    await type(page, "token", token);
+    await click(page, "#use");
+  };
+  await openBrowser(world, "shop/", /^Not live$/);
+  await page.untilText("#notice", /needs an access token/);
+  await use("wrong.token");
+  await page.untilText("#notice", /does not know the client's token/);
+  await use(reader);
+  await page.untilText("#state", /^Live$/);
+  await select(page, "shop/a");
+  await type(page, "value", "2");
+  await click(page, "#save");
+  await page.untilText("#result.bad", /reader/);
+  await click(page, "#access");
+  await use(admin);
+  await click(page, "#save");
+  await page.untilText("#result", /^Saved/);
+  await openBrowser(world, "shop/");
+  await select(page, "shop/a");
+  await untilEditor(page, "2");
+}
+
+function serveEmptyPage(): Deno.HttpServer<Deno.NetAddr> {
+  const html = '<!doctype html><link rel="icon" href="data:,"><h1>Empty</h1>';
+  const options = { hostname: "127.0.0.1", port: 0, onListen: () => {} };
+  return Deno.serve(options, () => new Response(html, { headers: { "content-type": "text/html" } }));
+}
+
+Deno.test({
+  name: "the HTTP API works in Chromium",
+  ignore: await skipsChromium(),
+  async fn(test) {
+    await using cleanup = new AsyncDisposableStack();
+    const origin = (): string => `http://127.0.0.1:${cleanup.use(serveEmptyPage()).addr.port}`;
+    const [listed, foreign] = [origin(), origin()];
+    const apis = Object.fromEntries(["n1", "n2", "n3"].map((id) => [id, `http://${freeAddress()}`]));
+    const cluster = cleanup.use(ProcessCluster.start({
+      clientTimeoutMs: 60_000,
+      commandLine: (settings) =>
+        nodeCommandLine({ ...settings, api: { listen: new URL(apis[settings.id] ?? "").host, origins: [listed] } }),
+    }));
+    const clerk = cleanup.use(cluster.client());
+    const page = cleanup.use(await BrowserPage.start());
+    for (const id of cluster.ids) await cluster.untilLogged(id, /serves the API/);
+    const world = { page, cluster, clerk, apis, api: apis.n1 ?? "", listed, foreign };
+    const steps = {
+      "the key browser pages through a prefix, and loads one page at a time": browse,
+      "it creates, edits and deletes with compare-and-set": edit,
+      "it shows changes as they arrive": seeChanges,
+      "markup in a key or value stays text": showMarkup,
+      "a page of another origin can neither read nor write, unless it is listed": useFromOtherOrigins,
+      "an EventSource misses nothing when the leader is killed": watchAcrossKill,
+      "the key browser asks for a token, and has exactly its rights": enterToken,
+    };
+    for (const [name, body] of Object.entries(steps)) {
+      const isPassed = await test.step(name, async () => {
+        // Chromium logs every response with an error status, including those that the page handles.
+        page.expectedErrors = /"source":"network"/;
+        await body(world);
+        assertEquals(page.errors, []);
+      });
+      // A failed step can leave an unsaved edit, whose dialog would block the next navigation.
+      if (!isPassed) break;
+    }
+  },
+});

@@ -1,0 +1,155 @@
+/// <reference lib="dom" />
+/**
+ * The key browser's requests to the HTTP API that served it.
+ *
+ * @module
+ */
+
+/** Number of keys in a page of the list. */
+const pageKeys = 50;
+/** Longer than the API's own timeout, whose error says more. */
+const timeoutMs = 60_000;
+/** A program may mount the API under a path. */
+const base = `${location.origin}${location.pathname.replace(/\/$/, "")}/v1/`;
+/** The token is in session storage, which only this tab and origin can read. It is never part of a URL. */
+const tokenItem = "balsa-token";
+
+/** A key with its version, which is 0 if the key was deleted. */
+export interface Change {
+  readonly key: string;
+  readonly version: number;
+}
+
+/** A page of keys, and the cursor of the next page. */
+export interface KeyPage {
+  readonly entries: readonly Change[];
+  readonly cursor: string | null;
+}
+
+/** The state of a key. */
+export interface Stored {
+  readonly version: number;
+  readonly value: string | Uint8Array;
+  /** When the key expires, by the browser's clock. */
+  readonly expiry?: Date | undefined;
+}
+
+/** An error response. */
+export class ApiError extends Error {
+  /** Whether the token is missing, unknown or lacks the right. */
+  readonly isDenied: boolean;
+  /** Whether repeating the request would not help. */
+  readonly isPermanent: boolean;
+
+  constructor(status: number, detail: string) {
+    super(status === 401 && tokenOf() === "" ? "This store needs an access token. Enter one above." : detail);
+    this.isDenied = status === 401 || status === 403;
+    this.isPermanent = status < 500 && status !== 429;
+  }
+}
+
+function tokenOf(): string {
+  return sessionStorage.getItem(tokenItem) ?? "";
+}
+
+/** Sets the access token of later requests; "" for none. */
+export function setToken(token: string): void {
+  sessionStorage.setItem(tokenItem, token);
+}
+
+interface Init extends RequestInit {
+  readonly headers?: Record<string, string>;
+  readonly signal: AbortSignal;
+}
+
+/** Sends a request. Throws unless it succeeds or has the status `expected`. */
+async function send(path: string, query: Record<string, string>, init: Init, expected = 0): Promise<Response> {
+  const token = tokenOf();
+  if (/[^ -~]/.test(token)) throw new ApiError(401, "The token has invalid characters. Enter it again.");
+  const headers = { ...init.headers, ...(token !== "" && { authorization: `Bearer ${token}` }) };
+  const signal = path === "watch" ? init.signal : AbortSignal.any([init.signal, AbortSignal.timeout(timeoutMs)]);
+  const response = await fetch(`${base}${path}?${new URLSearchParams(query)}`, { ...init, headers, signal })
+    .catch((cause) => {
+      const outcome = init.method === undefined ? "" : " The write may have happened; repeating it is safe.";
+      throw new Error(`${location.host} does not answer.${outcome}`, { cause });
+    });
+  if (response.ok || response.status === expected) return response;
+  // A proxy's error is not JSON.
+  const { detail = `The request failed with status ${response.status}.` } = await response.json().catch(() => ({}));
+  throw new ApiError(response.status, detail);
+}
+
+function versionOf(response: Response): number {
+  return Number(/\d+/.exec(response.headers.get("etag") ?? "")?.[0]);
+}
+
+/** Returns a page of the keys with a prefix. */
+export async function listKeys(prefix: string, cursor: string | null, signal: AbortSignal): Promise<KeyPage> {
+  const query = { prefix, limit: String(pageKeys), values: "false", ...(cursor !== null && { cursor }) };
+  return await (await send("keys", query, { signal })).json();
+}
+
+/** Returns a key's state, or null if it is missing. Keys go in the query, because browsers rewrite `..` in a path. */
+export async function readKey(key: string, signal: AbortSignal): Promise<Stored | null> {
+  const response = await send("kv/", { key }, { signal }, 404);
+  if (!response.ok) return null;
+  const bytes = new Uint8Array(await response.arrayBuffer());
+  const isText = response.headers.get("content-type")?.startsWith("text/");
+  // A cluster that has not finished its upgrade refuses this request, and the value is useful without it.
+  const { remainingMs = null } = await send("ttl/", { key }, { signal }).then((ttl) => ttl.json(), () => ({}));
+  signal.throwIfAborted();
+  return {
+    version: versionOf(response),
+    // `response.text()` would drop a byte order mark.
+    value: isText ? new TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes) : bytes,
+    expiry: remainingMs === null ? undefined : new Date(Date.now() + remainingMs),
+  };
+}
+
+function ifVersion(version: number): Record<string, string> {
+  return version === 0 ? { "if-none-match": "*" } : { "if-match": `"${version}"` };
+}
+
+/** Writes a key if it has `version`, where 0 means missing. Returns the new version, or null if it has another. */
+export async function writeKey(
+  key: string,
+  body: string,
+  version: number,
+  signal: AbortSignal,
+): Promise<number | null> {
+  const response = await send("kv/", { key }, { method: "PUT", body, headers: ifVersion(version), signal }, 412);
+  return response.ok ? versionOf(response) : null;
+}
+
+/** Deletes a key if it has `version`, and returns whether it did. */
+export async function deleteKey(key: string, version: number, signal: AbortSignal): Promise<boolean> {
+  return (await send("kv/", { key }, { method: "DELETE", headers: ifVersion(version), signal }, 412)).ok;
+}
+
+/**
+ * Reports the changes under a prefix until the stream ends. Calls `onStart` whenever earlier changes may be missing.
+ * It uses `fetch`, because an `EventSource` cannot send a token.
+ */
+export async function watch(
+  prefix: string,
+  signal: AbortSignal,
+  onChange: (change: Change) => void,
+  onStart: () => void,
+): Promise<void> {
+  const { body } = await send("watch", { prefix }, { signal });
+  const reader = body?.pipeThrough(new TextDecoderStream()).getReader();
+  let rest = "";
+  let name = "";
+  for (let chunk = await reader?.read(); chunk?.done === false && !signal.aborted; chunk = await reader?.read()) {
+    const lines = chunk.value.split("\n");
+    lines[0] = rest + lines[0];
+    rest = lines.pop() ?? "";
+    for (const line of lines) {
+      if (line.startsWith("event: ")) name = line.slice("event: ".length);
+      if (!line.startsWith("data: ")) continue;
+      const { key, version = 0 } = JSON.parse(line.slice("data: ".length));
+      if (name === "put" || name === "delete") onChange({ key, version });
+      else onStart();
+    }
+  }
+}

@@ -1,0 +1,215 @@
+/// <reference lib="dom" />
+/**
+ * The key browser's editor. Every write is a compare-and-set on the version that the user has seen, so it neither
+ * overwrites a change unnoticed nor takes effect twice when it is repeated.
+ *
+ * @module
+ */
+import { byId, setText } from "./elements.ts";
+import { deleteKey, readKey, type Stored, writeKey } from "./keys_api.ts";
+import { messageOf, showMessage } from "./keys_view.ts";
+
+/** What the editor reports. */
+export interface EditorEvents {
+  /** Another key is shown, or none. */
+  readonly onShow: (key: string | null) => void;
+  readonly onWrite: () => void;
+}
+
+const missing: Stored = { version: 0, value: "" };
+/** Number of bytes shown of a binary value. */
+const shownBytes = 1_024;
+
+function textOf({ value }: Stored): string {
+  if (typeof value === "string") return value;
+  const digits = Array.from(value.subarray(0, shownBytes), (byte) => byte.toString(16).padStart(2, "0"));
+  return digits.join(" ") + (value.length > shownBytes ? " …" : "");
+}
+
+/** Returns why saving from a text area would corrupt a value, or "". */
+function whyReadOnly({ value }: Stored): string {
+  if (typeof value !== "string") return "binary, shown in hexadecimal and read-only";
+  return value.includes("\r") ? "read-only, because a browser would drop its carriage returns" : "";
+}
+
+function detailsOf(stored: Stored): string {
+  const { value, version, expiry } = stored;
+  if (version === 0) return "The key does not exist. Saving creates it.";
+  const { length } = typeof value === "string" ? new TextEncoder().encode(value) : value;
+  const size = `${length.toLocaleString("en")} ${length === 1 ? "byte" : "bytes"}`;
+  const expires = expiry === undefined ? "" : `expires ${expiry.toLocaleString()}; saving makes it permanent`;
+  return [`Version ${version}`, size, whyReadOnly(stored), expires].filter((part) => part !== "").join(" · ");
+}
+
+/** Shows, edits, creates and deletes one key. */
+export class Editor {
+  readonly #events: EditorEvents;
+  readonly #form = byId("editor", HTMLFormElement);
+  readonly #name = byId("name", HTMLInputElement);
+  readonly #value = byId("value", HTMLTextAreaElement);
+  readonly #result = byId("result", HTMLParagraphElement);
+  #key: string | null = null;
+  /** The state on which the edit is based. */
+  #base = missing;
+  /** The state that made a save fail, until the user resolves the conflict. */
+  #theirs: Stored | null = null;
+  /** The requests in flight. The next action aborts them, so a late response never shows under another key. */
+  #running: AbortController | null = null;
+  #isWriting = false;
+  #isStale = false;
+
+  constructor(events: EditorEvents) {
+    this.#events = events;
+    this.#form.onsubmit = (event) => {
+      event.preventDefault();
+      this.#save(this.#base.version);
+    };
+    byId("overwrite", HTMLButtonElement).onclick = () => this.#save(this.#theirs?.version ?? 0);
+    byId("discard", HTMLButtonElement).onclick = () => this.#show(this.#key ?? this.#name.value, this.#theirs);
+    byId("delete", HTMLButtonElement).onclick = () => this.#delete();
+    byId("close", HTMLButtonElement).onclick = () => this.#reset(false);
+    addEventListener("beforeunload", (event) => void (this.#isEdited && event.preventDefault()));
+  }
+
+  /** The key that is shown; null if there is none, or if it is not saved yet. */
+  get key(): string | null {
+    return this.#key;
+  }
+
+  /** Shows a key with its value. */
+  async open(key: string): Promise<void> {
+    if (!this.#reset(true, key)) return;
+    setText(byId("details", HTMLElement), "");
+    // Typing or saving must wait for the value.
+    this.#value.readOnly = byId("actions", HTMLElement).hidden = true;
+    this.#form.scrollIntoView({ block: "nearest" });
+    await this.#run(false, async (signal) => this.#show(key, await readKey(key, signal)));
+  }
+
+  /** Starts a new key whose name begins with `prefix`. */
+  create(prefix: string): void {
+    if (!this.#reset(true)) return;
+    this.#name.value = prefix;
+    this.#name.focus();
+  }
+
+  /** Notes that a key may have changed. */
+  changed(key: string | null): void {
+    if (key === this.#key) this.#isStale = true;
+  }
+
+  /** Reads the key again if it may have changed. An unsaved edit stays. */
+  refreshIfStale(): void {
+    const key = this.#key;
+    if (!this.#isStale || key === null || this.#running !== null || this.#theirs !== null) return;
+    this.#isStale = false;
+    void this.#run(false, async (signal) => {
+      const stored = await readKey(key, signal);
+      // The field is also read-only after `open` has failed.
+      if ((stored ?? missing).version === this.#base.version && !this.#value.readOnly) return;
+      if (!this.#isEdited) return this.#show(key, stored);
+      // The message of a failed write matters more.
+      if (this.#result.matches(".warning, .bad")) return;
+      showMessage(this.#result, "The key has changed since you opened it.", "warning");
+    });
+  }
+
+  get #isEdited(): boolean {
+    return !this.#value.readOnly && this.#value.value !== this.#base.value;
+  }
+
+  /** Empties the editor. Returns false if the user wants to keep an unsaved edit instead. */
+  #reset(isOpen: boolean, key: string | null = null): boolean {
+    // Leaving would hide the outcome of the write.
+    if (this.#isWriting) return false;
+    if (this.#isEdited && !confirm("Discard your unsaved edit?")) return false;
+    this.#running?.abort();
+    this.#setRunning(null, false);
+    this.#form.hidden = !isOpen;
+    byId("placeholder", HTMLElement).hidden = isOpen;
+    this.#show(key, null);
+    return true;
+  }
+
+  #show(key: string | null, stored: Stored | null, text = textOf(stored ?? missing)): void {
+    this.#key = key;
+    this.#base = stored ?? missing;
+    this.#name.hidden = key !== null;
+    byId("key", HTMLElement).hidden = key === null;
+    setText(byId("key", HTMLElement), key ?? "");
+    setText(byId("details", HTMLElement), key === null ? "" : detailsOf(this.#base));
+    if (this.#value.value !== text) this.#value.value = text;
+    this.#value.readOnly = byId("save", HTMLElement).hidden = whyReadOnly(this.#base) !== "";
+    byId("delete", HTMLElement).hidden = stored === null || stored.version === 0;
+    this.#setConflict(null);
+    showMessage(this.#result, "");
+    this.#events.onShow(key);
+  }
+
+  #setConflict(theirs: Stored | null): void {
+    this.#theirs = theirs;
+    byId("conflict", HTMLElement).hidden = theirs === null;
+    byId("actions", HTMLElement).hidden = theirs !== null;
+    byId("theirs", HTMLElement).hidden = theirs?.version === 0;
+    setText(byId("theirs", HTMLElement), textOf(theirs ?? missing));
+    // "Overwrite" must apply to the key whose value is shown.
+    this.#name.readOnly = theirs !== null;
+  }
+
+  #save(version: number): void {
+    const key = this.#key ?? this.#name.value;
+    const value = this.#value.value;
+    if (key === "") return showMessage(this.#result, "Enter a key.", "bad");
+    void this.#run(true, async (signal) => {
+      const saved = await writeKey(key, value, version, signal);
+      if (saved !== null) {
+        // Keep what was typed during the request.
+        this.#show(key, { version: saved, value }, this.#value.value);
+        showMessage(this.#result, "Saved.", "good");
+        return this.#events.onWrite();
+      }
+      const theirs = await readKey(key, signal) ?? missing;
+      this.#setConflict(theirs);
+      const what = version === 0 ? "the key exists already" : "the key has changed";
+      const now = theirs.version === 0 ? "the key was deleted." : `${what}. Version ${theirs.version} is:`;
+      showMessage(this.#result, `Not saved: ${now}`, "warning");
+    });
+  }
+
+  #delete(): void {
+    const key = this.#key;
+    const { version } = this.#base;
+    if (key === null || !confirm(`Delete ${key}?`)) return;
+    void this.#run(true, async (signal) => {
+      if (await deleteKey(key, version, signal)) {
+        this.#show(key, null);
+        showMessage(this.#result, "Deleted.", "good");
+        return this.#events.onWrite();
+      }
+      const stored = await readKey(key, signal);
+      if (!this.#isEdited) this.#show(key, stored);
+      showMessage(this.#result, "Not deleted: the key has changed.", "warning");
+    });
+  }
+
+  #setRunning(running: AbortController | null, isWriting: boolean): void {
+    this.#running = running;
+    this.#isWriting = isWriting;
+    for (const button of this.#form.querySelectorAll("button")) button.disabled = isWriting;
+  }
+
+  /** Runs an action in place of the one in flight, unless that is a write. Shows its error. */
+  async #run(isWrite: boolean, action: (signal: AbortSignal) => Promise<void>): Promise<void> {
+    if (this.#isWriting) return;
+    this.#running?.abort();
+    const running = new AbortController();
+    this.#setRunning(running, isWrite);
+    if (isWrite) showMessage(this.#result, "Writing …");
+    try {
+      await action(running.signal);
+    } catch (error) {
+      if (!running.signal.aborted) showMessage(this.#result, messageOf(error), "bad");
+    }
+    if (!running.signal.aborted) this.#setRunning(null, false);
+  }
+}
