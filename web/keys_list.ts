@@ -48,6 +48,8 @@ export class KeyList {
 
   /** Highlights a key, or none. */
   select(key: string | null): void {
+    // Closing the editor returns to the key's row, which a phone has hidden meanwhile.
+    if (key === null && this.#selected !== null) this.#rows.get(this.#selected)?.focus();
     this.#selected = key;
     for (const [own, row] of this.#rows) setAttributes(row, { "aria-current": own === key && "true" });
   }

@@ -1,11 +1,19 @@
 /**
- * The page at `/`.
+ * Serves the key browser, whose source is `web/keys*`.
  *
  * @module
  */
+import { browserPage, browserPolicy } from "./browser_page.ts";
+import { safeHeaders } from "./replies.ts";
 
-/** Returns the response to `GET /`. */
+/** Returns the response to `GET /`. The page holds no data, so it needs no token. */
 export function browserResponse(): Response {
-  const text = "This is Balsa's HTTP API. Keys are under /v1/kv/, and /openapi.json describes all routes.\n";
-  return new Response(text, { headers: { "content-type": "text/plain; charset=utf-8" } });
+  return new Response(browserPage, {
+    headers: {
+      "content-type": "text/html; charset=utf-8",
+      "content-security-policy": browserPolicy,
+      "cross-origin-opener-policy": "same-origin",
+      ...safeHeaders,
+    },
+  });
 }

@@ -70,6 +70,7 @@ async function browse(world: World): Promise<void> {
   const { page, clerk } = world;
   const keys = Array.from({ length: 120 }, (_, at) => `users/${1000 + at}`);
   await Promise.all([...keys, "usual", "zebra"].map((key) => clerk.put(key, `value of ${key}`)));
+  await page.resize(360, 640);
   await openBrowser(world, "");
   await type(page, "prefix", "users/");
   await untilValue(page, "location.hash", "#prefix=users%2F");
@@ -81,6 +82,8 @@ async function browse(world: World): Promise<void> {
   }
   await select(page, "users/1077");
   await untilEditor(page, "value of users/1077");
+  assertEquals(await page.evaluate("document.documentElement.scrollWidth <= innerWidth"), true);
+  await click(page, "#close");
   await type(page, "prefix", "nothing");
   await page.untilText("#notice", /^No key has this prefix/);
   const requests = await page.evaluate(`performance.getEntriesByType("resource").map((it) => it.name)`) as string[];
@@ -266,7 +269,7 @@ async function enterToken(world: World): Promise<void> {
   const { page, cluster, clerk } = world;
   await clerk.put("shop/a", "1");
   await using first = new TokensClient(cluster.addresses);
-  const admin = await first.add({ name: "root", admin: true, read: true, write: true, prefix: "" });
+  const admin = await first.add({ name: "root", admin: true, read: true, write: true, prefix: null });
   await using tokens = new TokensClient(cluster.addresses, { token: admin });
   const reader = await tokens.add({ name: "reader", admin: false, read: true, write: false, prefix: "shop/" });
   const use = async (token: string): Promise<void> => {
@@ -313,10 +316,12 @@ Deno.test({
     }));
     const clerk = cleanup.use(cluster.client());
     const page = cleanup.use(await BrowserPage.start());
-    for (const id of cluster.ids) await cluster.untilLogged(id, /serves the API/);
+    for (const api of Object.values(apis)) {
+      await until(`${api} to listen`, () => fetch(api).then((response) => response.text()).then(Boolean, () => false));
+    }
     const world = { page, cluster, clerk, apis, api: apis.n1 ?? "", listed, foreign };
     const steps = {
-      "the key browser pages through a prefix, and loads one page at a time": browse,
+      "on a phone, the key browser pages through a prefix, and loads one page at a time": browse,
       "it creates, edits and deletes with compare-and-set": edit,
       "it shows changes as they arrive": seeChanges,
       "markup in a key or value stays text": showMarkup,
@@ -328,6 +333,7 @@ Deno.test({
       const isPassed = await test.step(name, async () => {
         // Chromium logs every response with an error status, including those that the page handles.
         page.expectedErrors = /"source":"network"/;
+        await page.resize(1_200, 800);
         await body(world);
         assertEquals(page.errors, []);
       });
