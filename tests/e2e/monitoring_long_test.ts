@@ -98,9 +98,15 @@ Deno.test({
     assertEquals([(await page.texts("#nodes article")).length, (await page.texts("#stage .node")).length], [3, 3]);
     await page.untilText("#keys", /^0$/);
     await page.untilText("#rate", /^0$/);
-    await machines.put("a", "b", ...names);
+    {
+      await using clerk = machines.client();
+      // A single call would not count if its member missed one poll.
+      await until("the curve to rise", async () => {
+        await clerk.put("a", "b");
+        return /peak [1-9]/.test((await page.texts("#peak")).join());
+      }, { intervalMs: 100 });
+    }
     await page.untilText("#keys", /^1$/);
-    await page.untilText("#peak", /peak [1-9]/);
     await machines.kill("n2", "n3");
     await page.untilText("#state", /^No majority: n2 and n3 do not answer n1\./);
     assertEquals(page.errors, []);
