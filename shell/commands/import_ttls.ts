@@ -40,11 +40,12 @@ export class ImportTtls {
       ) {
         return void this.#expiring++;
       }
-      // If the key itself is invalid, the next put fails too, and ends the import.
-      this.#needsLeases = true;
+      // If the key itself is invalid, the next put fails too, and ends the import. Other keys must still get their TTLs.
       const granting = leases.get(ttlMs) ?? this.#grant(ttlMs, options);
       leases.set(ttlMs, granting);
       await this.#put({ key, value }, await granting, options);
+      // The groups of a sharded store are upgraded one by one, so another key may still get its TTL.
+      this.#needsLeases = this.#clerk instanceof Clerk;
     });
   }
 

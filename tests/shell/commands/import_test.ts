@@ -1,8 +1,9 @@
 /** Tests the file formats that import accepts, and the input that it rejects. */
-import { assertEquals, assertStringIncludes } from "@std/assert";
+import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { contentsOf, entriesOf, KvServer } from "../../../kv/mod.ts";
 import { openBackup, saveBackup } from "../../../raft/mod.ts";
 import { keyLine } from "../../../shell/commands/import_formats.ts";
+import { ImportTtls } from "../../../shell/commands/import_ttls.ts";
 import { realPlatform } from "../../../raft/embed/open.ts";
 import { LineRunner } from "../../../shell/repl/line_runner.ts";
 import { fakeContext } from "../fakes.ts";
@@ -302,6 +303,17 @@ Deno.test("import: a cluster that cannot use TTLs yet gets leases, and the rest 
   } finally {
     await Deno.remove(directory, { recursive: true });
   }
+});
+
+Deno.test("import: an invalid entry does not cost other keys their TTLs", async () => {
+  await using server = await KvServer.inMemory();
+  await using clerk = server.clerk();
+  const [ttls, ttlMs] = [new ImportTtls(clerk), 2 ** 37];
+  const limits = { timeoutMs: 60_000, signal: new AbortController().signal };
+  await assertRejects(() => Promise.all(ttls.putAll([{ key: "large", value: "x".repeat(2 ** 21), ttlMs }], limits)));
+  await Promise.all(ttls.putAll([{ key: "years", value: "", ttlMs }], limits));
+  assertEquals(ttls.remarks, ["Keys that expire: 1"]);
+  assertEquals(await clerk.ttl("years") === null, false);
 });
 
 Deno.test("import: rejects a TTL that no key can have", async () => {
