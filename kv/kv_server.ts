@@ -17,7 +17,7 @@ import { type BackgroundTask, type KvServerOptions, type RunningKvService, start
 import { controllerClusterName } from "./shards/config.ts";
 import { controllerRole } from "./shards/controller/role.ts";
 import type { Outcome } from "./state/store.ts";
-import { type Kinds, OptionsCheck } from "../raft/encoding/arguments.ts";
+import { type Kinds, OptionsCheck, tolerantNumber } from "../raft/encoding/arguments.ts";
 import { checks } from "./client/checks.ts";
 import { backupsKind } from "../raft/admin/scheduled_backups.ts";
 
@@ -30,7 +30,7 @@ export type MemoryServerOptions =
 
 const serverKinds: Kinds<KvServerOptions> = {
   ...serviceKinds,
-  upgradeAfterMs: "number",
+  upgradeAfterMs: tolerantNumber,
   backups: backupsKind,
 };
 const serverCheck = new OptionsCheck<KvServerOptions>(invalidNodeOption, serverKinds);

@@ -17,7 +17,7 @@ import { type TaskGrant, taskName } from "./protocol.ts";
 import { runPublishTask } from "./publish_task.ts";
 import { type Clock, realClock, sleep, type Timer } from "../raft/ports/clock.ts";
 import { truncate } from "../raft/encoding/truncate.ts";
-import { OptionsCheck, platformNames } from "../raft/encoding/arguments.ts";
+import { OptionsCheck, platformNames, tolerantBoolean } from "../raft/encoding/arguments.ts";
 
 /** Options of {@link runWorker}. */
 export interface WorkerOptions extends CoordinatorClientOptions {
@@ -48,7 +48,7 @@ const workerCheck = new OptionsCheck<WorkerOptions>(invalidArgument, {
   worker: "string",
   job: "string",
   bufferBytes: "number",
-  exitWhenIdle: "boolean",
+  exitWhenIdle: tolerantBoolean,
   threadScript: "unchecked",
   onEvent: "function",
   ...coordinatorClientKinds,

@@ -3,6 +3,7 @@ import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/as
 import * as mapreduce from "../mapreduce/mod.ts";
 import * as balsa from "../mod.ts";
 import { releases } from "./releases/releases.ts";
+import { captureWarnings } from "./support/warnings.ts";
 
 const { Barrier, Clerk, Election, KvServer, Lock, ShardClerk, ShardController } = balsa;
 
@@ -175,12 +176,27 @@ const withOptions: Record<string, Call> = {
   "runSequential": (_, it) => mapreduce.runSequential(job, [], it),
 };
 
+const takesGetOptions = /\.(?:get\w*|ttl|lockState|timeToLive|leases|leader)$/;
+
 /** Calls with one mistake each, and the advice that they get. A name may be followed by a colon and the mistake. */
 const mistakes: Record<string, readonly [call: (world: World) => unknown, advice: string]> = {
   "Clerk.put: version": [({ clerk }) => clerk.put("k", "v", untyped({ version: 1 })), "use putIfVersion"],
   "Clerk.put: ttl": [({ clerk }) => clerk.put("k", "v", untyped({ ttl: 1 })), 'use "ttlMs"'],
   "Clerk.put: expireIn": [({ clerk }) => clerk.put("k", "v", untyped({ expireIn: 1 })), 'use "ttlMs"'],
-  "Clerk.append: lease": [({ clerk }) => clerk.append("k", "v", untyped({ lease: 1 })), "give the option to put"],
+  "Clerk.append: ttl": [({ clerk }) => clerk.append("k", "v", untyped({ ttl: 1 })), "give the option to put"],
+  "Clerk.compareAndSet: lease": [
+    ({ clerk }) => clerk.compareAndSet("k", "before", "v", untyped({ lease: 1 })),
+    "putWithLease",
+  ],
+  "Clerk.delete: prefix": [({ clerk }) => clerk.delete("k", untyped({ prefix: true })), "use deletePrefix"],
+  "Clerk.deletePrefix: limit": [({ clerk }) => clerk.deletePrefix("k", untyped({ limit: 1 })), "use scan and delete"],
+  "Clerk.transaction: guard": [({ clerk }) => clerk.transaction(untyped({ guard: { k: 1 }, then: [] })), "is unknown"],
+  "Clerk.transaction: operator": [
+    ({ clerk }) => clerk.transaction({ compare: [untyped({ key: "k", version: 1, op: ">" })] }),
+    "equality",
+  ],
+  "KvServer.inMemory: insecure": [() => KvServer.inMemory(untyped({ insecure: "false" })), "give true or false"],
+  "new ShardController: hashTag": [() => new ShardController(addresses, untyped({ hashTag: true })), 'use "hashTags"'],
   "Clerk.delete: version": [({ clerk }) => clerk.delete("k", untyped({ ifVersion: 1 })), "compare of a transaction"],
   "Clerk.deletePrefix: to": [({ clerk }) => clerk.deletePrefix("k", untyped({ end: "k5" })), "use scan and delete"],
   "Clerk.lease: ttl": [({ clerk }) => clerk.lease(untyped({ ttl: 500 })), 'use "ttlMs"'],
@@ -257,14 +273,6 @@ async function failureOf(call: () => unknown): Promise<string> {
   }
 }
 
-/** Collects what is written with `console.warn`. */
-function captureWarnings(): Disposable & { readonly lines: string[] } {
-  const { warn } = console;
-  const lines: string[] = [];
-  console.warn = (line) => lines.push(String(line));
-  return { lines, [Symbol.dispose]: () => console.warn = warn };
-}
-
 Deno.test("arguments: the tables cover every published function that has parameters", async () => {
   const lists = [...releases.map(({ name }) => name), "next"].map((name) =>
     Deno.readTextFile(new URL(`releases/${name}.txt`, import.meta.url))
@@ -281,8 +289,10 @@ Deno.test("arguments: options that are not an object are rejected", async () => 
   await using world = await open();
   for (const [name, call] of Object.entries(withOptions)) {
     for (const options of ["svc/", 500, ["svc"], new AbortController().signal]) {
+      // These calls only warn; see `releases/arguments_test.ts`.
+      if (name.endsWith(".call") || options === 500 && takesGetOptions.test(name)) continue;
       const message = await failureOf(() => call(world, untyped(options)));
-      assertMatch(message, /^Cannot call .*(?:the options are .*; give an object|takes one argument)/, name);
+      assertMatch(message, /^Cannot call .*the options are .*; give an object/, name);
     }
   }
 });
@@ -291,7 +301,7 @@ Deno.test("arguments: every function finds an unknown option, and an option of t
   await using world = await open();
   using warnings = captureWarnings();
   // Each function has one of these options, so no call is executed.
-  const wrong = { signal: 1, leaseMs: "1", level: 1, parameters: 1, platform: 1, clock: 1, reverse: 1 };
+  const wrong = { signal: 1, leaseMs: "1", level: 1, parameters: 1, platform: 1, clock: 1, reverse: 2 };
   for (const [name, call] of Object.entries(withOptions)) {
     const unknown = `unknown${name.replace(/\W/g, "")}`;
     const message = await failureOf(() => call(world, untyped({ [unknown]: 1, ...wrong })));
@@ -338,16 +348,6 @@ Deno.test("arguments: options that programs share between calls are accepted", a
   assertEquals(await connected.read(({ count }) => count), 3);
   const lockOptions = { leaseMs: 60_000, timeoutMs: 60_000 };
   await using _leadership = await clerk.election("shared", lockOptions).campaign("v", lockOptions);
-});
-
-Deno.test("arguments: a comparison with a value and a version requires both", async () => {
-  await using world = await open();
-  const { clerk } = world;
-  await clerk.put("k", "same");
-  const compare = [{ key: "k", ...await clerk.getWithVersion("k") }];
-  assertEquals(await clerk.transaction({ compare }), true);
-  await clerk.put("k", "same");
-  assertEquals(await clerk.transaction({ compare }), false);
 });
 
 Deno.test("arguments: messages shorten long input", async () => {

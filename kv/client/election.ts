@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { callKinds, checkOf, checks } from "./checks.ts";
+import { callKinds, checkOf, checks, isLifetimeOption } from "./checks.ts";
 import { ClerkError } from "./errors.ts";
 import type { KeyCalls } from "./key_calls.ts";
 import { type HeldLock, Lock, type LockClerk, type LockOptions } from "./lock.ts";
@@ -45,7 +45,7 @@ export interface LeadOptions extends CallOptions {
   readonly value?: string;
 }
 
-const electionCheck = checkOf<LockOptions>({ leaseMs: "number" });
+const electionCheck = checkOf<LockOptions>({ leaseMs: "number" }, { tolerates: isLifetimeOption });
 const leadCheck = checkOf<LeadOptions>({ value: "unchecked", ...callKinds });
 
 /**
@@ -220,7 +220,9 @@ export class Leadership implements AsyncDisposable {
    * same reasons as any other write.
    */
   async proclaim(value: string, options: CallOptions = {}): Promise<void> {
-    checks.write.assert("proclaim()", options);
+    checks.call.assert("proclaim()", options);
+    // Options may be shared with other calls, and a `ttlMs` among them must not make the proclamation expire.
+    const limits = { ...options, ttlMs: undefined, lease: undefined };
     checkProclamation(this.#name, value);
     const key = prefix + this.#name;
     for (;;) {
@@ -230,7 +232,7 @@ export class Leadership implements AsyncDisposable {
       // this client still holds the lock after reading the key, no later leader has written it.
       const isGreater = (parse(former.value)?.token ?? 0) > this.token;
       if (isGreater && (await this.#clerk.lockState(key, options)).token !== this.token) throw this.#lost();
-      const { kind } = await this.#clerk.putIfVersion(key, `${this.token} ${value}`, former.version, options);
+      const { kind } = await this.#clerk.putIfVersion(key, `${this.token} ${value}`, former.version, limits);
       if (kind === "maybe") {
         throw new ClerkError(
           "unknown",

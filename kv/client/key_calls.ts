@@ -41,10 +41,11 @@ import { defaultPageKeys, deletedKeysPerCommand } from "../limits.ts";
 import type { ReadResult } from "../state/store.ts";
 import type { WatchSelection } from "../state/watches.ts";
 import { type KvAnswer, type LockState, mergedSizes, type PrefixSize, type RangeEntry } from "../operations/answers.ts";
-import { type Operation, operationText } from "../operations/mod.ts";
+import type { Operation } from "../operations/mod.ts";
 import type { KvQuery } from "../operations/queries.ts";
 import type { Clock } from "../../raft/ports/clock.ts";
 import type { ServiceWaitOptions } from "../../raft/service/client/options.ts";
+import { warnAbout } from "../../raft/encoding/arguments.ts";
 import { quote } from "../../raft/encoding/truncate.ts";
 
 /** Calls for keys and locks. */
@@ -122,12 +123,12 @@ export abstract class KeyCalls {
     const rejection = checks.put.rejection("put()", options);
     if (rejection !== null) return rejection;
     const { lease, ttlMs } = options;
-    if (ttlMs !== undefined) {
-      if (lease === undefined) return this.execute({ kind: "putWithTtl", key, value, ttlMs }, options, done);
-      const attempt = operationText({ kind: "put", key, value });
-      return Promise.reject(new ClerkError("invalid", `Cannot ${attempt}: give either ttlMs or lease, not both`));
+    if (lease !== undefined) {
+      // Programs share the options of `lease()` with the puts for that lease.
+      if (ttlMs !== undefined) warnAbout("ttlMs and lease", 'put() ignores "ttlMs" beside "lease"; give one of them');
+      return this.execute({ kind: "putWithLease", key, value, lease }, options, done);
     }
-    if (lease !== undefined) return this.execute({ kind: "putWithLease", key, value, lease }, options, done);
+    if (ttlMs !== undefined) return this.execute({ kind: "putWithTtl", key, value, ttlMs }, options, done);
     return this.execute({ kind: "put", key, value }, options, done);
   }
 

@@ -13,7 +13,7 @@
  *
  * @module
  */
-import { callKinds, checkOf, checks } from "./checks.ts";
+import { callKinds, checkOf, checks, isLifetimeOption } from "./checks.ts";
 import { ClerkError } from "./errors.ts";
 import type { KeyCalls } from "./key_calls.ts";
 import type { AcquireResult, CallOptions } from "./options.ts";
@@ -40,7 +40,7 @@ export interface LockOptions {
 export interface AcquireOptions extends LockOptions, CallOptions {}
 
 const lockKinds: Kinds<LockOptions> = { leaseMs: "number" };
-const lockCheck = checkOf<LockOptions>(lockKinds);
+const lockCheck = checkOf<LockOptions>(lockKinds, { tolerates: isLifetimeOption });
 const acquireCheck = checkOf<AcquireOptions>({ ...lockKinds, ...callKinds });
 
 const defaultLeaseMs = 10_000;

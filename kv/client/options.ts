@@ -101,7 +101,7 @@ export interface TtlOptions extends CallOptions {
   readonly ttlMs?: number | undefined;
 }
 
-/** Settings of one put. Give at most one of `ttlMs` and `lease`. */
+/** Settings of one put. Beside `lease`, `ttlMs` is ignored with a warning. */
 export interface PutOptions extends TtlOptions {
   /**
    * The id of a lease. The key is deleted when the lease expires or is revoked. Without this option, the key is

@@ -7,7 +7,7 @@ import { checkOf } from "./checks.ts";
 import { ClerkError } from "./errors.ts";
 import type { Transaction, TransactionComparison, TransactionWrite, TtlOptions } from "./options.ts";
 import type { Comparison, KeyWrite, Transaction as TransactionOperation } from "../operations/transaction.ts";
-import type { Kinds, OptionsCheck } from "../../raft/encoding/arguments.ts";
+import { type Kinds, type OptionsCheck, warnAbout } from "../../raft/encoding/arguments.ts";
 import { describeType } from "../../raft/encoding/fields.ts";
 import { quote } from "../../raft/encoding/truncate.ts";
 
@@ -24,7 +24,10 @@ const comparisonCheck = checkOf<TransactionComparison>(
     lock: "unchecked",
     token: "unchecked",
   },
-  { rejected: { op: equality, operator: equality, result: equality, not: equality } },
+  {
+    rejected: { op: equality, operator: equality, result: equality, not: equality },
+    tolerates: (name, value) => name !== "not" && typeof value === "string" && /^(?:=+|eq|equals?)$/i.test(value),
+  },
 );
 
 const permanent = { rejected: { lease: 'use the kind "putWithLease"', ttlMs: 'give "ttlMs" to the kind "put"' } };
@@ -56,6 +59,9 @@ export function transactionOf(transaction: Transaction): TransactionOperation {
   for (const [name, part] of Object.entries(transaction)) {
     // Under whatever name, a list or an object holds comparisons or writes, which must not be dropped.
     if (!isObject(part) || Object.hasOwn(transactionKinds, name)) continue;
+    // Beside both parts, a field without keys or locks is the caller's own data.
+    const namesKey = [part].flat().some((item) => isObject(item) && ("key" in item || "lock" in item));
+    if (!namesKey && transaction.compare !== undefined && transaction.then !== undefined) continue;
     const problem = `the field ${quote(name)} is unknown; use "compare", "then" and "else"`;
     throw new ClerkError("invalid", `Cannot run the transaction: ${problem}`);
   }
@@ -69,14 +75,14 @@ export function transactionOf(transaction: Transaction): TransactionOperation {
   }
   return {
     kind: "transaction",
-    comparisons: compare.flatMap(comparisonsOf),
+    comparisons: compare.map(comparisonOf),
     then: then.map(writeOf),
     else: otherwise.map(writeOf),
   };
 }
 
 function writeOf(write: TransactionWrite): KeyWrite {
-  if (write.kind !== "put" && write.kind !== "putWithTtl" && "ttlMs" in write && write.ttlMs !== undefined) {
+  if ((write.kind === "append" || write.kind === "increment") && "ttlMs" in write && write.ttlMs !== undefined) {
     throw new ClerkError("invalid", "Cannot run the transaction: only a put without a lease can have a ttlMs");
   }
   // An unknown kind is rejected when the transaction is encoded.
@@ -86,23 +92,30 @@ function writeOf(write: TransactionWrite): KeyWrite {
   return ttlMs === undefined ? write : { kind: "putWithTtl", key, value, ttlMs };
 }
 
-/** Returns one comparison for each condition, so that `{ key, value, version }` requires both to match. */
-function comparisonsOf(comparison: TransactionComparison): Comparison[] {
+/** Converts a comparison. Of several conditions, the first of `value`, `version` and `absent` counts, as in release 0.1. */
+function comparisonOf(comparison: TransactionComparison): Comparison {
   comparisonCheck.assert("transaction()", comparison);
   if ("lock" in comparison || "token" in comparison) {
-    if (!("key" in comparison)) return [{ kind: "lock", lock: comparison.lock, token: comparison.token }];
+    if (!("key" in comparison)) return { kind: "lock", lock: comparison.lock, token: comparison.token };
     const problem =
       "a comparison has a key as well as a lock or a token; give { lock, token } as a separate comparison";
     throw new ClerkError("invalid", `Cannot run the transaction: ${problem}`);
   }
-  const { key } = comparison;
-  const found: Comparison[] = [];
-  if ("value" in comparison) found.push({ kind: "value", key, value: comparison.value });
-  if ("version" in comparison && (found.length === 0 || comparison.version !== undefined)) {
-    found.push({ kind: "version", key, version: comparison.version });
+  const { key, value, version, absent }: { key: string; value?: unknown; version?: unknown; absent?: true } =
+    comparison;
+  if (Number(value !== undefined) + Number(version !== undefined) + Number(absent === true) > 1) {
+    const [used, advice] = [value === undefined ? "version" : "value", "give each condition as a separate comparison"];
+    warnAbout("conditions", `transaction() checks only the ${used} of a comparison with several conditions; ${advice}`);
   }
-  if ("absent" in comparison && comparison.absent) found.push({ kind: "version", key, version: 0 });
-  if (found.length > 0) return found;
-  const problem = `the comparison of ${quote(key)} has no condition; give version, value or absent: true`;
-  throw new ClerkError("invalid", `Cannot run the transaction: ${problem}`);
+  if ("value" in comparison) return { kind: "value", key, value: comparison.value };
+  if ("version" in comparison) return { kind: "version", key, version: comparison.version };
+  if (absent) return { kind: "version", key, version: 0 };
+  const advice = "give version, value or absent: true";
+  // Any other field, such as `exists` or `absent: false`, may mean the opposite of a missing key.
+  if (Object.keys(comparison).length > 1) {
+    const problem = `the comparison of ${quote(key)} has no condition; ${advice}`;
+    throw new ClerkError("invalid", `Cannot run the transaction: ${problem}`);
+  }
+  warnAbout("no condition", `transaction() expects a missing key in a comparison without a condition; ${advice}`);
+  return { kind: "version", key, version: 0 };
 }

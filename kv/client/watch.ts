@@ -13,6 +13,7 @@ import { checkOf } from "./checks.ts";
 import { ClerkError, CompactedError } from "./errors.ts";
 import { anyOf, type Page, type RangeOptions } from "./options.ts";
 import { clerkWatchWaitMs, maxKeyBytes, maxPageKeys } from "../limits.ts";
+import { TolerantKind } from "../../raft/encoding/arguments.ts";
 import type { KeyChange, WatchPosition, WatchReading, WatchSelection } from "../state/watches.ts";
 import type { RangeEntry } from "../operations/answers.ts";
 import { key as keyLimits, prefix as prefixLimits } from "../operations/operation.ts";
@@ -41,12 +42,17 @@ export interface WatchOptions {
 }
 
 const secondArgument = "give it in the second argument";
+/** Whether an option belongs to a range, whose options a watch may share. */
+const isRangeOption = (name: string, value: unknown): boolean =>
+  (name === "prefix" || name === "from") && typeof value === "string";
 const targetCheck = checkOf<WatchTarget>({ key: "unchecked", prefix: "unchecked" }, {
   rejected: { fromIndex: secondArgument, snapshot: secondArgument },
+  tolerates: isRangeOption,
 });
 const watchCheck = checkOf<WatchOptions>(
-  { fromIndex: "unchecked", snapshot: ["never", "ifCompacted", "first"], signal: "signal" },
-  { rejected: { prefix: "give it in the first argument, as in watch({ prefix })" } },
+  // Any other value of `snapshot` means "ifCompacted".
+  { fromIndex: "unchecked", snapshot: new TolerantKind(["never", "ifCompacted", "first"]), signal: "signal" },
+  { rejected: { prefix: "give it in the first argument, as in watch({ prefix })" }, tolerates: isRangeOption },
 );
 
 /**

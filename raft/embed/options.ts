@@ -9,7 +9,7 @@ import { defaultTiming, type Timing } from "../node/timing.ts";
 import type { Platform } from "./platform.ts";
 import { type Address, isLoopback, isUnspecified, parseAddress } from "../ports/network.ts";
 import type { TlsOptions } from "../ports/tls_files.ts";
-import { type Kinds, OptionsCheck, tlsKind } from "../encoding/arguments.ts";
+import { type Kinds, OptionsCheck, tlsKind, tolerantBoolean } from "../encoding/arguments.ts";
 import { quote } from "../encoding/truncate.ts";
 
 /** Options of one node of a cluster. */
@@ -91,7 +91,7 @@ export const nodeKinds: Kinds<NodeOptions> = {
   join: "strings",
   clusterName: "string",
   tls: tlsKind,
-  insecure: "boolean",
+  insecure: tolerantBoolean,
   timing: new OptionsCheck<Timing>(invalidNodeOption, {
     tickMs: "number",
     heartbeatTicks: "number",

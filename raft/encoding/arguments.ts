@@ -2,7 +2,8 @@
  * Checks the arguments of public functions at run time, because JavaScript and `deno run` do not check types.
  *
  * An argument of the wrong kind is rejected. So is an unknown option whose loss would change what the call does. Any
- * other unknown option causes one warning, because programs share option objects between calls.
+ * other unknown option causes one warning, because programs share option objects between calls. A mistake with which
+ * programs of release 0.1 may have worked correctly also causes only a warning.
  *
  * Each option type has an {@link OptionsCheck} beside it. Its table must name every option, or it does not compile.
  * A valid call costs one map lookup for each option that it gives.
@@ -21,7 +22,30 @@ export type Kind =
   /** One of these strings. */
   | readonly string[]
   /** Nested options. */
-  | OptionsCheck<unknown>;
+  | OptionsCheck<unknown>
+  | TolerantKind;
+
+/** A kind for which some wrong values only cause a warning, because they work, and release 0.1 accepted them. */
+export class TolerantKind {
+  readonly kind: Kind;
+  readonly tolerates: (value: unknown) => boolean;
+
+  constructor(kind: Kind, tolerates: (value: unknown) => boolean = () => true) {
+    this.kind = kind;
+    this.tolerates = tolerates;
+  }
+}
+
+const booleanSpellings: ReadonlySet<unknown> = new Set([0, 1, "", "1", "true"]);
+
+/** A boolean that may come from an environment variable. The string "false" would count as true, so it is rejected. */
+export const tolerantBoolean: Kind = new TolerantKind("boolean", (value) => booleanSpellings.has(value));
+
+/** A number that may come from an environment variable. */
+export const tolerantNumber: Kind = new TolerantKind(
+  "number",
+  (value) => typeof value === "string" && /^\d+$/.test(value),
+);
 
 const kindNames = {
   string: "a string",
@@ -50,6 +74,10 @@ export interface OptionRules {
   readonly rejected?: Readonly<Record<string, string>>;
   /** Unknown options that cause no warning, because they are commonly spread into these options. */
   readonly ignored?: readonly string[];
+  /** Whether an unknown option that would be rejected only causes a warning, such as an option of another call. */
+  readonly tolerates?: (name: string, value: unknown, options: Readonly<Record<string, unknown>>) => boolean;
+  /** Whether a number instead of the options only causes a warning. `Array.map` passes an index there. */
+  readonly toleratesIndex?: boolean;
 }
 
 /** The members of a `Platform`. Programs spread a platform into the options of a client, which needs only a part. */
@@ -68,7 +96,7 @@ export const platformNames: readonly string[] = [
 const essential = new Set([
   ...["prefix", "from", "to", "reverse", "cursor", "fromIndex", "lease", "ttlMs", "leaseMs"],
   ...["compare", "then", "else", "key", "version", "absent", "idempotencyKey"],
-  ...["tls", "backups", "migrate", "effects", "every", "shardCount"],
+  ...["tls", "backups", "migrate", "effects", "every", "shardCount", "hashTags"],
 ]);
 
 const expiry = ["ttl", "expire", "expires", "expiry", "expireIn", "expiresIn", "expireAt", "expiresAt", "ex", "px"];
@@ -97,9 +125,16 @@ const synonyms: Readonly<Record<string, readonly string[]>> = {
   shardCount: ["shards"],
 };
 
-/** The unknown names that have been reported. The set is bounded, because names may come from a program's users. */
+/** The mistakes that have been reported. The set is bounded, because names may come from a program's users. */
 const reported = new Set<string>();
 const maxWarnings = 256;
+
+/** Warns about a mistake, unless a warning with this topic has been printed before. */
+export function warnAbout(topic: string, message: string): void {
+  if (reported.size >= maxWarnings || reported.has(topic)) return;
+  reported.add(topic);
+  console.warn(`Balsa: ${message}`);
+}
 
 /** Longer names are not misspellings. */
 const maxNameLength = 64;
@@ -111,6 +146,7 @@ export class OptionsCheck<Options> {
   readonly #required: readonly string[];
   readonly #rejected: ReadonlyMap<string, string>;
   readonly #ignored: ReadonlySet<string>;
+  readonly #rules: OptionRules;
   /** Caches what unknown names stand for, so that repeated calls with such a name stay fast. */
   readonly #meanings = new Map<string, string>();
 
@@ -121,6 +157,7 @@ export class OptionsCheck<Options> {
     this.#required = rules.required ?? [];
     this.#rejected = new Map(Object.entries(rules.rejected ?? {}));
     this.#ignored = new Set(rules.ignored);
+    this.#rules = rules;
   }
 
   /** Throws unless the arguments are valid. `call` names the function, as in "put()". */
@@ -158,6 +195,10 @@ export class OptionsCheck<Options> {
   /** `path` is "" for the options of the call, and "name." for nested options. */
   #optionsProblem(call: string, options: unknown, path: string): string | null {
     if (!isRecord(options)) {
+      if (typeof options === "number" && this.#rules.toleratesIndex) {
+        warnAbout("index", `${call} ignores a number in place of its options; give an object, as in { timeoutMs }`);
+        return null;
+      }
       const names = [...this.#kinds.keys()].slice(0, 3).join(", ");
       const what = path === "" ? "the options are" : `${path.slice(0, -1)} is`;
       return `${what} ${describeValue(options)}; give an object, as in { ${names} }`;
@@ -183,6 +224,12 @@ export class OptionsCheck<Options> {
       return `${path}${name} is ${describeValue(value)}; give ${kindNames[kind]}`;
     }
     if (kind instanceof OptionsCheck) return kind.#optionsProblem(call, value, `${path}${name}.`);
+    if (kind instanceof TolerantKind) {
+      const problem = this.#valueProblem(call, path, name, value, kind.kind);
+      if (problem === null || !kind.tolerates(value)) return problem;
+      warnAbout(`value of ${path}${name}`, `in ${call}, ${problem}`);
+      return null;
+    }
     if (kind.includes(value as string)) return null;
     const given = typeof value === "string" ? quote(value) : describeValue(value);
     return `${path}${name} is ${given}; use one of ${kind.map(quote).join(", ")}`;
@@ -196,14 +243,15 @@ export class OptionsCheck<Options> {
     // Beside the right spelling, a similar name is something else.
     const isMisspelled = this.#kinds.has(meant) && (options[meant] ?? null) === null;
     const advice = isMisspelled ? `use ${quote(path + meant)}` : this.#rejected.get(meant);
-    if (isMisspelled ? essential.has(meant) : advice !== undefined && !this.#kinds.has(meant)) {
-      return `the option ${quote(path + name)} is unknown; ${advice}`;
-    }
-    // Keyed by the name alone, because a function may pass its options on to another one.
+    const matters = isMisspelled ? essential.has(meant) : advice !== undefined && !this.#kinds.has(meant);
     const shown = quote(path + name);
-    if (reported.size >= maxWarnings || reported.has(shown)) return null;
-    reported.add(shown);
-    console.warn(`Balsa: ${call} ignores the unknown option ${shown}; ${isMisspelled ? advice : "remove it"}`);
+    // An option that is switched off asks for nothing.
+    if (matters && options[name] !== false && !this.#rules.tolerates?.(name, options[name], options)) {
+      return `the option ${shown} is unknown; ${advice}`;
+    }
+    // The topic omits the call, because a function may pass its options on to another one.
+    const nextStep = isMisspelled || matters ? advice : "remove it";
+    warnAbout(matters ? `lost ${shown}` : shown, `${call} ignores the unknown option ${shown}; ${nextStep}`);
     return null;
   }
 
@@ -231,7 +279,7 @@ export const tlsKind: Kind = new OptionsCheck<TlsOptions>(TypeError, {
 }, { required: ["cert", "key", "ca"] });
 
 /** Whether a value can hold options. An array, an AbortSignal, a Map or a promise cannot. */
-function isRecord(value: unknown): value is Record<string, unknown> {
+export function isRecord(value: unknown): value is Record<string, unknown> {
   if (typeof value !== "object" || value === null) return false;
   return value.constructor === Object || ["Object", "Module"].includes(tagOf(value));
 }

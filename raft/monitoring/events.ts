@@ -5,7 +5,7 @@
  * @module
  */
 import type { Clock } from "../ports/clock.ts";
-import { OptionsCheck } from "../encoding/arguments.ts";
+import { OptionsCheck, TolerantKind } from "../encoding/arguments.ts";
 
 /** "info": normal operation. "warn": the node works, but should be checked. "error": the node needs intervention. */
 export type EventLevel = "info" | "warn" | "error";
@@ -195,9 +195,11 @@ export interface ConsoleLogOptions {
   readonly level?: EventLevel | undefined;
 }
 
+// An unknown format means "text", and an unknown level means "info".
+const isString = (value: unknown): boolean => typeof value === "string";
 const consoleLogCheck = new OptionsCheck<ConsoleLogOptions>(TypeError, {
-  format: ["text", "json"],
-  level: eventLevels,
+  format: new TolerantKind(["text", "json"], isString),
+  level: new TolerantKind(eventLevels, isString),
 });
 
 /**

@@ -17,7 +17,7 @@ import {
   type ServiceCallOptions,
   type ServiceReadOptions,
 } from "../service/client/options.ts";
-import { OptionsCheck } from "../encoding/arguments.ts";
+import { isRecord, OptionsCheck, TolerantKind, warnAbout } from "../encoding/arguments.ts";
 
 /** Thrown to the caller when a command threw an error. The state is unchanged. */
 export class CommandError extends Error {
@@ -55,7 +55,8 @@ const callCheck = new OptionsCheck<ReplicatedCallOptions>(invalidCall, {
 /** Checks the arguments of `read`. */
 export const readCheck: OptionsCheck<ServiceReadOptions> = new OptionsCheck<ServiceReadOptions>(invalidCall, {
   ...serviceCallKinds,
-  consistency: consistencies,
+  // Any other value means "linearizable".
+  consistency: new TolerantKind(consistencies),
 });
 
 /** A command as callers see it. Per-call options can follow the argument. */
@@ -100,16 +101,22 @@ async function executeWithKey(
   }
 }
 
+/** Returns the options of a call. A command may serve as a callback, and then gets further arguments. */
+function optionsOf(name: string, second: unknown, third: unknown): ReplicatedCallOptions {
+  if (isRecord(second)) return second;
+  // `numbers.map(app.call.add)` passes an index and the array.
+  if (second !== undefined && second !== null && typeof third !== "object") {
+    const advice = "a command takes one argument, and then options; give several values in one object";
+    warnAbout(`command ${name}`, `${name}() ignores its second argument: ${advice}`);
+  }
+  return {};
+}
+
 /** Returns the commands as callers see them. */
 export function callsOf<Commands>(execute: Execute): ReplicatedCalls<Commands> {
   // Arguments are copied in the caller's process, which may have no node and therefore no event log.
   const observer = new AlterationFinder(warnOnce((_, message) => console.warn(message)), false);
   const call = async (name: string, argument: unknown, options: ReplicatedCallOptions): Promise<unknown> => {
-    if (typeof options !== "object") {
-      throw invalidCall(
-        `Cannot call ${name}(): a command takes one argument, and then options; give several values in one object`,
-      );
-    }
     callCheck.assert("a command", options);
     const command = { kind: "call", name, argument: encodeArgument(argument, observer) } as const;
     const key = options.idempotencyKey ?? null;
@@ -129,9 +136,7 @@ export function callsOf<Commands>(execute: Execute): ReplicatedCalls<Commands> {
     // An object with the property "then" is treated as a promise.
     get: (_, name) =>
       typeof name === "string" && name !== "then"
-        // `numbers.map(app.call.add)` passes an index and the array, which are not options.
-        ? (argument: unknown, options?: ReplicatedCallOptions, collection?: unknown) =>
-          call(name, argument, typeof options !== "object" && typeof collection === "object" ? {} : options ?? {})
+        ? (argument: unknown, second?: unknown, third?: unknown) => call(name, argument, optionsOf(name, second, third))
         : undefined,
   }) as ReplicatedCalls<Commands>;
 }

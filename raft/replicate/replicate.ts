@@ -54,7 +54,7 @@ import { changesVersion } from "../service/server/changes_entry.ts";
 import type { ServiceReadOptions } from "../service/client/options.ts";
 import { Service, serviceKinds, type ServiceOptions } from "../service/server/server.ts";
 import type { ServiceStatus } from "../service/status.ts";
-import { OptionsCheck } from "../encoding/arguments.ts";
+import { OptionsCheck, tolerantNumber } from "../encoding/arguments.ts";
 
 export {
   CommandError,
@@ -113,7 +113,7 @@ const replicateCheck = new OptionsCheck<ReplicateOptions<object, unknown>>(inval
   ...serviceKinds,
   state: "unchecked",
   commands: "unchecked",
-  upgradeAfterMs: "number",
+  upgradeAfterMs: tolerantNumber,
   backups: backupsKind,
   version: "unchecked",
   migrate: "unchecked",

@@ -21,7 +21,7 @@ import { bytesOfText, decodeOrdinary, decodePlain, encodePlain, textOfBytes } fr
 import { entriesOf } from "./container.ts";
 import { current, isOldRun, LargeCollection, type Place, StateError } from "./copy.ts";
 import { frozenValue, isFreezable, mutableValue } from "./map_values.ts";
-import { OptionsCheck } from "../encoding/arguments.ts";
+import { OptionsCheck, tolerantBoolean } from "../encoding/arguments.ts";
 
 // An order-preserving encoding of keys as strings. Numbers sort before strings. A number becomes the 8 bytes of its
 // float64, one per character, with bits flipped so that greater numbers have greater bytes.
@@ -116,7 +116,7 @@ const rangeCheck = new OptionsCheck<ReplicatedRange<string>>((message) => new St
   prefix: "unchecked",
   from: "unchecked",
   to: "unchecked",
-  reverse: "boolean",
+  reverse: tolerantBoolean,
   limit: "unchecked",
 });
 

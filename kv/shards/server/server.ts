@@ -30,7 +30,7 @@ import {
   type ServiceOptions,
   ServingNode,
 } from "../../../raft/service/server/server.ts";
-import { OptionsCheck } from "../../../raft/encoding/arguments.ts";
+import { OptionsCheck, tolerantNumber } from "../../../raft/encoding/arguments.ts";
 
 /** Options of a {@link ShardServer}; see `NodeOptions` and `MachineOptions` for the inherited ones. */
 export type ShardServerOptions =
@@ -57,7 +57,7 @@ const shardServerCheck = new OptionsCheck<ShardServerOptions>(invalidNodeOption,
   pollMs: "number",
   askTimeoutMs: "number",
   pieceBytes: "number",
-  upgradeAfterMs: "number",
+  upgradeAfterMs: tolerantNumber,
 }, {
   required: ["controllers"],
   rejected: { backups: "run balsa snapshot save on a schedule, which saves all groups together" },

@@ -13,7 +13,7 @@ import type { TlsOptions } from "../../ports/tls_files.ts";
 import { CallError } from "./call_error.ts";
 import type { ClusterScope } from "./cluster_scope.ts";
 import type { RpcClient } from "../../wire/rpc_client.ts";
-import { type Kinds, OptionsCheck, platformNames, tlsKind } from "../../encoding/arguments.ts";
+import { type Kinds, OptionsCheck, platformNames, tlsKind, tolerantBoolean } from "../../encoding/arguments.ts";
 
 /** Maximum size of one call, in bytes. A request and a log entry may be up to 1.5 MiB. */
 export const maxCallBytes: number = 1.25 * 1024 * 1024;
@@ -208,7 +208,7 @@ export const serviceClientKinds: Kinds<ServiceClientOptions> = {
   token: "string",
   clusterName: "string",
   attemptTimeoutMs: "unchecked",
-  sessions: "boolean",
+  sessions: tolerantBoolean,
   network: "object",
   clock: "object",
   random: "object",

@@ -38,7 +38,7 @@ import { askCluster, askVoters, type ClusterStatus, type ServiceStatus, serviceS
 import { type TakenView, Views } from "../views.ts";
 import type { BodyReader } from "../../wire/rpc.ts";
 import type { Caller, RpcHandler } from "../../wire/rpc_server.ts";
-import { type Kinds } from "../../encoding/arguments.ts";
+import { type Kinds, tolerantNumber } from "../../encoding/arguments.ts";
 
 /** Restrictions for a service whose clients may not use every feature of its machine. */
 export interface ServiceRules<Command, Query>
@@ -396,8 +396,8 @@ export type ServiceOptions =
 export const serviceKinds: Kinds<ServiceOptions> = {
   ...nodeKinds,
   token: "string",
-  maxRaftState: "number",
-  timeoutMs: "number",
+  maxRaftState: tolerantNumber,
+  timeoutMs: tolerantNumber,
   onStatus: "function",
   onStopped: "function",
 };

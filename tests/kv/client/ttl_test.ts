@@ -44,7 +44,6 @@ Deno.test("Clerk: a TTL that is invalid, or that would be ignored, is refused", 
     const append = { kind: "append", key: "k", value: "", ttlMs: 5 } as const;
     const calls = [
       ...[0, -1, 0.5, NaN, Infinity, maxKeyTtlMs + 1].map((ttlMs) => () => clerk.put("k", "", { ttlMs })),
-      () => clerk.put("k", "", { ttlMs: 5, lease: 1 }),
       () => clerk.transaction({ then: [append] }),
     ];
     for (const call of calls) assertEquals((await assertRejects(call, ClerkError, "ttlMs")).code, "invalid");
