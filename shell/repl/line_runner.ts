@@ -36,10 +36,10 @@ export class LineRunner {
 
   /**
    * Runs `line` and returns the exit code that it would have as a one-shot command. `place` identifies the line in
-   * error messages; it is empty at the prompt.
+   * error messages; it is empty at the prompt. For `isComplete`, see {@link tokenize}.
    */
-  async run(line: string, place = ""): Promise<number> {
-    const tokens = tokenize(line);
+  async run(line: string, place = "", isComplete = false): Promise<number> {
+    const tokens = tokenize(line, isComplete);
     if (tokens.kind !== "words") {
       this.#reportError(place + (tokens.kind === "unreadable" ? tokens.message : unfinishedMessage));
       return exitUsage;
@@ -108,9 +108,16 @@ const maxLineBytes = 16 * 1024 * 1024;
 export async function runBatch(context: ShellContext, input: ReadableStream<Uint8Array>): Promise<number> {
   const runner = new LineRunner(context);
   let exitCode = exitOk;
+  let hasWarned = false;
   try {
-    for await (const { text, lineNumber } of commandsOf(input)) {
-      const lineCode = await runner.run(text, `line ${lineNumber}: `);
+    for await (const { text, lineNumber, hasOpenBracket = false } of commandsOf(input)) {
+      if (hasOpenBracket && !hasWarned) {
+        hasWarned = true;
+        context.output.note(
+          `line ${lineNumber}: an open bracket is taken literally, because a command follows; quote it`,
+        );
+      }
+      const lineCode = await runner.run(text, `line ${lineNumber}: `, hasOpenBracket);
       if (lineCode === exitUnknown || (lineCode !== exitOk && exitCode === exitOk)) {
         exitCode = lineCode === exitUnknown ? exitUnknown : exitFailed;
       }
@@ -123,14 +130,23 @@ export async function runBatch(context: ShellContext, input: ReadableStream<Uint
   return exitCode;
 }
 
+function startsWithCommand(line: string): boolean {
+  return known.has(/^\s*([a-z]+)(?:\s+[^\s:]|\s*$)/i.exec(line)?.[1]?.toLowerCase() ?? "");
+}
+
 /** Yields each command of the input, with the number of its first line. */
 async function* commandsOf(
   input: ReadableStream<Uint8Array>,
-): AsyncGenerator<{ readonly text: string; readonly lineNumber: number }> {
+): AsyncGenerator<{ readonly text: string; readonly lineNumber: number; readonly hasOpenBracket?: boolean }> {
   const joiner = new LineJoiner();
   let [linesRead, lineNumber] = [0, 1];
   for await (const line of eachLine(input, { maxLineBytes })) {
     linesRead++;
+    // JSON cannot continue with a command, and scripts for release 0.1 have lines such as `append list [`.
+    if (joiner.unfinished !== "" && !joiner.unfinished.trimEnd().includes("\n") && startsWithCommand(line)) {
+      yield { text: joiner.take().trimEnd(), lineNumber, hasOpenBracket: true };
+      lineNumber = linesRead;
+    }
     const text = joiner.add(line);
     if (joiner.unfinished.length > maxLineBytes) {
       throw new TextError(`the JSON value that starts in line ${lineNumber} has more than ${maxLineBytes} bytes`);

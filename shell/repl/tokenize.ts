@@ -44,13 +44,13 @@ interface Word {
 /** A line that cannot be read. */
 class Unreadable extends Error {}
 
-/** Splits `line` into words. */
-export function tokenize(line: string): Tokens {
+/** Splits `line` into words. If it `isComplete`, an open bracket is an ordinary character. */
+export function tokenize(line: string, isComplete = false): Tokens {
   const words: string[] = [];
   if (/^\s*#/.test(line)) return { kind: "words", words };
   try {
     for (let at = skipBlanks(line, 0); at < line.length;) {
-      const depth = openDepth(line, at);
+      const depth = isComplete ? 0 : openDepth(line, at);
       if (depth > 0) return { kind: "unfinished", depth };
       const word = readJson(line, at) ?? readOption(line, at) ?? readWord(line, at);
       words.push(word.text);

@@ -52,9 +52,16 @@ Deno.test("JSON may span lines, and is stored as typed", async () => {
   assertEquals(output.notes, [`line ${input.split("\n").length - 1}: Cannot reach the key: it is broken`]);
 });
 
+Deno.test("a script may store an open bracket if a command follows, with one warning", async () => {
+  const { context, output, store } = fakeContext();
+  assertEquals(await runBatch(context, streamOf("put a [\nappend a [1,\n\nappend a 2]]\n")), 0);
+  assertEquals([...store.values], [["a", "[[1,2]]"]]);
+  assertEquals(output.notes, ["line 1: an open bracket is taken literally, because a command follows; quote it"]);
+});
+
 for (
   const [lines, problem] of [
-    ['{\n  name: "Ada"\n}\n', "the value is not valid JSON"],
+    ['{\n  status : "Ada"\n}\n', "the value is not valid JSON"],
     ['{\n  "name": "Ada"\n};\n', '";" directly follows the JSON value'],
     ['{\n  "name": "Ada"\n', "its JSON value is never closed"],
   ] as const
