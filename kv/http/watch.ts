@@ -2,8 +2,8 @@
  * A watch as server-sent events.
  *
  * An event's id is a position: `INDEX` after the last change of a command, and `INDEX.COUNT` after its first COUNT
- * changes. A stream that resumes from an id continues with exactly the next change. If it cannot, it starts with `reset`
- * instead of `start`, so a gap is never silent.
+ * changes. A stream that resumes from an id continues with exactly the next change. If it cannot, it sends `reset`
+ * before any further change, so a gap is never silent.
  *
  * The stream asks the watch for a change only when the client has taken the previous one. A client that does not read
  * therefore costs one answer of the cluster, and only until `stalledMs` has passed.

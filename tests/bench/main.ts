@@ -13,6 +13,7 @@ import { expiry } from "./sections/expiry.ts";
 import { failover } from "./sections/failover.ts";
 import { clerkCount, keyCount, logLength, memberCount, oneKey, valueSizes } from "./sections/growth.ts";
 import { distance } from "./sections/distance.ts";
+import { http } from "./sections/http.ts";
 import { idle } from "./sections/idle.ts";
 import { locks } from "./sections/locks.ts";
 import { mapReduce } from "./sections/mapreduce.ts";
@@ -28,6 +29,7 @@ const sections: Readonly<Record<string, (sizes: Sizes) => Promise<Findings>>> = 
   "tls": tls,
   "watches": watches,
   "locks": locks,
+  "http": http,
   "expiry": expiry,
   "log-length": logLength,
   "keys": keyCount,

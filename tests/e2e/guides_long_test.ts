@@ -36,7 +36,7 @@ function blocksOf(guide: string): Block[] {
     .filter(([, , , marks]) => !marks?.includes("elsewhere"))
     .map(([, before = "", language = "", , text = ""]) => ({
       language,
-      file: /`([\w.]+\.m?[jt]s)`[^`]*$/.exec(before)?.[1] ?? "",
+      file: /`([\w.]+\.(?:m?[jt]s|py))`[^`]*$/.exec(before)?.[1] ?? "",
       text,
     }));
 }
@@ -119,7 +119,7 @@ async function paste(name: string, checksOutput: boolean): Promise<void> {
     const promised = new Map<string, string>();
     const script = [
       "set -eo pipefail",
-      `export PATH='${clone}/bin:'"$PATH" NO_COLOR=1 HOME='${clone}' DENO_DIR='${denoDir}'`,
+      `export PATH='${clone}/bin:'"$PATH" NO_COLOR=1 no_proxy="127.0.0.1,$no_proxy" HOME='${clone}' DENO_DIR='${denoDir}'`,
       // Kill all background processes when the script exits.
       "trap 'trap - TERM; kill 0' EXIT",
     ];
@@ -130,7 +130,7 @@ async function paste(name: string, checksOutput: boolean): Promise<void> {
         const typed = consoleOf(text);
         script.push(commandsOf(typed.commands));
         shown.push(...typed.shown);
-      } else if (/^[jt]s$/.test(language)) {
+      } else if (/^([jt]s|python)$/.test(language)) {
         assert(file !== "", `block ${at + 1} is a program without a name: ${text.slice(0, 80)}`);
         await Deno.writeTextFile(`${clone}/${file}`, text);
         const isRunLater = blocks.slice(at).some((other) => other.language === "sh" && other.text.includes(file));
@@ -161,6 +161,7 @@ const guides = [
   ...guidesWithOutput,
   "embedding",
   "locks",
+  "http",
   "node",
   "mapreduce",
   "shards",

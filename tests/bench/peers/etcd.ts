@@ -67,6 +67,11 @@ export class EtcdCluster implements AsyncDisposable {
     return cluster;
   }
 
+  /** The leader's client URL, which also serves the JSON gateway. */
+  get leaderUrl(): string {
+    return this.#leaderUrl;
+  }
+
   /** Process ids of the nodes. */
   get pids(): readonly number[] {
     return this.#nodes.pids;

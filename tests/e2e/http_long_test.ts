@@ -1,0 +1,154 @@
+/** `balsa node --api`, with real processes and sockets. */
+import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
+import { fileURLToPath } from "node:url";
+import { checkApi, startWithApi } from "../../kv/http/node.ts";
+import { Clerk, KvServer, NodeOptionsError, ShardController, ShardServer, TokensClient } from "../../mod.ts";
+import { nodeCommandLine } from "../../shell/process/node_settings.ts";
+import { eventsOf } from "../kv/http/client.ts";
+import { TestCertificates } from "../support/certificates.ts";
+import { freeAddress } from "../support/free_ports.ts";
+import { ProcessCluster } from "../support/process_cluster.ts";
+import { until } from "../support/until.ts";
+
+async function outputOf(program: string, ...args: string[]): Promise<string> {
+  const { stdout, stderr } = await new Deno.Command(program, { args, env: { no_proxy: "*" } }).output();
+  return new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr);
+}
+
+const curl = (...args: string[]): Promise<string> => outputOf("curl", "-sS", "-m", "60", ...args);
+
+/** Increments a key 10 times with compare-and-set, and moves to the next node after any failure. */
+const python = `
+import sys, time, urllib.request as http
+nodes, deadline = sys.argv[1:], time.time() + 60
+while time.time() < deadline:
+    url = f"http://{nodes[0]}/v1/kv/count"
+    try:
+        read = http.urlopen(url, timeout=20)
+        count = int(read.read())
+        if count == 10: sys.exit(print("done"))
+        http.urlopen(http.Request(url, b"%d" % (count + 1), {"If-Match": read.headers["ETag"]}, method="PUT"), timeout=20)
+    except OSError:
+        nodes = nodes[1:] + nodes[:1]
+`;
+
+Deno.test("api: curl, Python and a watch continue across a killed leader", async () => {
+  const apis: Record<string, string> = {};
+  await using cluster = ProcessCluster.start({
+    commandLine: (settings) => nodeCommandLine({ ...settings, api: { listen: apis[settings.id] ??= freeAddress() } }),
+  });
+  for (const api of Object.values(apis)) {
+    await until("the API", async () => await curl(`${api}/v1/count`) === '{"count":0}\n');
+  }
+  const leader = await cluster.leader();
+  const [first = "", second = ""] = cluster.ids.filter((id) => id !== leader).map((id) => apis[id]);
+  const before = eventsOf(await fetch(`http://${apis[leader]}/v1/watch?key=count`));
+  assertEquals(await curl("-XPUT", "-d0", `${first}/v1/kv/count`), "");
+  await before.next();
+  const { id = "", data } = (await before.next()).value ?? {};
+  assertEquals(data?.value, "0");
+  await before.return(undefined);
+  await cluster.kill(leader);
+  assertEquals(await outputOf("python3", "-c", python, apis[leader] ?? "", first, second), "done\n");
+  assertEquals(await curl(`${second}/v1/kv/count`), "10");
+  const values: unknown[] = [];
+  for await (const { event, data } of eventsOf(await fetch(`http://${second}/v1/watch?key=count&after=${id}`))) {
+    if (event !== "start" && values.push(data.value) === 10) break;
+  }
+  assertEquals(values.join(), "1,2,3,4,5,6,7,8,9,10");
+});
+
+const single = { id: "n1", listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" } };
+const local = { listen: "127.0.0.1:0" };
+
+async function directoryIn(cleanup: AsyncDisposableStack): Promise<string> {
+  return cleanup.adopt(await Deno.makeTempDir(), (path) => Deno.remove(path, { recursive: true }));
+}
+
+Deno.test("api: with TLS, a request without a token does not get the node's rights", async () => {
+  await using cleanup = new AsyncDisposableStack();
+  const certificates = await TestCertificates.make();
+  const tls = certificates.of("node");
+  const node = cleanup.use(
+    await startWithApi(local, { ...single, tls, dataDir: await directoryIn(cleanup) }, KvServer.start),
+  );
+  const tokens = cleanup.use(new TokensClient([node.address], { tls, timeoutMs: 60_000 }));
+  const token = await tokens.add({ name: "ops", read: true, write: true, admin: true, prefix: null });
+  const request = ["--cacert", tls.ca, "-w%{http_code}", "-o/dev/null", "-XPUT", "-d1", `${node.apiUrl}/v1/kv/a`];
+  assertEquals(await curl(...request), "401");
+  assertEquals(await curl(...request, `-HAuthorization: Bearer ${token}`), "204");
+
+  const renewed = (await TestCertificates.make()).of("node");
+  for (const file of ["cert", "key", "ca"] as const) await Deno.copyFile(renewed[file], tls[file]);
+  assertEquals(await curl("--cacert", tls.ca, "-w%{http_code}", "-o/dev/null", `${node.apiUrl}/openapi.json`), "200");
+});
+
+Deno.test("api: beyond loopback it needs TLS or insecure", () => {
+  const [api, options] = [{ listen: "0.0.0.0:7091" }, { ...single, dataDir: "unused" }];
+  assertThrows(() => checkApi(api, options), NodeOptionsError, "without TLS");
+  checkApi(api, { ...options, insecure: true });
+  checkApi(api, { ...options, tls: { cert: "c", key: "k", ca: "a" } });
+});
+
+Deno.test("api: a shard server serves the whole store, and a taken port stops the start", async () => {
+  await using cleanup = new AsyncDisposableStack();
+  const dir = await directoryIn(cleanup);
+  const controller = cleanup.use(
+    await KvServer.start({ ...single, clusterName: "shard-controller", dataDir: `${dir}/c` }),
+  );
+  const controllers = [controller.address];
+  const start = (listen: string) =>
+    startWithApi(
+      { listen, controllers },
+      { ...single, dataDir: `${dir}/1` },
+      (own) => ShardServer.start({ ...own, group: 1, controllers }),
+    );
+  await assertRejects(() => start(controller.address), Error, "the port is in use");
+  const node = cleanup.use(await start(local.listen));
+  await cleanup.use(new ShardController(controllers, { shardCount: 4, timeoutMs: 60_000 })).join({ 1: [node.address] });
+  await until("a put", async () => await curl("-XPUT", "-dblue", "--path-as-is", `${node.apiUrl}/v1/kv/a/../é`) === "");
+  assertEquals(await curl(`${node.apiUrl}/v1/kv/?key=a/../%C3%A9`), "blue");
+});
+
+Deno.test("api: a node with few descriptors keeps enough for its disk, however many clients connect", async () => {
+  await using cleanup = new AsyncDisposableStack();
+  const dir = await directoryIn(cleanup);
+  const [address, api] = [freeAddress(), freeAddress()];
+  const program = fileURLToPath(new URL("../../shell/node_process.ts", import.meta.url));
+  const flags = ["--id=n1", `--listen=${address}`, `--peers=n1=${address}`, `--api=${api}`, `--data=${dir}/n1`];
+  const node = [Deno.execPath(), "run", "--no-config", "-A", program, ...flags, "--max-raft-state=100000"];
+  const args = ["-c", 'ulimit -n 256; exec "$@" >"$0/log" 2>&1', dir, ...node];
+  cleanup.adopt(new Deno.Command("sh", { args, stdin: "null" }).spawn(), async (child) => {
+    await Promise.try(() => child.kill("SIGKILL")).catch(() => {});
+    await child.status;
+  });
+  const log = (): string => Deno.readTextFileSync(`${dir}/log`);
+  await until("the API", async () => await curl(`${api}/v1/count`) === '{"count":0}\n');
+  for (let count = 0; count < 300; count++) cleanup.use(await Deno.connect({ port: Number(api.split(":")[1]) }));
+  await until("the log to name the limit", () => log().includes("refuses connections to the API"), { details: log });
+  const clerk = cleanup.use(new Clerk([address], { timeoutMs: 30_000 }));
+  await until("a snapshot", async () => {
+    await clerk.put("key", "x".repeat(60_000));
+    return (await clerk.status(address, { timeoutMs: 30_000 })).snapshotBytes > 60_000;
+  }, { details: log });
+  assertEquals(log().match(/ (failed|snapshotFailed):.*|too many open files/i), null);
+});
+
+Deno.test("api: neither the library nor the command imports it statically", async () => {
+  for (const entry of ["mod.ts", "shell/node_process.ts"]) {
+    const info = await outputOf(
+      Deno.execPath(),
+      "info",
+      "-q",
+      "--json",
+      "--no-config",
+      import.meta.resolve(`../../${entry}`),
+    );
+    type Module = { specifier: string; dependencies?: { specifier: string; isDynamic?: boolean }[] };
+    const modules: Module[] = JSON.parse(info).modules;
+    assert(modules.length > 100);
+    const imports = modules.filter(({ specifier }) => !specifier.includes("/kv/http/"))
+      .flatMap(({ dependencies = [] }) => dependencies);
+    assertEquals(imports.filter(({ specifier, isDynamic }) => !isDynamic && /\bhttp\/\w+\.ts$/.test(specifier)), []);
+  }
+});

@@ -1,0 +1,137 @@
+/** Who may do what through the HTTP API, and how much of it at once. */
+import { assertEquals, assertStringIncludes } from "@std/assert";
+import { httpLimits } from "../../../kv/http/callers.ts";
+import { routes } from "../../../kv/http/routes.ts";
+import { TokensClient } from "../../../raft/mod.ts";
+import type { Token, TokenRights } from "../../../raft/service/tokens.ts";
+import { addToken } from "../../simulation/operations/administration.ts";
+import type { KvCluster } from "../../support/simulated_cluster.ts";
+import { clientOf, withApi } from "./client.ts";
+
+const none: TokenRights = { read: false, write: false, admin: false, prefix: null };
+const bearer = (token: string): Record<string, string> => ({ authorization: `Bearer ${token}` });
+
+function tokensOf(cluster: KvCluster, token?: string) {
+  const { network, clock, random } = cluster.platform();
+  const connection = { network, clock, random, token };
+  return {
+    // `TokensClient.add` needs real random numbers, which a simulation does not have.
+    add: (added: Token) => addToken(cluster.addresses, connection, added),
+    remove: (name: string) => new TokensClient(cluster.addresses, connection).remove(name),
+  };
+}
+
+/** A request for each route, and the right that it needs. Requests without "app/" are outside every prefix. */
+const needs: Readonly<Record<string, readonly [right: "read" | "write", line: string, body?: string]>> = {
+  getKey: ["read", "GET /v1/kv/app/a"],
+  putKey: ["write", "PUT /v1/kv/app/a", "1"],
+  deleteKey: ["write", "DELETE /v1/kv/app/a"],
+  appendKey: ["write", "POST /v1/append/app/a", "1"],
+  incrementKey: ["write", "POST /v1/increment/app/a"],
+  getTtl: ["read", "GET /v1/ttl/app/a"],
+  listKeys: ["read", "GET /v1/keys?prefix=app/"],
+  deleteKeys: ["write", "DELETE /v1/keys?prefix=app/"],
+  countKeys: ["read", "GET /v1/count?prefix=app/"],
+  runTransaction: ["write", "POST /v1/txn", '{"then":[{"kind":"delete","key":"app/a"}]}'],
+  watchKeys: ["read", "GET /v1/watch?prefix=app/&after=1"],
+  grantLease: ["write", "POST /v1/leases"],
+  getLease: ["read", "GET /v1/leases/1"],
+  renewLease: ["write", "PUT /v1/leases/1"],
+  revokeLease: ["write", "DELETE /v1/leases/1"],
+  acquireLock: ["write", "POST /v1/locks/app/l?wait=1s"],
+  getLock: ["read", "GET /v1/locks/app/l"],
+  renewLock: ["write", "PUT /v1/locks/app/l?token=1"],
+  releaseLock: ["write", "DELETE /v1/locks/app/l?token=1"],
+};
+
+Deno.test("http: each route needs exactly the right of its call", () =>
+  // Fewer Clerks than tokens, so that a Clerk that served the wrong token would show.
+  withApi({ maxClerks: 3 }, async (client, cluster) => {
+    assertEquals(Object.keys(needs), routes.map(({ id }) => id));
+    const admin = await tokensOf(cluster).add({ ...none, name: "admin", admin: true });
+    const tokens = tokensOf(cluster, admin);
+    const holders: [string, TokenRights][] = [[admin, none]];
+    for (const prefix of [null, "app/", "other/"]) {
+      for (const right of ["read", "write"]) {
+        const rights = { ...none, [right]: true, prefix };
+        holders.push([await tokens.add({ ...rights, name: `t${holders.length}` }), rights]);
+      }
+    }
+    const removed = await tokens.add({ ...none, name: "removed", read: true, write: true });
+    assertEquals(await client.brief("PUT /v1/kv/a", "1", bearer(removed)), "204");
+    await tokens.remove("removed");
+    for (const [right, line, body] of Object.values(needs)) {
+      for (const headers of [bearer(removed), {}, bearer("admin.wrong"), bearer(""), { authorization: admin }]) {
+        assertEquals(await client.brief(line, body, headers), "401 unauthorized", line);
+      }
+      for (const [token, rights] of holders) {
+        const isAllowed = rights[right] && (rights.prefix === null || `${line}${body}`.includes(rights.prefix));
+        const { status } = await client.send(line, body, bearer(token));
+        const found = [200, 204, 404, 409].includes(status) ? "allowed" : status;
+        assertEquals(found, isAllowed ? "allowed" : 403, `${line} with ${JSON.stringify(rights)}`);
+      }
+    }
+  }));
+
+Deno.test("http: with requireTokens, the API is closed whenever the cluster has no tokens", () =>
+  withApi({ requireTokens: true }, async (client, cluster, simulation) => {
+    const assertClosed = async (): Promise<void> => {
+      assertEquals(await client.brief("PUT /v1/kv/a", "1"), "401 unauthorized");
+      assertStringIncludes((await client.send("PUT /v1/kv/a", "1", bearer("any.thing"))).text, "has no access tokens");
+    };
+    await assertClosed();
+    const token = await tokensOf(cluster).add({ ...none, name: "ops", admin: true, write: true });
+    assertEquals(await client.brief("PUT /v1/kv/a", "1", bearer(token)), "204");
+    await tokensOf(cluster, token).remove("ops");
+    await simulation.sleep(1_000);
+    await assertClosed();
+  }));
+
+Deno.test("http: a foreign origin or host is refused, unless it is listed", () =>
+  withApi({}, async (client, cluster) => {
+    const open = clientOf(cluster, { origins: ["https://app.test"], hosts: ["kv.test"] });
+    for (
+      const [host, origin, plain, listed] of [
+        ["127.0.0.1:7091", null, 200, 200],
+        ["localhost:7091", "http://localhost:7091", 200, 200],
+        ["[::1]:7091", null, 200, 200],
+        ["127.0.0.1:7091", "http://127.0.0.1:8000", 403, 403],
+        ["127.0.0.1:7091", "null", 403, 403],
+        ["127.0.0.1:7091", "https://app.test", 403, 200],
+        ["127.0.0.1:7091", "https://app.test.example", 403, 403],
+        ["kv.test", "https://kv.test", 403, 200],
+        ["rebound.test:7091", "http://rebound.test:7091", 403, 403],
+        ["127.0.0.1.rebound.test", null, 403, 403],
+      ] as const
+    ) {
+      for (const [{ api }, expected] of [[client, plain], [open, listed]] as const) {
+        const init = { method: "POST", headers: origin === null ? {} : { origin } };
+        const { status, headers } = await api.fetch(new Request(`http://${host}/v1/increment/n`, init));
+        const allowed = expected === 200 && origin === "https://app.test" ? origin : null;
+        assertEquals([status, headers.get("access-control-allow-origin")], [expected, allowed], `${host} ${origin}`);
+      }
+    }
+    assertEquals(await client.brief("GET /v1/kv/n"), "200 8");
+    const preflight = { origin: "https://app.test" };
+    assertEquals((await client.open("OPTIONS /v1/kv/n", preflight)).status, 403);
+    assertEquals((await open.open("OPTIONS /v1/kv/n", preflight)).status, 204);
+  }));
+
+Deno.test("http: streams, tokens and uploads are limited, and their slots come back", () =>
+  withApi({ maxClerks: 2 }, async (client) => {
+    const open = (token: string): Promise<Response> => client.open("GET /v1/watch", bearer(token));
+    const streams = await Promise.all(Array.from({ length: httpLimits.streams.each }, () => open("a.a")));
+    assertEquals([(await open("a.a")).status, (await open("b.b")).status, (await open("c.c")).status], [429, 200, 429]);
+    for (const { body } of streams) await body?.cancel();
+    assertEquals((await open("c.c")).status, 200);
+
+    const uploads: ReadableStreamDefaultController[] = [];
+    const upload = (): Promise<Response> =>
+      client.open("PUT /v1/kv/a", bearer("b.b"), new ReadableStream({ start: (stream) => void uploads.push(stream) }));
+    const stalled = Array.from({ length: 32 }, upload);
+    assertEquals((await upload()).status, 429);
+    assertEquals(await client.brief("PUT /v1/kv/a", "1", { ...bearer("b.b"), "content-length": "1" }), "204");
+    for (const stream of uploads) stream.error(new Error("reset"));
+    await Promise.all(stalled);
+    assertEquals(await client.brief("PUT /v1/kv/a", "1", bearer("b.b")), "204");
+  }));

@@ -1,0 +1,217 @@
+/** The routes of the HTTP API, through its fetch handler. `ApiClient` checks each response against `openapi.json`. */
+import { assert, assertEquals, assertThrows } from "@std/assert";
+import { HttpApi } from "../../../kv/http/mod.ts";
+import { maxValueBytes } from "../../../kv/limits.ts";
+import { ClerkError } from "../../../kv/mod.ts";
+import { inWorld } from "../shards/in_world.ts";
+import { ApiClient, eventsOf, withApi } from "./client.ts";
+
+type Step = readonly [line: string, expected: string, body?: BodyInit | null, headers?: Record<string, string>];
+
+async function assertSteps(client: ApiClient, steps: readonly Step[]): Promise<void> {
+  for (const [line, expected, body, headers] of steps) {
+    assertEquals(await client.brief(line, body, headers), expected, `${line} ${JSON.stringify(headers)}`);
+  }
+}
+
+const keySteps: readonly Step[] = [
+  ["GET /v1/kv/a", "404 noKey"],
+  ["PUT /v1/kv/a", "412 versionMismatch", "x", { "if-match": "*" }],
+  ["PUT /v1/kv/a", "204", "a=b+c%20", { "if-none-match": "*", "content-type": "application/x-www-form-urlencoded" }],
+  ["PUT /v1/kv/a", "412 versionMismatch", "x", { "if-none-match": "*" }],
+  ["PUT /v1/kv/a", "412 versionMismatch", "x", { "if-match": '"99"' }],
+  ["DELETE /v1/kv/a", "412 versionMismatch", null, { "if-match": '"99"' }],
+  ["POST /v1/append/a", "204", "!"],
+  ["GET /v1/kv/a?consistency=lease", "200 a=b+c%20!"],
+  ["HEAD /v1/kv/a", "200"],
+  ["PUT /v1/kv/a", "204", "", { "if-match": "*" }],
+  ["GET /v1/kv/a", "200"],
+  ["GET /v1/ttl/a", '200 {"remainingMs":null}'],
+  ["POST /v1/increment/n", '200 {"value":1}'],
+  ["POST /v1/increment/n?by=-3", '200 {"value":-2}'],
+  [
+    "POST /v1/txn",
+    '200 {"succeeded":true}',
+    '{"compare":[{"key":"n","value":"-2"}],"then":[{"kind":"put","key":"n","value":"x"}]}',
+  ],
+  ["POST /v1/txn", '200 {"succeeded":false}', '{"compare":[{"key":"n","absent":true}]}'],
+  ["POST /v1/increment/n", "409 notANumber"],
+  ["GET /v1/count", '200 {"count":2}'],
+  ["DELETE /v1/kv/a", "204"],
+  ["DELETE /v1/kv/a", "404 noKey"],
+  ["DELETE /v1/keys?prefix=n", '200 {"deleted":1}'],
+];
+
+async function useLock(client: ApiClient): Promise<void> {
+  const { token } = (await client.send("POST /v1/locks/l?ttl=1m")).json;
+  assertEquals((await client.send("GET /v1/locks/l")).json.token, token);
+  await assertSteps(client, [
+    ["POST /v1/locks/l", "409 lockHeld"],
+    ["POST /v1/locks/l?wait=2s", "409 lockHeld"],
+    [`PUT /v1/locks/l?token=${token}`, "204"],
+    [`DELETE /v1/locks/l?token=${token}`, "204"],
+    [`PUT /v1/locks/l?token=${token}`, "409 lockNotHeld"],
+  ]);
+}
+
+Deno.test("http: every operation of openapi.json works as the document says", () =>
+  withApi({}, async (client) => {
+    await assertSteps(client, keySteps);
+    await useLock(client);
+    const { id } = (await client.send("POST /v1/leases?ttl=1m")).json;
+    await assertSteps(client, [
+      [`PUT /v1/kv/a?lease=${id}`, "204", "1"],
+      [`PUT /v1/kv/b?lease=${id}`, "204", "1", { "if-none-match": "*" }],
+      [`PUT /v1/leases/${id}`, "204"],
+      ["GET /v1/watch?key=a", "200"],
+    ]);
+    assertEquals((await client.send(`GET /v1/leases/${id}`)).json.keys, 2);
+    await client.send("GET /v1/keys");
+    await assertSteps(client, [
+      [`DELETE /v1/leases/${id}`, '200 {"deleted":2}'],
+      [`GET /v1/leases/${id}`, "404 unknownLease"],
+    ]);
+    const described = Object.values((await client.document).paths).flatMap((methods) => Object.values(methods));
+    assertEquals([...client.covered].sort(), described.map(({ operationId }) => operationId).sort());
+  }));
+
+Deno.test("http: a sharded store has the same routes, except for leases", () =>
+  inWorld({ groups: [1, 2], servers: 1 }, async (world, simulation) => {
+    await world.controller().join(world.groups(1, 2));
+    const { network, clock, random } = simulation.process("api").start();
+    const client = new ApiClient(new HttpApi(world.controllers, { sharded: true, network, clock, random }));
+    await assertSteps(client, keySteps);
+    await useLock(client);
+    await assertSteps(client, [["POST /v1/leases", "501 unsupported"], ["PUT /v1/kv/a?lease=1", "501 unsupported"]]);
+    for (const [target, resumed] of [["key=a", "start"], ["prefix=", "reset"]]) {
+      const events = eventsOf(await client.open(`GET /v1/watch?${target}`));
+      await events.next();
+      await client.send("PUT /v1/kv/a", "1");
+      const { id = "", event } = (await events.next()).value ?? {};
+      const again = eventsOf(await client.open(`GET /v1/watch?${target}`, { "last-event-id": id }));
+      assertEquals([event, (await again.next()).value?.event], ["put", resumed]);
+    }
+  }));
+
+Deno.test("http: the ETag is the key's version", () =>
+  withApi({}, async (client) => {
+    const first = (await client.send("PUT /v1/kv/a", "1", { "if-none-match": "*" })).headers.get("etag") ?? "";
+    assertEquals((await client.send("GET /v1/kv/a")).headers.get("etag"), first);
+    const second = (await client.send("PUT /v1/kv/a", "2", { "if-match": first })).headers.get("etag") ?? "";
+    assertEquals((await client.send("PUT /v1/kv/a", "3", { "if-match": first })).headers.get("etag"), second);
+    await assertSteps(client, [
+      ["GET /v1/kv/a", "304", null, { "if-none-match": second }],
+      ["GET /v1/kv/a", "200 2", null, { "if-none-match": first }],
+      ["DELETE /v1/kv/a", "204", null, { "if-match": JSON.parse(second) + "" }],
+    ]);
+  }));
+
+Deno.test("http: every key can be named", () =>
+  withApi({}, async (client, cluster) => {
+    const clerk = cluster.client();
+    for (const key of ["a//b", "/", ".", "..", "a/../b", "%", "%2F", "?", "#", "a+b c", "a=&", "ключ😀", "\0\n"]) {
+      await client.open(`PUT /v1/kv/?${new URLSearchParams({ key })}`, {}, key);
+      assertEquals(await clerk.get(key), key);
+      if (!/^\.+$/.test(key)) assertEquals((await client.send(`GET /v1/kv/${encodeURIComponent(key)}`)).text, key);
+    }
+    await assertSteps(client, [["GET /v1/kv/a//b", "200 a//b"], ["GET /v1/kv/a+b%20c", "200 a+b c"]]);
+  }));
+
+Deno.test("http: a value keeps its bytes, and is never served as HTML", () =>
+  withApi({}, async (client, cluster) => {
+    const encoded = (text: string): Uint8Array<ArrayBuffer> => new TextEncoder().encode(text);
+    for (
+      const [body, sent, served] of [
+        [encoded("\ufeff<script>é"), "text/html", "text/plain; charset=utf-8"],
+        [encoded("<html>"), "application/octet-stream", "application/octet-stream"],
+        [Uint8Array.of(0xff, 0), "text/plain", "application/octet-stream"],
+      ] as const
+    ) {
+      await client.send("PUT /v1/kv/a.html", body, { "content-type": sent });
+      const response = await client.open("GET /v1/kv/a.html", { accept: "text/html" });
+      assertEquals(response.headers.get("content-type"), served);
+      assertEquals(response.headers.get("x-content-type-options"), "nosniff");
+      assertEquals(await response.bytes(), body);
+    }
+    const { version } = await cluster.client().getValue("a.html");
+    assertEquals((await client.send("GET /v1/keys")).json.entries, [{ key: "a.html", bytes: "ff00", version }]);
+  }));
+
+Deno.test("http: a range comes in pages, with or without values", () =>
+  withApi({}, async (client) => {
+    for (const key of ["a", "p/1", "p/2", "p/3", "q"]) await client.send(`PUT /v1/kv/${key}`, key);
+    const first = (await client.send("GET /v1/keys?prefix=p/&limit=2&values=false")).json;
+    assertEquals(first.entries, [{ key: "p/1", version: 1 }, { key: "p/2", version: 1 }]);
+    const rest = (await client.send(`GET /v1/keys?prefix=p/&cursor=${encodeURIComponent(String(first.cursor))}`)).json;
+    assertEquals([rest.entries, rest.cursor], [[{ key: "p/3", value: "p/3", version: 1 }], null]);
+    const last = (await client.send("GET /v1/keys?to=q&reverse=true&limit=1&values=false")).json;
+    assertEquals(last.entries, [{ key: "p/3", version: 1 }]);
+    const counts = Array.from({ length: 20 }, () => client.brief("GET /v1/count?from=p/2"));
+    assertEquals(new Set(await Promise.all(counts)), new Set(['200 {"count":3}']));
+  }));
+
+Deno.test("http: keys and locks expire, and the handler does not renew a lock for its client", () =>
+  withApi({}, async (client, _, simulation) => {
+    await client.send("PUT /v1/kv/a?ttl=1.5s", "1");
+    await client.send("PUT /v1/kv/b?ttl=1500ms", "1", { "if-none-match": "*" });
+    assertEquals(await client.brief("GET /v1/count"), '200 {"count":2}');
+    const first = (await client.send("POST /v1/locks/l?ttl=3s&wait=1s")).json;
+    const sinceMs = simulation.nowMs;
+    const second = (await client.send("POST /v1/locks/l?wait=1m")).json;
+    assert(Number(second.token) > Number(first.token) && simulation.nowMs - sinceMs >= Number(first.remainingMs));
+    assertEquals(await client.brief("GET /v1/count"), '200 {"count":0}');
+  }));
+
+Deno.test("http: a waiter that disconnects leaves the lock's queue", () =>
+  withApi({}, async (client, _, simulation) => {
+    const { token } = (await client.send("POST /v1/locks/l?ttl=1h")).json;
+    const gone = new AbortController();
+    const request = new Request("http://localhost/v1/locks/l?ttl=1h&wait=1h", { method: "POST", signal: gone.signal });
+    const waiting = client.api.fetch(request);
+    await simulation.sleep(1_000);
+    gone.abort();
+    await waiting;
+    await client.send(`DELETE /v1/locks/l?token=${token}`);
+    assertEquals((await client.send("POST /v1/locks/l")).status, 200);
+  }));
+
+Deno.test("http: a request that would be altered or partly ignored is rejected, and changes nothing", () =>
+  withApi({}, async (client) => {
+    const cutOff = new ReadableStream({
+      start: (stream) => stream.enqueue(Uint8Array.of(120)),
+      pull: (stream) => stream.error(new Error("reset")),
+    });
+    await assertSteps(client, [
+      ["PUT /v1/kv/a", "204", "1"],
+      ...["ttl=10", "ttl=", "ttl=0s", "tll=1s", "ttl=1s&ttl=2s", "ttl=1s&lease=1", "lease=x", "key=b", "__proto__=1"]
+        .map((query): Step => [`PUT /v1/kv/a?${query}`, "400 invalid", "2"]),
+      ...["", "%", "%ff", "?key=%ff", "x".repeat(4097)].map((key): Step => [`PUT /v1/kv/${key}`, "400 invalid", "2"]),
+      ...['"0"', '"1", "2"', '"1', ""].map((tag): Step => ["PUT /v1/kv/a", "400 invalid", "2", { "if-match": tag }]),
+      ["PUT /v1/kv/a", "400 invalid", "2", { "if-none-match": '"1"' }],
+      ["PUT /v1/kv/a", "400 invalid", "2", { "content-encoding": "gzip" }],
+      ["PUT /v1/kv/a", "400 invalid", cutOff],
+      ["PUT /v1/kv/a", "413 valueTooLarge", new Uint8Array(maxValueBytes + 1)],
+      ["PUT /v1/kv/a", "413 valueTooLarge", "2", { "content-length": "2000000" }],
+      ["POST /v1/append/a", "400 invalid", "2", { "if-match": '"9"' }],
+      ["POST /v1/increment/a", "400 invalid", "5", { "content-length": "1" }],
+      ["POST /v1/txn", "400 invalid", '{"compar":[],"then":[{"kind":"delete","key":"a"}]}'],
+      ["POST /v1/txn", "400 invalid", "{"],
+      ["POST /v1/kv/a", "405 wrongMethod", "2"],
+      ["DELETE /v1/keys", "400 invalid"],
+      ["DELETE /v1/keys?prefix=", "400 invalid"],
+      ["DELETE /v1/kv/", "400 invalid"],
+      ["DELETE /v1/locks/l", "400 invalid"],
+      ["GET /v1/keys?limit=0", "400 invalid"],
+      ["GET /v1/watch?after=x", "400 invalid"],
+      ["GET /v1/watch?key=", "400 invalid"],
+      ["GET /a", "404 noRoute"],
+      ["GET /v1/kv/a", "200 1"],
+      ["GET /v1/count", '200 {"count":1}'],
+    ]);
+  }));
+
+Deno.test("http: options that could never match or that hide a token are rejected", () => {
+  for (const options of [{ origins: ["*"] }, { origins: ["https://a.test/"] }, { hosts: ["a:80"] }, { token: "a.b" }]) {
+    assertThrows(() => new HttpApi(["127.0.0.1:1"], options as object), ClerkError);
+  }
+});
