@@ -135,9 +135,11 @@ function serve(server: Server, api: HttpApi, { listen, emit }: NodeApiOptions, c
       .then((reply) => reply instanceof Response ? stream(reply, response) : send(reply, response))
       .catch(() => response.destroy());
   });
-  let reportedMs = -Infinity;
-  server.on("drop", () => {
-    if (performance.now() < reportedMs + 60_000) return;
+  let [open, reportedMs] = [0, -Infinity];
+  // Deno does not emit "drop" for a refused connection.
+  server.on("connection", (socket) => {
+    socket.once("close", () => open--);
+    if (++open < connections || performance.now() < reportedMs + 60_000) return;
     reportedMs = performance.now();
     emit?.(
       "connectionsFull",

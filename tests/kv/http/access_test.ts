@@ -13,7 +13,7 @@ const bearer = (token: string): Record<string, string> => ({ authorization: `Bea
 
 function tokensOf(cluster: KvCluster, token?: string) {
   const { network, clock, random } = cluster.platform();
-  const connection = { network, clock, random, token };
+  const connection = { network, clock, random, token, timeoutMs: 10_000 };
   return {
     // `TokensClient.add` needs real random numbers, which a simulation does not have.
     add: (added: Token) => addToken(cluster.addresses, connection, added),
