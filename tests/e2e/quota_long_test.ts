@@ -2,17 +2,11 @@
 import { type DataKindName, dataKinds } from "../support/data_kinds.ts";
 import { runQuotaCycle } from "../support/quota_cycle.ts";
 
-// `tests/kv/state/memory_long_test.ts` covers the memory of all kinds, without processes.
+// Each run takes most of a minute, so only the extremes run here: two bytes per character, and memory outside the heap.
+// `tests/kv/state/memory_long_test.ts` covers the memory of all kinds, and `deno task bench:memory` their whole cycle.
 const runs: readonly (readonly [DataKindName, isSharded: boolean])[] = [
-  ["ASCII", false],
-  ["Latin-1", false],
   ["wide text", false],
-  ["wide keys", false],
-  ["appended lines", false],
   ["bytes", false],
-  ["tiny keys", false],
-  ["leased keys", false],
-  ["expiring Deno KV", false],
   ["wide text", true],
 ];
 
