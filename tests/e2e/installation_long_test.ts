@@ -136,6 +136,15 @@ async function checkNpmPackage(test: Deno.TestContext, folder: Folder): Promise<
     assertEquals(text.match(/TS\d+/g), ["TS2345"], text);
   });
 
+  await test.step("the package has the HTTP API", async () => {
+    await folder.write(
+      "npm/api.mjs",
+      `import { HttpApi } from "@balsa/balsa/http";
+      console.log((await new HttpApi(["127.0.0.1:1"]).fetch(new Request("http://localhost/openapi.json"))).status);`,
+    );
+    assertMatch(await folder.do("deno run -A --no-config --node-modules-dir=manual npm/api.mjs"), /^200$/m);
+  });
+
   await test.step("npm pack takes the whole package, but no other scripts in the folder", async () => {
     const inPackage = "cd npm/node_modules/@balsa/balsa";
     const files = (await folder.do(`${inPackage} && find * -type f`)).trim().split("\n");
