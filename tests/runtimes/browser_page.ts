@@ -79,11 +79,6 @@ export class BrowserPage implements AsyncDisposable {
     await this.#call("Emulation.setFocusEmulationEnabled", { enabled: true });
   }
 
-  /** Sets the size of the viewport, in CSS pixels. */
-  async resize(width: number, height: number): Promise<void> {
-    await this.#call("Emulation.setDeviceMetricsOverride", { width, height, deviceScaleFactor: 1, mobile: false });
-  }
-
   /** Evaluates an expression in the page and returns its value. Rejects if the expression throws. */
   async evaluate(expression: string): Promise<unknown> {
     const { result } = await this.#call("Runtime.evaluate", { expression, returnByValue: true });
