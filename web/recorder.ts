@@ -44,8 +44,8 @@ export function record(simulation: Simulation, tape: Tape): Disposable {
     step.call(this, event);
     recorder.stepped(this, event, role);
   };
-  Raft.prototype.propose = function (command: Uint8Array, clusterTimeMs: number): ProposalOutcome {
-    const outcome = propose.call(this, command, clusterTimeMs);
+  Raft.prototype.propose = function (...proposal: Parameters<Raft["propose"]>): ProposalOutcome {
+    const outcome = propose.apply(this, proposal);
     recorder.stepped(this, null, this.state.role);
     return outcome;
   };
