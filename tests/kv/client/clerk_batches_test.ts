@@ -113,7 +113,10 @@ Deno.test("Clerk: if a server cannot read a batch, its calls are sent one by one
   assertEquals([first?.status, last?.status], ["fulfilled", "fulfilled"]);
   assert(renamed?.status === "rejected" && renamed.reason instanceof ClerkError);
   assertEquals(renamed.reason.code, "invalid");
-  assertEquals(renamed.reason.message, 'Cannot rename "k": the server refused it: this operation is unknown');
+  assertEquals(
+    renamed.reason.message,
+    'Cannot rename "k": the server refused it: this operation is unknown; it probably runs an older release, so upgrade it',
+  );
   assertEquals(cluster.value("k"), "12");
   assertEquals(batchesIn(cluster.seen), [[2, ["k", "k", "k"]], [2, ["k"]], [3, ["k"]], [4, ["k"]], [4, ["k"]]]);
   await clerk.put("k", "");

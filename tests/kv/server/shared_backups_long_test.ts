@@ -49,12 +49,13 @@ async function twoClusters(): Promise<TwoClusters> {
     async schedule({ server }, address = server.address): Promise<string[]> {
       const events: string[] = [];
       const finished = Promise.withResolvers<void>();
-      // The scheduler sets its timer when a check has finished.
+      // The scheduler sets the timer for its next check when a check has finished. Its timer of one minute detects a
+      // stalled check.
       const clock: Clock = {
         wallMs: () => nowMs,
         monotonicMs: () => nowMs,
-        after(): Timer {
-          finished.resolve();
+        after(delayMs): Timer {
+          if (delayMs !== 60_000 || events.some((event) => event.startsWith("backupFailed"))) finished.resolve();
           return { cancel(): void {} };
         },
       };
