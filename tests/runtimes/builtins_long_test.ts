@@ -12,8 +12,8 @@ const root = fileURLToPath(new URL("../../", import.meta.url));
 const modules = ["mod.ts", "raft/mod.ts", "kv/mod.ts", "raft/testing/mod.ts", "mapreduce/mod.ts", "shell/main.ts"];
 
 const supported: Oldest = { deno: oldestDeno, nodejs: oldest.node, bun: oldest.bun };
-/** These folders are not part of the package for Node and Bun. */
-const onlyOnDeno = /^(?:mapreduce|shell)\//;
+/** These files are not part of the library for Node and Bun. */
+const onlyOnDeno = /^(?:mapreduce\/|shell\/|kv\/http\/node\.ts$)/;
 
 /** Built-ins that are safe to use although MDN's data lists them as missing, each with the reason. */
 const exceptions: readonly (readonly [RegExp, string])[] = [

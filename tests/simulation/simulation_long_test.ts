@@ -22,7 +22,8 @@ const chaosMs = 60_000;
 Deno.test("a small swarm finds no violation, and injects every kind of fault", async () => {
   const counters = new Counters();
   for (let seed = 1; seed <= 60; seed++) {
-    const { violation, counts } = await runSeed(seed, { chaosMs });
+    // The scenarios take most of a seed's time, and have tests of their own.
+    const { violation, counts } = await runSeed(seed, { chaosMs, skipScenarios: seed > 15 });
     assertEquals(violation, null, `replay: deno task sim --seed ${seed} --trace --chaos ${chaosMs}`);
     counters.addAll(counts);
   }

@@ -53,8 +53,9 @@ export class SimulatedCluster<S extends Server, Options, Client, ClientOptions> 
   ) {
     this.simulation = simulation;
     this.#kind = kind;
-    this.#defaults = options;
-    const ids = Array.from({ length: options?.size ?? 3 }, (_, at) => `n${at + 1}`);
+    const { size = 3, ...defaults } = options ?? {};
+    this.#defaults = defaults as ClusterOptions<Options>;
+    const ids = Array.from({ length: size }, (_, at) => `n${at + 1}`);
     this.peers = Object.fromEntries(ids.map((id) => [id, this.address(id)]));
   }
 

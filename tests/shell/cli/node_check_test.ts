@@ -128,7 +128,7 @@ Deno.test("node --check: reports a port or a peer's address that is given twice"
 
 Deno.test("node --check: with --join, reports a certificate of a client or of another node", async () => {
   const certificates = await TestCertificates.make();
-  const extensions = "subjectAltName=IP:192.0.2.2";
+  const extensions = "subjectAltName=IP:203.0.113.7";
   await certificates.add({ name: "n2", extensions });
   await certificates.add({ name: "server", extensions: "subjectAltName=IP:127.0.0.1\nextendedKeyUsage=serverAuth" });
   const problemsOf = async (name: string, options: Partial<NodeOptions> = {}): Promise<string> => {
@@ -138,10 +138,13 @@ Deno.test("node --check: with --join, reports a certificate of a client or of an
   assertEquals(await problemsOf("node"), "");
   assertStringIncludes(await problemsOf("client"), "its certificate is a client's");
   assertStringIncludes(await problemsOf("server"), "its certificate is for another purpose");
-  assertStringIncludes(await problemsOf("n2"), "its certificate is for 192.0.2.2, not for this machine");
-  assertStringIncludes(await problemsOf("node", { advertise: "192.0.2.2:1" }), "not for 192.0.2.2");
+  assertStringIncludes(await problemsOf("n2"), "its certificate is for 203.0.113.7, not for this machine");
+  assertStringIncludes(await problemsOf("node", { advertise: "203.0.113.7:1" }), "not for 203.0.113.7");
   // Behind NAT, a machine does not have the address at which it is reached.
-  assertEquals([await problemsOf("n2", { id: "n2" }), await problemsOf("n2", { advertise: "192.0.2.2:1" })], ["", ""]);
+  assertEquals([await problemsOf("n2", { id: "n2" }), await problemsOf("n2", { advertise: "203.0.113.7:1" })], [
+    "",
+    "",
+  ]);
 });
 
 Deno.test("--check: shard servers and MapReduce coordinators are checked too", async () => {
