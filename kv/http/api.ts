@@ -333,6 +333,7 @@ async function readBody(request: Incoming, maxBytes: number): Promise<Value> {
   if (request.header("content-encoding") !== null || type?.startsWith("multipart/form-data")) {
     throw invalid("the body is compressed or is a form; send the plain value, as with curl --data-binary");
   }
+  if (request.header("content-range") !== null) throw invalid("the body is only part of a value; send all of it");
   let bytes: Uint8Array | null;
   try {
     bytes = await request.body(maxBytes);

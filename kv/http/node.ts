@@ -7,10 +7,10 @@
  * @module
  */
 import { once } from "node:events";
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
+import { createServer, type IncomingMessage, type RequestListener, type Server, type ServerResponse } from "node:http";
 import { checkSites, HttpApi, type HttpApiOptions } from "./api.ts";
 import type { Reply } from "./replies.ts";
-import { type Incoming, joined } from "./request.ts";
+import { BodyBuffer, type Incoming } from "./request.ts";
 import { stalledMs } from "./watch.ts";
 import { KvServer, type KvServerOptions } from "../kv_server.ts";
 import { maxKeyBytes } from "../limits.ts";
@@ -38,6 +38,8 @@ type RunningNode = AsyncDisposable & { readonly address: string };
 const maxHeaderSize = 16 * maxKeyBytes;
 const maxConnections = 4_096;
 const maxClerks = 64;
+/** A connection is closed if more requests than this wait behind its current one. */
+const maxPipelined = 32;
 /** A Clerk has up to three connections to a cluster, or two to each shard group. */
 const descriptorsPerClerk = 16;
 const maxDescriptors = maxConnections + maxClerks * descriptorsPerClerk;
@@ -130,11 +132,14 @@ async function secureServer(tls: TlsOptions): Promise<Server> {
 function serve(server: Server, api: HttpApi, { listen, emit }: NodeApiOptions, connections: number): Promise<string> {
   server.maxConnections = connections;
   server.headersTimeout = server.requestTimeout = server.keepAliveTimeout = stalledMs;
-  server.on("request", (request, response) => {
-    api.answer(new NodeIncoming(request, response))
-      .then((reply) => reply instanceof Response ? stream(reply, response) : send(reply, response))
-      .catch(() => response.destroy());
-  });
+  server.on(
+    "request",
+    oneAtATime((request, response) => {
+      api.answer(new NodeIncoming(request, response))
+        .then((reply) => reply instanceof Response ? stream(reply, response) : send(reply, response))
+        .catch(() => response.destroy());
+    }),
+  );
   let [open, reportedMs] = [0, -Infinity];
   // Deno does not emit "drop" for a refused connection.
   server.on("connection", (socket) => {
@@ -157,6 +162,28 @@ function serve(server: Server, api: HttpApi, { listen, emit }: NodeApiOptions, c
       resolve(formatAddress({ hostname: host, port: typeof bound === "object" ? bound?.port ?? port : port }));
     });
   });
+}
+
+/**
+ * Starts a pipelined request only when the previous response of its connection is sent. Otherwise the requests would run
+ * out of order, unread responses would pile up, and a queued watch would never learn that its client has disconnected.
+ */
+function oneAtATime(listener: RequestListener): RequestListener {
+  const waiting = new WeakMap<object, number>();
+  return (request, response) => {
+    if (response.socket !== null) return listener(request, response);
+    const { socket } = request;
+    const count = (change: number): number => {
+      const sum = (waiting.get(socket) ?? 0) + change;
+      waiting.set(socket, sum);
+      return sum;
+    };
+    if (count(1) > maxPipelined) return void socket.destroy();
+    response.once("socket", () => {
+      count(-1);
+      if (!socket.destroyed) listener(request, response);
+    });
+  };
 }
 
 /** A response of at least this many bytes may not fit into the socket's buffer. */
@@ -211,12 +238,10 @@ class NodeIncoming implements Incoming {
   body(maxBytes: number): Promise<Uint8Array | null> {
     return new Promise((resolve, reject) => {
       if (this.#request.destroyed) return reject(new Error("the client has disconnected"));
-      const chunks: Uint8Array[] = [];
-      let length = 0;
+      const buffer = new BodyBuffer(maxBytes);
       this.#request.on("error", reject).on("data", (chunk: Uint8Array) => {
-        if ((length += chunk.length) <= maxBytes) chunks.push(chunk);
-        else resolve(null);
-      }).on("end", () => resolve(length <= maxBytes ? joined(chunks, length) : null));
+        if (!buffer.add(chunk)) resolve(null);
+      }).on("end", () => resolve(buffer.bytes));
     });
   }
 

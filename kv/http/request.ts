@@ -163,21 +163,43 @@ export function incomingOf(request: Request): Incoming {
     header: (name) => headers.get(name),
     signal: () => request.signal,
     async body(maxBytes) {
-      const chunks: Uint8Array[] = [];
-      let length = 0;
-      for await (const chunk of request.body ?? []) {
-        if ((length += chunk.length) > maxBytes) return null;
-        chunks.push(chunk);
-      }
-      return joined(chunks, length);
+      const buffer = new BodyBuffer(maxBytes);
+      for await (const chunk of request.body ?? []) if (!buffer.add(chunk)) return null;
+      return buffer.bytes;
     },
   };
 }
 
-/** Concatenates the chunks of a body. */
-export function joined(chunks: readonly Uint8Array[], length: number): Uint8Array {
-  if (chunks.length === 1 && chunks[0] !== undefined) return chunks[0];
-  const whole = new Uint8Array(length);
-  chunks.reduce((at, chunk) => (whole.set(chunk, at), at + chunk.length), 0);
-  return whole;
+/** Collects a body. It copies the chunks, because a list of one-byte chunks takes hundreds of times their size. */
+export class BodyBuffer {
+  readonly #maxBytes: number;
+  #buffer: Uint8Array = new Uint8Array(0);
+  #length = 0;
+
+  constructor(maxBytes: number) {
+    this.#maxBytes = maxBytes;
+  }
+
+  /** The body so far, or null if it is too long. */
+  get bytes(): Uint8Array | null {
+    if (this.#length > this.#maxBytes) return null;
+    return this.#length === this.#buffer.length ? this.#buffer : this.#buffer.slice(0, this.#length);
+  }
+
+  /** Appends a chunk. Returns false if the body is too long. */
+  add(chunk: Uint8Array): boolean {
+    const at = this.#length;
+    if ((this.#length += chunk.length) > this.#maxBytes) return false;
+    // Most bodies have one chunk, which needs no copy.
+    if (at === 0) this.#buffer = chunk;
+    else {
+      if (this.#length > this.#buffer.length) {
+        const larger = new Uint8Array(Math.min(this.#maxBytes, 2 * this.#length));
+        larger.set(this.#buffer);
+        this.#buffer = larger;
+      }
+      this.#buffer.set(chunk, at);
+    }
+    return true;
+  }
 }

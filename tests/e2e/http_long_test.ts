@@ -1,6 +1,8 @@
 /** `balsa node --api`, with real processes and sockets. */
-import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertRejects, assertThrows } from "@std/assert";
+import { connect } from "node:net";
 import { fileURLToPath } from "node:url";
+import { httpLimits } from "../../kv/http/callers.ts";
 import { checkApi, startWithApi } from "../../kv/http/node.ts";
 import { Clerk, KvServer, NodeOptionsError, ShardController, ShardServer, TokensClient } from "../../mod.ts";
 import { nodeCommandLine } from "../../shell/process/node_settings.ts";
@@ -88,6 +90,61 @@ Deno.test("api: beyond loopback it needs TLS or insecure", () => {
   assertThrows(() => checkApi(api, options), NodeOptionsError, "without TLS");
   checkApi(api, { ...options, insecure: true });
   checkApi(api, { ...options, tls: { cert: "c", key: "k", ca: "a" } });
+});
+
+Deno.test("api: beyond loopback it refuses all calls until the cluster has tokens", async () => {
+  await using cleanup = new AsyncDisposableStack();
+  const tls = (await TestCertificates.make()).of("node");
+  const options = { ...single, tls, dataDir: await directoryIn(cleanup) };
+  const node = cleanup.use(await startWithApi({ listen: "0.0.0.0:0" }, options, KvServer.start));
+  const url = `https://127.0.0.1:${new URL(node.apiUrl).port}/v1/kv/a`;
+  const put = (...args: string[]) => curl("--cacert", tls.ca, "-w%{http_code}", "-o/dev/null", "-XPUT", url, ...args);
+  const tokens = cleanup.use(new TokensClient([node.address], { tls, timeoutMs: 60_000 }));
+  await tokens.list();
+  assertEquals([await put(), await put("-HAuthorization: Bearer any.thing")], ["401", "403"]);
+  const token = await tokens.add({ name: "ops", read: true, write: true, admin: true, prefix: null });
+  assertEquals(await put(`-HAuthorization: Bearer ${token}`, "-HHost: kv.test"), "204");
+});
+
+/** Starts a node with an API, and waits until it answers. */
+async function startSingle(cleanup: AsyncDisposableStack): Promise<string> {
+  const options = { ...single, dataDir: await directoryIn(cleanup) };
+  const { apiUrl } = cleanup.use(await startWithApi(local, options, KvServer.start));
+  await until("the API", async () => await curl(`${apiUrl}/v1/count`) === '{"count":0}\n');
+  return apiUrl;
+}
+
+/** Sends requests on one connection at once, and reads until `end` arrives or the connection closes. Then disconnects. */
+async function pipeline(apiUrl: string, lines: readonly string[], end: string): Promise<string> {
+  const socket = connect(Number(new URL(apiUrl).port), "127.0.0.1").setEncoding("utf8").on("error", () => {});
+  let text = "";
+  socket.setTimeout(60_000, () => socket.destroy());
+  socket.on("data", (chunk) => (text += chunk).includes(end) && socket.destroy());
+  socket.write(lines.map((line) => `${line} HTTP/1.1\r\nHost: localhost\r\n\r\n`).join(""));
+  await new Promise((resolve) => socket.once("close", resolve));
+  return text;
+}
+
+Deno.test("api: watches end when their client disconnects, also if they are pipelined", async () => {
+  await using cleanup = new AsyncDisposableStack();
+  const apiUrl = await startSingle(cleanup);
+  for (let count = 0; count < httpLimits.streams.each; count++) {
+    await pipeline(apiUrl, ["GET /v1/watch", "GET /v1/watch"], "\r\n\r\n");
+  }
+  // Two at once, because the first watch of a connection may be the only one that has freed its slot.
+  const responses = [await fetch(`${apiUrl}/v1/watch`), await fetch(`${apiUrl}/v1/watch`)];
+  for (const { body } of responses) await body?.cancel();
+  assertEquals(responses.map(({ status }) => status), [200, 200]);
+});
+
+Deno.test("api: pipelined requests run in order, and too many close the connection", async () => {
+  await using cleanup = new AsyncDisposableStack();
+  const apiUrl = await startSingle(cleanup);
+  const lines = ["POST /v1/locks/l?ttl=1h", "POST /v1/locks/l?wait=200ms", "POST /v1/increment/n", "GET /v1/keys"];
+  assertMatch(await pipeline(apiUrl, lines, "cursor"), /token.*lockHeld.*"key":"n","value":"1"/s);
+  const flood = ["GET /v1/watch", ...Array.from({ length: 33 }, () => "POST /v1/increment/n")];
+  assertEquals(await pipeline(apiUrl, flood, "data"), "");
+  assertEquals(await curl(`${apiUrl}/v1/kv/n`), "1");
 });
 
 Deno.test("api: a shard server serves the whole store, and a taken port stops the start", async () => {

@@ -1,6 +1,8 @@
 /** Concurrent HTTP clients of three handlers, while nodes are killed and the network is partitioned. */
 import { assert, assertEquals } from "@std/assert";
+import { TokensClient } from "../../../raft/mod.ts";
 import { checkLinearizability, HistoryRecorder, type JsonValue, SeededRandom } from "../../../raft/testing/mod.ts";
+import { addToken } from "../../simulation/operations/administration.ts";
 import { type Answer, type ApiClient, clientOf, withApi } from "./client.ts";
 
 /** Sends one random request, and records its outcome as the status reports it. */
@@ -116,4 +118,22 @@ Deno.test("http: a prefix that was deleted in part is reported as unknown", () =
     await watch.next();
     cluster.kill("n1");
     assertEquals(await deleting, "504 unknown");
+  }));
+
+Deno.test("http: a prefix whose later batch is refused is reported as unknown, too", () =>
+  withApi({}, async (client, cluster) => {
+    const clerk = cluster.client();
+    await Promise.all(Array.from({ length: 8_000 }, (_, at) => clerk.put(`p/${at}`, "")));
+    const { network, clock, random } = cluster.platform();
+    const connection = { network, clock, random, token: undefined, timeoutMs: 10_000 };
+    const rights = { read: true, write: true, admin: true, prefix: null };
+    const token = await addToken(cluster.addresses, connection, { ...rights, name: "ops" });
+    const removed = await addToken(cluster.addresses, { ...connection, token }, { ...rights, name: "app" });
+    const watch = cluster.client("client", { token }).watch({ prefix: "p/" });
+    await watch.started;
+    const deleting = client.send("DELETE /v1/keys?prefix=p/", null, { authorization: `Bearer ${removed}` });
+    await watch.next();
+    await new TokensClient(cluster.addresses, { ...connection, token }).remove("app");
+    const { status, text } = await deleting;
+    assertEquals([status, text.includes("token")], [504, true], text);
   }));

@@ -137,6 +137,18 @@ Deno.test("http: a value keeps its bytes, and is never served as HTML", () =>
     assertEquals((await client.send("GET /v1/keys")).json.entries, [{ key: "a.html", bytes: "ff00", version }]);
   }));
 
+Deno.test("http: a body is copied as it arrives, so that its chunks do not stay in memory", () =>
+  withApi({}, async (client) => {
+    const text = "é".repeat(500) + "end";
+    const bytes = [...new TextEncoder().encode(text)];
+    const reused = new Uint8Array(1);
+    const body = new ReadableStream({
+      start: (stream) => stream.enqueue(Uint8Array.from(bytes.splice(0, 3))),
+      pull: (stream) => bytes.length === 0 ? stream.close() : stream.enqueue(reused.fill(bytes.shift() ?? 0)),
+    }, { highWaterMark: 0 });
+    await assertSteps(client, [["PUT /v1/kv/a", "204", body], ["GET /v1/kv/a", `200 ${text}`]]);
+  }));
+
 Deno.test("http: a range comes in pages, with or without values", () =>
   withApi({}, async (client) => {
     for (const key of ["a", "p/1", "p/2", "p/3", "q"]) await client.send(`PUT /v1/kv/${key}`, key);
@@ -189,6 +201,7 @@ Deno.test("http: a request that would be altered or partly ignored is rejected, 
       ...['"0"', '"1", "2"', '"1', ""].map((tag): Step => ["PUT /v1/kv/a", "400 invalid", "2", { "if-match": tag }]),
       ["PUT /v1/kv/a", "400 invalid", "2", { "if-none-match": '"1"' }],
       ["PUT /v1/kv/a", "400 invalid", "2", { "content-encoding": "gzip" }],
+      ["PUT /v1/kv/a", "400 invalid", "2", { "content-range": "bytes 4-4/5" }],
       ["PUT /v1/kv/a", "400 invalid", cutOff],
       ["PUT /v1/kv/a", "413 valueTooLarge", new Uint8Array(maxValueBytes + 1)],
       ["PUT /v1/kv/a", "413 valueTooLarge", "2", { "content-length": "2000000" }],
