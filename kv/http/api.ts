@@ -218,17 +218,24 @@ export class HttpApi implements AsyncDisposable {
       if (token === "") return tokenMissing;
       await this.#requireTokens();
     }
-    const caller = this.#callers.get(token);
+    const budget = route.body === undefined ? this.#callers.get(token) : this.#callers.uploadBudget(token);
     const maxBytes = route.body === "Transaction" ? maxTransactionBytes : maxValueBytes;
     const declared = route.body === undefined ? 0 : Number(request.header("content-length") ?? maxBytes);
     if (!(declared <= maxBytes)) throw tooLarge(maxBytes);
     const bodyBytes = declared > smallBodyBytes ? declared : 0;
-    caller.take("requests");
+    let requester = budget;
+    requester.take("requests");
     let takenBytes = 0;
     try {
-      if (bodyBytes > 0) caller.take("bodyBytes", bodyBytes);
+      if (bodyBytes > 0) budget.take("bodyBytes", bodyBytes);
       takenBytes = bodyBytes;
       const body = route.body === undefined ? "" : await readBody(request, maxBytes);
+      const caller = this.#callers.get(token);
+      if (caller !== budget) {
+        caller.take("requests");
+        requester = caller;
+        budget.release("requests");
+      }
       const { timeoutMs = defaultTimeoutMs } = this.#options;
       const call = { request, caller, clerk: caller.clerk, name, query, body, timeoutMs };
       const reply = await (route.isHeavy ? this.#runHeavy(route, call) : route.run(call));
@@ -237,8 +244,8 @@ export class HttpApi implements AsyncDisposable {
       await reply.body?.cancel();
       return new Response(null, reply);
     } finally {
-      caller.release("bodyBytes", takenBytes);
-      caller.release("requests");
+      budget.release("bodyBytes", takenBytes);
+      requester.release("requests");
     }
   }
 

@@ -22,20 +22,16 @@ type Usage = Record<Resource, number>;
 
 const noUsage = (): Usage => ({ requests: 0, streams: 0, bodyBytes: 0 });
 
-/** The holders of one token, or all clients without a token. */
-export class Caller {
-  readonly clerk: Clerk | ShardClerk;
-  /** Whether a request has succeeded, which shows that the token is not a guess. */
-  isProven = false;
+/** One share of the resources in {@link httpLimits}. */
+class Budget {
   readonly #own = noUsage();
   readonly #all: Usage;
 
-  constructor(clerk: Clerk | ShardClerk, all: Usage) {
-    this.clerk = clerk;
+  constructor(all: Usage) {
     this.#all = all;
   }
 
-  /** Whether the Clerk can be closed without failing a request. */
+  /** Whether no request or stream is in flight. */
   get isIdle(): boolean {
     return this.#own.requests === 0 && this.#own.streams === 0;
   }
@@ -58,6 +54,18 @@ export class Caller {
   }
 }
 
+/** The holders of one token, or all clients without a token. */
+export class Caller extends Budget {
+  readonly clerk: Clerk | ShardClerk;
+  /** Whether a request has succeeded, which shows that the token is not a guess. */
+  isProven = false;
+
+  constructor(clerk: Clerk | ShardClerk, all: Usage) {
+    super(all);
+    this.clerk = clerk;
+  }
+}
+
 /** The callers, keyed by token; "" stands for no token. */
 export class Callers {
   readonly #connect: (token: string) => Clerk | ShardClerk;
@@ -65,6 +73,7 @@ export class Callers {
   /** In order of creation. */
   readonly #callers = new Map<string, Caller>();
   readonly #usage = noUsage();
+  readonly #unproven = new Budget(this.#usage);
   #isClosed = false;
 
   constructor(connect: (token: string) => Clerk | ShardClerk, maxCallers: number) {
@@ -81,6 +90,15 @@ export class Callers {
     caller = new Caller(this.#connect(token), this.#usage);
     this.#callers.set(token, caller);
     return caller;
+  }
+
+  /**
+   * Returns the budget for reading a body. Unproven tokens share one that has no Clerk. Otherwise, stalled uploads with
+   * invented tokens could occupy every Clerk.
+   */
+  uploadBudget(token: string): Budget {
+    const caller = this.#callers.get(token);
+    return caller?.isProven ? caller : this.#unproven;
   }
 
   /** Closes all Clerks, which ends their requests and watches. */

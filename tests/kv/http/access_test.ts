@@ -135,3 +135,14 @@ Deno.test("http: streams, tokens and uploads are limited, and their slots come b
     await Promise.all(stalled);
     assertEquals(await client.brief("PUT /v1/kv/a", "1", bearer("b.b")), "204");
   }));
+
+Deno.test("http: stalled uploads with invented tokens do not lock out another token", () =>
+  withApi({ maxClerks: 2 }, async (client) => {
+    const uploads: ReadableStreamDefaultController[] = [];
+    const upload = (token: string): Promise<Response> =>
+      client.open("PUT /v1/kv/a", bearer(token), new ReadableStream({ start: (stream) => void uploads.push(stream) }));
+    const stalled = ["x.x", "y.y"].map(upload);
+    assertEquals(await client.brief("PUT /v1/kv/a", "1", bearer("a.a")), "204");
+    for (const stream of uploads) stream.error(new Error("reset"));
+    await Promise.all(stalled);
+  }));
