@@ -10,6 +10,7 @@
  * whether or not its key is watched, so recording must be cheap. A change takes one slot in a ring buffer, and refers
  * to a key and an entry that already exist. Keeping old values still costs memory and garbage collection time. A node
  * keeps them even if it serves no watch, because it must be able to take over the watches of a node that dies.
+ * Until its first watch, however, it keeps only a few large values.
  *
  * @module
  */
@@ -39,6 +40,12 @@ const thresholds = defineThresholds("kvWatches", {
 
 /** The shards of a group share this many times `historyBytes`. */
 export const historiesPerGroup = 2;
+
+/** A change of at least this many bytes is large. */
+const largeChangeBytes = 256 * 1024;
+
+/** Maximum bytes of large changes in a history that has never been read. */
+const unreadLargeBytes = 2 * 1024 * 1024;
 
 /** A history that shares memory gets at least this part of its normal size. */
 const minHistoryShare = 1 / 32;
@@ -124,6 +131,9 @@ export class WatchHistory implements StoreChanges {
   #next = 0;
   /** Total bytes of the changes in the ring buffer, at most its share of `#maxBytes`. */
   #bytes = 0;
+  /** The part of `#bytes` that belongs to large changes, and its limit. */
+  #largeBytes = 0;
+  #maxLargeBytes = unreadLargeBytes;
   /**
    * The buffer has all changes of the commands after this index. Changes of earlier commands, and of this one, may be
    * missing.
@@ -162,7 +172,6 @@ export class WatchHistory implements StoreChanges {
   /** Clears the history, which then covers only the commands after `index`. */
   restart(index: number): void {
     while (this.#first < this.#next) this.#clear(this.#first++ & (this.#capacity - 1));
-    this.#bytes = 0;
     this.#index = this.#floor = index;
     this.#archive = new WatchArchive(index);
     this.#mark = this.#next;
@@ -199,9 +208,10 @@ export class WatchHistory implements StoreChanges {
     this.#entries[slot] = entry;
     const bytes = changeBytes(key, entry);
     this.#bytes += bytes;
+    if (bytes >= largeChangeBytes) this.#largeBytes += bytes;
     this.#unreportedChanges++;
     this.#unreportedBytes += bytes;
-    while (this.#bytes > this.#share * this.#maxBytes) this.#drop();
+    while (this.#bytes > this.#share * this.#maxBytes || this.#largeBytes > this.#maxLargeBytes) this.#drop();
   }
 
   /** See {@link StoreChanges}. */
@@ -213,7 +223,6 @@ export class WatchHistory implements StoreChanges {
   rollBack(count: number): void {
     while (this.#next > count && this.#next > this.#first) {
       const slot = --this.#next & (this.#capacity - 1);
-      this.#bytes -= changeBytes(this.#keys[slot] ?? "", this.#entries[slot]);
       this.#clear(slot);
     }
     if (this.#next === count) return;
@@ -226,6 +235,7 @@ export class WatchHistory implements StoreChanges {
    * its size.
    */
   read(selection: WatchSelection, from: WatchPosition, maxBytes: number): WatchReading {
+    this.#maxLargeBytes = Infinity;
     if (from.index > 1 && from.index <= this.foreignUpTo) {
       return { kind: "compacted", firstIndex: Math.max(this.#floor, this.foreignUpTo) + 1 };
     }
@@ -281,11 +291,14 @@ export class WatchHistory implements StoreChanges {
     this.#floor = index;
     const change = { index, offset: at - this.#floorMark, key: this.#keys[slot] ?? "", entry: this.#entries[slot] };
     this.#archive.add(change, this.#clusterTimeMs, this.#share * this.#maxArchiveBytes);
-    this.#bytes -= changeBytes(change.key, change.entry);
     this.#clear(slot);
   }
 
+  /** Empties a slot that holds a change. */
   #clear(slot: number): void {
+    const bytes = changeBytes(this.#keys[slot] ?? "", this.#entries[slot]);
+    this.#bytes -= bytes;
+    if (bytes >= largeChangeBytes) this.#largeBytes -= bytes;
     this.#keys[slot] = "";
     this.#entries[slot] = undefined;
   }

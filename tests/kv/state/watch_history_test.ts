@@ -174,11 +174,12 @@ Deno.test("WatchHistory: replaying the recorded changes one by one reproduces th
 });
 
 Deno.test("WatchHistory: a node that has served no watch keeps the whole history, which the shards of a group share", () => {
-  const oldestOf = (options: WatchHistoryOptions): number => {
+  const oldestOf = (options: WatchHistoryOptions, bytes = 100_000, isWatched = false): number => {
     const history = new WatchHistory({ ...options, maxArchiveBytes: 0 });
-    for (let index = 1; index <= 100; index++) {
+    if (isWatched) history.read(everything, { index: 1, offset: 0 }, 1);
+    for (let index = 1; index <= 1_000; index++) {
       history.begin(index);
-      history.changed("k", { value: "v", version: 1, bytes: 1_000_000, hash: 0 });
+      history.changed("k", { value: "v", version: 1, bytes, hash: 0 });
       history.end();
     }
     const reading = history.read(everything, { index: 1, offset: 0 }, 1);
@@ -186,5 +187,7 @@ Deno.test("WatchHistory: a node that has served no watch keeps the whole history
     return reading.firstIndex;
   };
   const kept = [{}, { shardCount: () => 1 }, { shardCount: () => 8 }, { shardCount: () => 4096 }, { fitBytes: 80e6 }];
-  assertEquals(kept.map((options) => 101 - oldestOf(options)), [33, 33, 8, 1, 9]);
+  assertEquals(kept.map((options) => 1_001 - oldestOf(options)), [335, 335, 83, 10, 99]);
+  // The exception is large values.
+  assertEquals([false, true].map((isWatched) => 1_001 - oldestOf({}, 1_000_000, isWatched)), [2, 33]);
 });
