@@ -57,7 +57,7 @@ const maxGrantsAtOnce = 1_000;
 
 const expiryThresholds = defineThresholds("kvExpiry", {
   /** Maximum number of keys that a leader expires at a time. Other writes wait a few milliseconds for such a batch. */
-  keys: { normal: 1_000, tiny: 1 },
+  keys: { normal: 500, tiny: 1 },
 });
 
 /** How many more keys a leader may expire in the current round. The shards of a group share one budget. */
