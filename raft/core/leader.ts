@@ -285,6 +285,9 @@ export function handleInstallSnapshotReply(state: RaftState, reply: InstallSnaps
 
 /** Starts over with the latest snapshot when the one being sent has been deleted. */
 export function snapshotUnavailable(state: RaftState, to: NodeId, snapshot: EntryId): void {
+  // Storage may delete a snapshot before the core learns of its successor. Starting over would then request the same
+  // snapshot in an endless loop. The resend timer repeats the request instead.
+  if (snapshot.index === state.log.snapshot.last.index) return;
   const progress = state.leadership?.progress.get(to);
   if (progress !== undefined && progress.isSending(snapshot)) startSnapshot(state, progress);
 }
