@@ -59,7 +59,7 @@ const schemas = {
   }),
 };
 
-const headerTexts = {
+const headerDescriptions = {
   "If-Match": "Write only if the key has this ETag; * for any existing key",
   "If-None-Match": "On a write, * writes only if the key is missing. On a read, the current ETag gives 304",
   "Last-Event-ID": "Resume after this event",
@@ -85,7 +85,7 @@ function operationOf({ id, method, path, summary, query = {}, headers = [], body
       description: text.replace(/!$/, ""),
       schema: parameterTypes[name as keyof Query].schema,
     })),
-    ...headers.map((name) => ({ name, in: "header", description: headerTexts[name], schema: string })),
+    ...headers.map((name) => ({ name, in: "header", description: headerDescriptions[name], schema: string })),
   ];
   const hasEtag = headers.includes("If-None-Match");
   const done = {

@@ -140,9 +140,9 @@ export class Scheduler<State extends object> implements Disposable {
     const { program } = machine;
     if (machine.isInitialized) program.presumeDeletions(machine);
     if (!program.needsSystemArea) return maxSleepMs;
-    const obstacle = await service.raiseVersion(systemVersion, 0);
-    if (obstacle === null) return catchUpMs;
-    if (obstacle !== "notUnderstood" || signal.aborted) return retryMs;
+    const failure = await service.raiseVersion(systemVersion, 0);
+    if (failure === null) return catchUpMs;
+    if (failure !== "notUnderstood" || signal.aborted) return retryMs;
     const what = program.version > 0 ? "run a program with a `version`" : "start the work in `every`";
     program.emit("programBlocked", `This node cannot ${what}: ${service.versionProblem}`);
     if (program.version > 0) await this.#yield(signal);
