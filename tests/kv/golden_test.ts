@@ -22,9 +22,10 @@ async function copyOf(name: string): Promise<string> {
 
 /**
  * A platform whose wall clock is far in the past. Cluster time never goes backwards, so with this clock cluster time
- * stays constant and sessions do not expire.
+ * stays constant and sessions do not expire. The monotonic clock stands still too, because a lock's remaining time
+ * follows it between commands.
  */
-const platform = { ...realPlatform, clock: { ...realClock, wallMs: () => 0 } };
+const platform = { ...realPlatform, clock: { ...realClock, wallMs: () => 0, monotonicMs: () => 0 } };
 
 function start(dataDir: string): Promise<KvServer> {
   return KvServer.start({ id: "n1", listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" }, dataDir, platform });
