@@ -58,7 +58,7 @@ function withFreePorts(guide: string): string {
 /** Returns a bash script that runs the commands of a block and waits for the servers that they start. */
 function commandsOf(text: string): string {
   const running = text.split("\n").filter((line) => /&\s*(?:#.*)?$|# in another terminal/.test(line)).join("\n");
-  const waits = [...new Set(running.match(/(?<=[ :])1\d{4}(?=\D|$)/g))].map((port) =>
+  const waits = [...new Set(running.match(/(?<=[ :])\d{5}(?=\D|$)/g))].map((port) =>
     `until (: < /dev/tcp/127.0.0.1/${port}) 2>/dev/null; do jobs -r | grep -q . || exit; sleep 0.1; done`
   );
   const typed = text
