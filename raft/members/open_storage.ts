@@ -15,7 +15,15 @@
 import { InvariantError } from "../core/invariant.ts";
 import { type Configuration, nameOf, type NodeId } from "../core/types.ts";
 import { NodeClient, type NodeClientOptions, serveRequests } from "./protocol.ts";
-import { isQuorum, type RepairRound, repairRound, replyFrom, settleUncertainTail, sourceOf } from "./repair.ts";
+import {
+  isMissingCompacted,
+  isQuorum,
+  type RepairRound,
+  repairRound,
+  replyFrom,
+  settleUncertainTail,
+  sourceOf,
+} from "./repair.ts";
 import type { Tell } from "../monitoring/events.ts";
 import type { NodeMetrics } from "../monitoring/metrics.ts";
 import { type Clock, sleep } from "../ports/clock.ts";
@@ -187,7 +195,16 @@ async function repair(options: OpenStorageOptions, error: StorageError, damaged:
       return "replaceable";
     }
     if (waitedMs >= repairTimeoutMs) {
-      if (round.missing.length > 0) throw refusal(options, error, noCopies(round.missing, [...answered].sort(), names));
+      if (round.missing.length > 0) {
+        // Only entries after the node's own last entry may be given up; see `settleUncertainTail`.
+        const own = { ...known, last: damaged.last };
+        if (missingEntries(own).length > 0 || !isMissingCompacted(round)) {
+          throw refusal(options, error, noCopies(round.missing, [...answered].sort(), names));
+        }
+        const how = `${error.message}. Another member has compacted the entries that follow, and no leader can be ` +
+          `elected without this node, so the last write is dropped`;
+        return await patch(options, error, own, how);
+      }
       // Most likely nothing is missing. Also, this node's vote has no effect while so few members are running.
       const how =
         `${error.message}. Too few other members answered to determine whether the last write was acknowledged, so it is dropped`;

@@ -159,6 +159,11 @@ export function isQuorum(answered: number, others: number): boolean {
  * batch was acknowledged and then damaged just before the power failure, *and* none of the other members that had the
  * batch replies.
  *
+ * The node cannot adopt entries that the other members have compacted. If those members elect a leader, the node starts
+ * with an empty directory. Otherwise they need this node's vote, so it drops the batch. This has the same risk as
+ * above: data is lost only if the batch was acknowledged and damaged, *and* a later election leaves out every member
+ * that still has the batch.
+ *
  * *Term and vote.* A candidate makes its term durable before it requests votes (Figure 2, "Candidates"; thesis section 3.8). So
  * this node has not voted in a term above the highest term that any other node knows. The node continues in that term
  * as if it had voted for itself, so it cannot vote twice in that term. In later terms it has not voted yet.
@@ -178,6 +183,21 @@ export function settleUncertainTail(damaged: DamagedLog, reports: readonly LogRe
   const hasVoted = currentTerm === hardState.currentTerm && hardState.votedFor !== null;
   const votedFor = hasVoted ? hardState.votedFor : meta.memberId;
   return { ...damaged, last, hardState: { currentTerm, votedFor }, isTailUncertain: false };
+}
+
+/**
+ * Returns whether a member with an intact log has compacted all the entries that are still missing. Those entries are
+ * safe in the member's snapshot, but no member can provide them one by one.
+ */
+export function isMissingCompacted({ missing, reports }: RepairRound): boolean {
+  const lastMissing = missing.at(-1)?.[1] ?? 0;
+  return reports.some(({ logs: [terms = []], held }) => {
+    // The terms start with that of the last compacted entry.
+    const compactedIndex = terms[0]?.first ?? 0;
+    let heldUpTo = compactedIndex;
+    for (const { first, last } of held) if (first <= heldUpTo + 1) heldUpTo = Math.max(heldUpTo, last);
+    return compactedIndex >= lastMissing && heldUpTo >= (terms.at(-1)?.last ?? 0);
+  });
 }
 
 function isLater(one: EntryId, other: EntryId): boolean {

@@ -225,6 +225,14 @@ Deno.test("no append is lost or duplicated when a minority of the nodes repeated
   assert(repairs >= 40, `only ${repairs} repairs`);
 });
 
+/** Appends an incomplete record to the log of a stopped node, as a power failure during a write does. */
+function tearLog(world: MembersWorld, id: string): void {
+  const image = new Map(world.image(id));
+  const [segment = ""] = [...image.keys()].filter((name) => name.startsWith("wal-")).sort().reverse();
+  const log = image.get(segment) ?? new Uint8Array();
+  world.simulation.process(id).disk.restore(dataDir, image.set(segment, Uint8Array.of(...log, ...log.slice(-40, -20))));
+}
+
 Deno.test("with a bare majority running, a log tail that may be either a torn write or damage delays the election by only a few election timeouts", async () => {
   const timeoutMs = 100;
   for (let seed = 1; seed <= 5; seed++) {
@@ -238,11 +246,7 @@ Deno.test("with a bare majority running, a log tail that may be either a torn wr
       await world.simulation.sleep(2 * flushDelayMs);
       let expected = await world.append(0, 2);
       world.kill(victim, "power", "none");
-      const { disk } = world.simulation.process(victim);
-      const image = new Map(disk.image(dataDir));
-      const [segment = ""] = [...image.keys()].filter((name) => name.startsWith("wal-")).sort().reverse();
-      const log = image.get(segment) ?? new Uint8Array();
-      disk.restore(dataDir, image.set(segment, Uint8Array.of(...log, ...log.slice(-40, -20))));
+      tearLog(world, victim);
       await world.until("no node to lead", () => world.leader() === null);
       const startedMs = world.simulation.nowMs;
       await world.start(victim);
@@ -255,4 +259,54 @@ Deno.test("with a bare majority running, a log tail that may be either a torn wr
       assertEquals(await world.values("log"), world.names.map(() => expected), `seed ${seed}`);
     }, { timeoutMs: 600_000 });
   }
+});
+
+Deno.test("a node with a torn log completes a bare majority, even if the other node has compacted the entries that follow", async () => {
+  const world = new MembersWorld(1);
+  await world.simulation.run(async () => {
+    await world.bootstrap();
+    const leader = world.leader() ?? "";
+    const [victim = "", other = ""] = world.names.filter((id) => id !== leader);
+    await world.untilCaughtUp(victim);
+    await world.simulation.sleep(2 * flushDelayMs);
+    let expected = await world.append(0, 2);
+    await world.untilCaughtUp(victim);
+    world.kill(victim, "power", "none");
+    tearLog(world, victim);
+    expected += await world.append(2, 1_500);
+    world.kill(other, "process");
+    await world.until("no node to lead", () => world.leader() === null);
+
+    await world.start(victim);
+    assertEquals(world.refusals.get(victim), undefined);
+    assert(world.reports.some((line) => line.startsWith(`${victim}: `) && line.includes("has compacted the entries")));
+    assertEquals(await world.values("log", [leader, victim]), [expected, expected]);
+  }, { timeoutMs: 600_000 });
+});
+
+Deno.test("a node with a torn log refuses to start if the only other copy of its last write is damaged", async () => {
+  const world = new MembersWorld(1);
+  await world.simulation.run(async () => {
+    await world.bootstrap();
+    const leader = world.leader() ?? "";
+    const [victim = "", stale = ""] = world.names.filter((id) => id !== leader);
+    world.kill(stale, "process");
+    await world.simulation.sleep(2 * flushDelayMs);
+    await world.append(0, 2);
+    world.kill(victim, "power", "none");
+    const earlier = world.image(victim);
+    await world.start(victim);
+    await world.append(2, 3);
+    await world.simulation.sleep(2 * flushDelayMs);
+    const committed = world.status(world.leader() ?? "")?.commitIndex ?? 0;
+    for (const id of [leader, victim]) world.kill(id, "process");
+    // The victim loses entries that it has acknowledged, in a way that looks like a torn write.
+    world.simulation.process(victim).disk.restore(dataDir, earlier);
+    tearLog(world, victim);
+    const places = [...entryPlaces(world.image(leader)).values()].filter(({ id }) => id.index === committed - 1);
+    world.simulation.process(leader).disk.restore(dataDir, withDamagedEntries(world.image(leader), places));
+
+    await Promise.all([world.startAll(), world.hasNoLeaderFor(40_000)]);
+    assertStringIncludes(world.refusals.get(victim)?.message ?? "", `entry ${committed - 1} may be committed`);
+  }, { timeoutMs: 600_000 });
 });
