@@ -1,6 +1,7 @@
 /**
- * Internal entry point: the parts of this layer that the shell needs but the root module does not export. `consoleLog`
- * is also exported here, so that the MapReduce processes need not load the key/value store.
+ * Internal entry point: the parts of `raft/` that the command-line tool (`shell/`) needs but the package's root module
+ * does not export. `consoleLog` is public, but is exported here too: importing it from the root module would make the
+ * MapReduce processes load the key/value store.
  *
  * This module is unstable: it is not among the package's exports and may change in any release. If the shell needs
  * another name, export it here from the file that declares it, instead of publishing it in `mod.ts`.

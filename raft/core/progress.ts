@@ -2,7 +2,8 @@
  * A leader's replication state for one follower (Figure 2, "Volatile state on leaders"), including flow control.
  *
  * - **probe**: the leader does not know where the logs agree. It sends one AppendEntries at a time until one succeeds.
- * - **replicate**: the logs agree up to matchIndex. The leader sends entries without waiting for replies, within a window.
+ * - **replicate**: the logs agree up to matchIndex. The leader sends entries without waiting for replies, up to a
+ *   maximum number of messages in flight.
  * - **snapshot**: the entries that the follower needs have been compacted. The leader sends a snapshot, one chunk at a time.
  *
  * @module
@@ -25,7 +26,7 @@ export interface PendingSnapshot {
    * while the follower is unresponsive.
    */
   chunkTicks: number;
-  /** Ticks that the previous chunk took. */
+  /** Ticks from the first send of the previous chunk until the follower acknowledged that chunk. */
   lastChunkTicks: number;
 }
 
@@ -41,7 +42,7 @@ export class Progress {
   nextIndex: LogIndex;
   /** Ticks since the leader last heard from the follower, or since the follower became a member. */
   silentTicks = 0;
-  /** Highest ReadIndex round that the follower has confirmed; only grows. */
+  /** Number of the latest heartbeat round that the follower has acknowledged (see `reads.ts`); only grows. */
   ackedReadRound = 0;
   /**
    * Start time of round {@link ackedReadRound} on the leader's monotonic clock, in milliseconds (thesis section 6.4.1).
@@ -123,7 +124,7 @@ export class Progress {
     this.#inflight.length = 0;
   }
 
-  /** Whether the follower is receiving the snapshot at `id`. */
+  /** Whether the follower is receiving the snapshot whose last entry is `id`. */
   isSending(id: EntryId): boolean {
     const last = this.pendingSnapshot?.meta.last;
     return last !== undefined && isSameEntry(last, id);

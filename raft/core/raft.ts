@@ -33,7 +33,7 @@ import {
 export class Raft {
   readonly #state: RaftState;
 
-  /** Starts as a follower from the stored state; the snapshot's content counts as applied. */
+  /** Starts as a follower from the stored state; the entries that the snapshot covers count as applied. */
   constructor(config: RaftConfig, initial: InitialState) {
     validateConfig(config);
     this.#state = new RaftState(config, initial);
@@ -109,7 +109,9 @@ export class Raft {
   }
 
   /**
-   * See {@link leaseIndex}. The first call makes the leader request a lease, which takes effect with the next round.
+   * Returns the index that must be applied before a read is served under the leader's lease, or null if this node has
+   * no lease; see {@link leaseIndex}. The first call makes the leader request a lease, which takes effect once a quorum
+   * has acknowledged the next round of heartbeats.
    */
   leaseIndex(nowMs: number): LogIndex | null {
     wantLease(this.#state);
@@ -245,8 +247,8 @@ export class Raft {
 
   /**
    * Appends the first entry of this node's cluster, unless the log already has it. All initial members bootstrap with
-   * the same entry at index 1, term 1, so no leader has to send it. After disaster recovery into a single-node cluster,
-   * the new cluster's first entry is appended to the end of the node's old log.
+   * the same entry at index 1, term 1, so no leader has to send it. The index is higher if disaster recovery has turned
+   * this node into a new single-node cluster: the new cluster's first entry then follows the node's old log.
    */
   #bootstrap(entry: ConfigurationEntry): void {
     const state = this.#state;

@@ -3,9 +3,9 @@
  *
  * The leader records its commitIndex, then starts a heartbeat round to confirm that it is *still* the leader: a quorum
  * must reply to a message that was sent after the read arrived. Any node that has applied the recorded index can then
- * serve the read. Each AppendEntries carries the number of the latest round, and the reply echoes that number. A reply
- * confirms that round and all earlier rounds. Round numbers are unique within a term, so a late reply cannot confirm a
- * read that arrived after the reply was sent.
+ * serve the read. Rounds are numbered: each AppendEntries carries the number of the latest round, and the reply echoes
+ * that number. A reply confirms that round and all earlier rounds. Round numbers are unique within a term, so a late
+ * reply cannot confirm a read that arrived after the reply was sent.
  *
  * @module
  */
@@ -95,7 +95,7 @@ export class ReadIndexQueue {
 
 /** Start times of the latest heartbeat rounds, for leader leases (thesis section 6.4.1). */
 export class RoundTimes {
-  /** Pairs of a distinct start time and the first round that started at that time, in ascending order. */
+  /** One element for each distinct start time, in ascending order. `round` is the first round that started then. */
   readonly #times: { readonly round: number; readonly startMs: number }[] = [];
   readonly #capacity: number;
 

@@ -1,7 +1,8 @@
 /**
  * The core's output: effects as data. `takeReady` returns one Ready; the driver must carry it out in this order.
  *
- * 0. If `lostEntries` is set, stop. This member must not send any more messages, not even the messages of this Ready.
+ * 0. If `lostEntries` is set, the disk has lost acknowledged entries. Stop, and send nothing, not even this Ready's
+ *    messages.
  * 1. Send `messages` immediately. A leader sends AppendEntries in parallel with its own disk write (thesis 10.2.1).
  * 2. If `persist` is set, start it as one write and one fsync. At most one write is in flight, and the core batches new
  *    entries meanwhile. When the write is durable, send its `messagesAfterPersist`, then step `{ type: "persisted", last }`.
@@ -28,13 +29,19 @@ import {
 export interface PersistBatch {
   /** The new hard state, or null when it has not changed. */
   readonly hardState: HardState | null;
-  /** When set, the stored log is dropped and starts over after this snapshot, which is durable already. */
+  /**
+   * If set, the driver discards the stored log and starts a new log after this snapshot. The snapshot is already
+   * durable.
+   */
   readonly logStart: SnapshotMeta | null;
-  /** Entries to append; if the first index is within the stored log, they replace its suffix from that index. */
+  /**
+   * Entries to append; if the stored log already has their first index, they replace the stored entries from that index
+   * on.
+   */
   readonly entries: readonly Entry[];
   /** Messages that may be sent only once the batch is durable: votes, acknowledgements, RequestVotes. */
   readonly messagesAfterPersist: readonly Message[];
-  /** The last entry of the log once the batch is written. The `persisted` event must report this entry. */
+  /** The entry at which the log ends after this write. The `persisted` event must report this entry. */
   readonly last: EntryId;
 }
 
@@ -112,7 +119,7 @@ export class Effects {
   #logStart: SnapshotMeta | null = null;
   #lostEntries: LostEntries | null = null;
   #inFlight: WriteInFlight | null = null;
-  /** The hard state given to the last write. */
+  /** The hard state as of the latest write, which may still be in flight. */
   #written: HardState;
   /** The hard state that is on stable storage. */
   #durable: HardState;

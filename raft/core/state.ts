@@ -35,8 +35,8 @@ export interface InitialState {
 /** A leader's lease for reads; see `lease.ts`. */
 export interface LeaderLease {
   /**
-   * The last round before the lease was requested. Only later rounds count, because only their messages set
-   * `usesLease`.
+   * The last heartbeat round before the lease was requested. Only later rounds count towards the lease, because only
+   * their AppendEntries set `usesLease`, the flag that asks followers to honor the lease.
    */
   readonly afterRound: number;
   /** Ticks since the last lease read. */
@@ -54,7 +54,7 @@ export interface LeaderState {
   readonly progress: Map<NodeId, Progress>;
   /** Linearizable reads that are not confirmed yet. */
   readonly reads: ReadIndexQueue;
-  /** Start times of the latest rounds, for the lease (thesis section 6.4.1). */
+  /** Start times of the latest heartbeat rounds, for the lease (thesis section 6.4.1). */
   readonly roundTimes: RoundTimes;
   /** Ticks since the last heartbeat. */
   heartbeatElapsedTicks: number;
@@ -70,7 +70,8 @@ export interface LeaderState {
   /** Non-null while the leader requests a lease from its followers. */
   lease: LeaderLease | null;
   /**
-   * Whether this leader has sent a TimeoutNow. If so, it has no lease for the rest of its term (thesis section 6.4.1).
+   * Whether this leader has sent a TimeoutNow. If so, it has no lease for the rest of its term, because the receiver
+   * may be elected at any moment (thesis section 6.4.1).
    */
   hasSentTimeoutNow: boolean;
 }
@@ -95,13 +96,14 @@ export class RaftState {
   electionElapsedTicks = 0;
   /**
    * Ticks since this node last heard from a leader of any term, or since it started. Unlike electionElapsedTicks, it is
-   * not reset by a campaign or a new term, because the last leader may still rely on a lease.
+   * not reset by a campaign or a new term, because the last leader may still hold a lease, which relies on this node
+   * not voting for an election timeout.
    */
   ticksSinceLeader = 0;
   /**
-   * Ticks since this node last promised to neither vote nor campaign for one election timeout, even if its leader dies.
-   * The node makes that promise at startup, on the first message from a new leader, and on each message with
-   * `usesLease`. This value is never less than ticksSinceLeader.
+   * Ticks since this node last promised to neither vote nor campaign for one election timeout, even if it sees that its
+   * leader has died. Leader leases rely on this promise. The node makes the promise at startup, on the first message
+   * from a new leader, and on each message with `usesLease`. This value is never less than ticksSinceLeader.
    */
   ticksSincePromise = 0;
   /**
@@ -122,9 +124,10 @@ export class RaftState {
   /** Whether the current campaign was started by a leadership transfer. */
   isSuccessor = false;
   /**
-   * Duration in ticks of the fastest election that this process has won with the votes of other nodes. If a PreVote
-   * takes longer, the cause is probably not latency but voters that were unreachable or had just heard from a leader.
-   * The value is Infinity before the first win, and is reset to Infinity when an election times out.
+   * Duration in ticks of the fastest election that this process has won with the votes of other nodes. A candidate
+   * extends its election timeout according to the round-trip time of its PreVote, and this value caps that round-trip
+   * time. A slower PreVote was probably delayed not by latency, but by voters that were unreachable or had just heard
+   * from a leader. The value is Infinity before the first win, and is reset to Infinity when an election times out.
    */
   #minVoteTicks = Infinity;
   /** Votes in the current campaign, this node's own included. */
@@ -137,8 +140,9 @@ export class RaftState {
     this.config = config;
     this.log = new RaftLog(initial.snapshot, initial.entries);
     this.effects = new Effects(initial.hardState);
-    // A received snapshot may be durable although the term in which it arrived was never persisted. This node cannot
-    // have voted in that term, because voting would have persisted the term.
+    // A crash can occur after a received snapshot is durable but before the leader's term is persisted. The log then
+    // ends in a higher term than the stored one, so adopt the log's term. This node cannot have voted in that term,
+    // because voting would have persisted the term.
     const isBehind = initial.hardState.currentTerm < this.log.last.term;
     this.currentTerm = isBehind ? this.log.last.term : initial.hardState.currentTerm;
     this.votedFor = isBehind ? null : initial.hardState.votedFor;
@@ -173,8 +177,8 @@ export class RaftState {
   }
 
   /**
-   * Draws a new election timeout (paper section 5.2). `extraTicks` is added to both the start and the width of the
-   * range.
+   * Draws a random election timeout between T and 2T (paper section 5.2), where T is the configured election timeout
+   * plus `extraTicks`.
    */
   resetElectionTimer(extraTicks = 0): void {
     const { electionTimeoutTicks, random } = this.config;
@@ -207,7 +211,7 @@ export class RaftState {
   becomePreCandidate(): void {
     invariant(this.role !== "leader", "a leader does not campaign");
     // If this node is still a candidate, its election has timed out. Even if some voters answered, the other voters
-    // needed for a quorum may be farther away than in earlier elections.
+    // needed for a quorum may be farther away than in earlier elections, so forget how fast those elections were.
     if (this.role === "candidate") this.#minVoteTicks = Infinity;
     this.role = "preCandidate";
     this.leader = null;

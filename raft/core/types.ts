@@ -7,8 +7,8 @@
 
 /**
  * A member id: 1 to 64 characters, generated when a data directory is created. The id never changes. For example,
- * `n3#x7k20dm4q9ab` identifies a data directory of the node named `n3`. Votes and acknowledgements are valid only for
- * the directory that stores them, so a node that has lost its disk rejoins with a new id.
+ * `n3#x7k20dm4q9ab` identifies a data directory of the node named `n3`. A node that has lost its disk has forgotten its
+ * votes and the entries that it acknowledged, so it must rejoin with a new id.
  */
 export type NodeId = string;
 
@@ -66,8 +66,8 @@ export interface Configuration {
   /** Address of each member, `HOST:PORT`. The core does not use it. */
   readonly addresses: ReadonlyMap<NodeId, string>;
   /**
-   * Addresses that members no longer use, newest first. With this list, a node can detect that an address it was given
-   * is outdated.
+   * Addresses that members no longer use, newest first. With this list, a node can detect that an address in its
+   * `peers` option is outdated.
    */
   readonly formerAddresses: readonly string[];
   /** The cluster version: all members support log entries up to this version; see `version.ts`. */
@@ -80,13 +80,14 @@ export type Entry = CommandEntry | NoOpEntry | ConfigurationEntry;
 /** The fields common to every kind of {@link Entry}. */
 export interface EntryHeader extends EntryId {
   /**
-   * The leader's wall-clock time when it created the entry, in milliseconds since the Unix epoch. This is only a hint.
-   * The state machine takes the running maximum, so that cluster time never goes backwards.
+   * The leader's wall-clock time when it created the entry, in milliseconds since the Unix epoch. A later entry may
+   * have an earlier timestamp. The state machine therefore uses *cluster time*, the highest timestamp applied so far,
+   * which never goes backwards.
    */
   readonly clusterTimeMs: number;
   /**
-   * Present if the wall clock may have stepped since the previous timestamp in the log: a lower bound on the real time
-   * between the two, in milliseconds. Added in cluster version 7.
+   * A lower bound on the real time between the previous timestamp in the log and this entry's timestamp, in
+   * milliseconds. Present only if the wall clock may have jumped in between. Added in cluster version 7.
    */
   readonly elapsedMs?: number;
 }
@@ -112,8 +113,8 @@ export interface ConfigurationEntry extends EntryHeader {
   /** The configuration that is active from this entry on. */
   readonly configuration: Configuration;
   /**
-   * Set if disaster recovery wrote this entry. The former cluster may have committed more entries than this log had at
-   * that point, and those entries are lost.
+   * Set if disaster recovery wrote this entry. Recovery starts a new cluster from a surviving log. Any entries that the
+   * former cluster had committed beyond the end of that log are lost.
    */
   readonly isRecovery?: true;
   /**

@@ -102,7 +102,7 @@ async function checkCertificate(options: NodeOptions, tls: TlsOptions): Promise<
 /** Object identifiers in hexadecimal DER. Deno's `X509Certificate` does not report the extended key usage. */
 const [extendedKeyUsage, serverAuth, clientAuth] = ["0603551d25", "06082b06010505070301", "06082b06010505070302"];
 
-/** Returns why a certificate is not a node's, as a sentence fragment; null if it is. */
+/** Returns why a certificate cannot serve as a node certificate, as a sentence fragment; null if it can. */
 function problemOfPurpose(certificate: X509Certificate): string | null {
   if (!namesHosts(certificate)) return "is a client's, because it names no host; give the certificate of this node";
   // A certificate without extendedKeyUsage serves every purpose.
@@ -111,11 +111,12 @@ function problemOfPurpose(certificate: X509Certificate): string | null {
   return "is for another purpose; create one whose extendedKeyUsage is serverAuth and clientAuth";
 }
 
-/** Returns why a certificate is not for the host at which the node is dialled; null if it may be. */
+/** Returns why a certificate does not match the host at which others dial the node; null if no mismatch is evident. */
 async function problemOfHosts(certificate: X509Certificate, options: NodeOptions): Promise<string | null> {
   const { id, listen, peers = {}, advertise = peers[id] } = options;
   if (advertise !== undefined) return problemOfHost(certificate, parseAddress(advertise).hostname);
-  // Only the cluster's log has the address. Accept any sign that the certificate was made for this node.
+  // The options do not say at which address others dial this node; only the cluster's log does. So accept any sign that
+  // the certificate was made for this node.
   const { hostname } = parseAddress(listen);
   if (!isUnspecified(hostname) && problemOfHost(certificate, hostname) === null) return null;
   const hosts = [...(certificate.subjectAltName ?? "").matchAll(/(?:DNS|IP Address):([^,]+)/g)]
@@ -167,7 +168,8 @@ async function checkListening(address: string): Promise<string | void> {
 async function checkPortsDiffer(listen: string, http: string): Promise<void> {
   const [one, other] = [parseAddress(listen), parseAddress(http)];
   if (one.port !== other.port || one.port === 0) return;
-  // The hosts may overlap under different names. The node may be running, so try them on a free port.
+  // The ports are equal, and two different hosts can still conflict, such as 0.0.0.0 and 127.0.0.1. Find out by
+  // listening on both hosts at once. Use a free port for this, because a running node may occupy the configured port.
   const first = await listenIfFree(formatAddress({ ...one, port: 0 })).catch(() => null);
   if (first === null) return;
   const { port } = parseAddress(first.address);

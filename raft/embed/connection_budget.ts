@@ -13,13 +13,13 @@ import type { Platform } from "./platform.ts";
 export interface ConnectionBudget {
   /** The limits of the port for peers and clients. */
   readonly limits: Pick<WireLimits, "maxConnections" | "reservedConnections" | "spareConnections">;
-  /** Whether `limits.maxConnections` is lower than was asked for. */
+  /** Whether `limits.maxConnections` is lower than the configured limit, for lack of descriptors. */
   readonly isLimitLowered: boolean;
   /** Maximum number of connections to the monitoring port. */
   readonly httpConnections: number;
 }
 
-/** A part of the free descriptors, with lower and upper bounds. */
+/** Descriptors set aside for one purpose: the fraction `share` of the free descriptors, clamped to `min` and `max`. */
 interface Reserve {
   readonly share: number;
   readonly min: number;
@@ -29,13 +29,17 @@ interface Reserve {
 /** For files, outgoing connections, and the program in which the node runs. */
 const ownReserve: Reserve = { share: 1 / 8, min: 32, max: 256 };
 const httpReserve: Reserve = { share: 1 / 16, min: 8, max: 512 };
-/** For accepted connections that are not clients: those of members, and those that are opening or closing. */
+/**
+ * For incoming connections that do not count as clients: connections from members, and any that are opening or closing.
+ */
 const spareReserve: Reserve = { share: 1 / 8, min: 32, max: 512 };
 
 /** The descriptors that a node needs in addition to those for its clients. */
 const fullReserve = ownReserve.max + httpReserve.max + spareReserve.max;
 
-/** Further descriptors that a node with TLS uses, if it has them, for connections in the TLS handshake. */
+/**
+ * Additional descriptors for connections in the TLS handshake. A node with TLS uses them only if they are available.
+ */
 const tlsReserve = 1_536;
 
 /** Returns the budget of a node that is asked to serve `wanted` clients with `free` descriptors. */
@@ -50,7 +54,10 @@ export function budgetOf(free: number, wanted: number): ConnectionBudget {
   return { limits, isLimitLowered: maxConnections < wanted, httpConnections };
 }
 
-/** Returns the budget of a node whose data directory is open. Reports it, and applies it to the monitoring port. */
+/**
+ * Returns the budget of a node whose data directory is open. Also reports the client limit as an event, and sets the
+ * connection limit of the monitoring port.
+ */
 export function planConnections(options: NodeOptions, platform: Platform, monitor: Monitor): ConnectionBudget {
   const { tell } = monitor;
   const { dataDir, tls, maxConnections: wanted = wireLimits.maxConnections } = options;

@@ -40,7 +40,7 @@ export interface HealthSample {
   readonly diskSpace: { readonly freeBytes: number; readonly totalBytes: number } | null;
   /** How far the node's clock is ahead of the majority's clocks, in milliseconds; null if unknown. */
   readonly clockOffsetMs: number | null;
-  /** How far cluster time is ahead of the members' wall clocks, in milliseconds. */
+  /** How far cluster time (the timestamps in the log) is ahead of the members' wall clocks, in milliseconds. */
   readonly clusterTimeAheadMs: number;
   /** Expiry of the node's certificate; null without TLS. */
   readonly certificate: CertificateExpiry | null;
@@ -55,7 +55,7 @@ export interface HealthSample {
   readonly backup: { readonly newestMs: number; readonly everyMs: number } | null;
 }
 
-/** Threshold for a slow write, in milliseconds. Heartbeats do not wait for the disk, but all callers do. */
+/** Threshold for a slow write, in milliseconds. A slow disk does not delay heartbeats, but it does delay clients. */
 const slowWriteMs = 500;
 /**
  * Minimum fraction of the disk that should be free, because a new snapshot is written in full before the old snapshot

@@ -160,7 +160,7 @@ export class Monitor implements AsyncDisposable {
 
   async #check(parts: MonitoredParts): Promise<void> {
     const { members, clusterClock, fileSystem, storage } = parts;
-    // If this fails, the next write reports the error.
+    // Ignore a failure to measure the disk: if the disk is broken, the next write reports the error.
     this.#diskSpace = await fileSystem.room?.().catch(() => null) ?? null;
     if (this.#parts !== parts) return;
     this.#certificate = this.#tls === undefined ? null : certificateExpiryOf(this.#tls);
@@ -185,12 +185,14 @@ export class Monitor implements AsyncDisposable {
 }
 
 /**
- * The default for `onEvent`: writes the events that need attention to the console. Connection events are omitted,
- * because connections close whenever a node restarts, and a caller that is refused receives the reason directly.
+ * The default for `onEvent`: writes the events that need attention to the console. Two warnings are omitted:
+ * `peerLost`, because it occurs whenever a node restarts, and `connectionRefused`, because the refused caller receives
+ * the reason directly.
  */
 function warnOnConsole(event: NodeEvent): void {
   if (event.event === "founded") {
-    // Every program's first run bootstraps a cluster, so this is a notice here, and a warning only in a server's log.
+    // A server logs the bootstrap of a cluster as a warning. But every program that embeds a node bootstraps a cluster
+    // on its first run, so lower the level to "info" here.
     return writeLine("warn", textLine({ ...event, level: "info", message: "Started a new, empty cluster" }));
   }
   const isRoutine = event.level === "info"
@@ -229,7 +231,10 @@ function measureNode(node: ManagedNode, instruments: NodeInstruments): void {
   }
 }
 
-/** Returns the value of each gauge as of the last read; undefined for a gauge without a value. */
+/**
+ * Returns the value of each gauge as of the last time the metrics were collected; undefined for a gauge without a
+ * value.
+ */
 function valuesOf(...gauges: readonly Gauge[]): readonly (number | undefined)[] {
   return gauges.map(({ samples }) => samples[0]?.value);
 }

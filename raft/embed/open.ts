@@ -62,7 +62,7 @@ function refuseOldDeno(): void {
   throw new Error(`Cannot start a node: ${found}; run deno upgrade`);
 }
 
-/** The open resources of a node. Dispose of them after the node has stopped. */
+/** The resources that {@link openRaft} has opened for a node. Dispose of them after the node has stopped. */
 export interface OpenedRaft extends NodePorts, AsyncDisposable {
   /** The data directory. */
   readonly storage: FileStorage;
@@ -102,8 +102,8 @@ export interface ClientService<Request> {
  * Opens the data directory and the port. Rejects with a message for the operator if the options are invalid, the
  * directory belongs to another node, or the port is in use. In that case, everything that was already opened is closed.
  *
- * `service` handles client requests, and may be called as soon as the promise resolves. If it is omitted, clients are
- * refused.
+ * `service` handles client requests, which may arrive as soon as the returned promise resolves. If `service` is
+ * omitted, clients are refused.
  */
 export async function openRaft<Request = never>(
   options: NodeOptions,
@@ -246,7 +246,10 @@ export interface ServedPort extends Disposable {
   readonly address: string;
 }
 
-/** Serves client requests at an address as a node of the named cluster would, but without running a node. */
+/**
+ * Serves client requests without running a Raft node. To clients, the port looks like a node of the cluster that
+ * `clusterName` and `clusterId` identify.
+ */
 export async function servePort<Request>(
   options: Pick<NodeOptions, "id" | "listen" | "tls" | "insecure" | "platform"> & {
     readonly clusterName: string;

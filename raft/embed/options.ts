@@ -21,7 +21,7 @@ export interface NodeOptions {
   /**
    * The `HOST:PORT` address at which other nodes and clients reach this node. Port 0 stands for the port on which the
    * node listens. Defaults to the node's own entry in `peers`, or else to `listen`. If `listen` is a wildcard such as
-   * 0.0.0.0, it defaults to the address that the cluster's log has for this node.
+   * 0.0.0.0, the last fallback is instead the address that the cluster's log has for this node.
    */
   readonly advertise?: string | undefined;
   /**
@@ -29,8 +29,8 @@ export interface NodeOptions {
    * dials it. This node's own entry is the default of `advertise`. All nodes must list the same names.
    *
    * After the bootstrap, these addresses are only initial contacts, because the log records the members and their
-   * addresses. However, if no member has ever had one of these addresses (for example, because it belongs to a proxy),
-   * this node keeps dialing that address.
+   * addresses. The exception is an address that the log has never recorded for any member, such as the address of a
+   * proxy: this node keeps dialing the peer at that address.
    */
   readonly peers?: Readonly<Record<string, string>> | undefined;
   /**
@@ -64,8 +64,9 @@ export interface NodeOptions {
    */
   readonly http?: string | undefined;
   /**
-   * Maximum number of client connections; defaults to 4,096. Connections of members and operators do not count. One
-   * remote address may use three quarters of them. The node lowers the limit if the process cannot open enough files.
+   * Maximum number of client connections; defaults to 4,096. Connections of members and operators do not count. A
+   * single remote address may use at most three quarters of the limit. The node lowers the limit if the process cannot
+   * open enough files.
    */
   readonly maxConnections?: number | undefined;
   /** Called for each event of the node. Use it for logging, for example with {@link consoleLog}. */
@@ -81,7 +82,7 @@ export class NodeOptionsError extends Error {
 /** Creates the error for an invalid option of a node. */
 export const invalidNodeOption = (message: string): Error => new NodeOptionsError(message);
 
-/** The kinds of {@link NodeOptions}. */
+/** The expected type of each option in {@link NodeOptions}, for checks at run time. */
 export const nodeKinds: Kinds<NodeOptions> = {
   id: "unchecked",
   listen: "unchecked",

@@ -1,5 +1,5 @@
 /**
- * The four ports through which a node reaches its host (clock, randomness, network and disk), real or simulated.
+ * The four interfaces through which a node reaches its real or simulated host: clock, randomness, network and disk.
  *
  * @module
  */
@@ -35,8 +35,8 @@ export interface Platform {
    */
   readonly heapLimitBytes?: number;
   /**
-   * Returns how many more files and sockets the process may open. It need not count beyond `enough`. `directory` is the
-   * node's data directory. Without this function, there is no limit.
+   * Returns how many more files and sockets the process may open. The function may stop counting once it reaches
+   * `enough`. `directory` is the node's data directory. Without this function, there is no limit.
    */
   readonly freeDescriptors?: (directory: string, enough: number) => number;
 }

@@ -47,7 +47,7 @@ export interface ReadOptions extends SubmitOptions {
   readonly consistency?: Consistency;
 }
 
-/** The status of a node and its machine. */
+/** The status of a node and its state machine. */
 export interface ReplicatedStatus extends NodeStatus {
   /**
    * Cluster time as of the last applied entry, in milliseconds since the Unix epoch. It is 0 until an entry is applied.
@@ -94,7 +94,8 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
     });
     this.node = new RaftNode({
       ...ports,
-      // Retain a quarter of `maxRaftState`. This is enough for a follower that lags briefly, and costs little space.
+      // After a snapshot, keep compacted entries in memory, up to a quarter of `maxRaftState`. A follower that lags
+      // briefly can then catch up without a snapshot, and the cost in memory is small.
       limits: { maxRetainedBytes: Math.max(0, this.#settings.maxRaftStateBytes / 4), ...ports.limits },
       applier: this.#driver,
       commands: this.#commands,
@@ -131,7 +132,10 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
     }
   }
 
-  /** Starts a member on ports that the caller opens and closes. Servers and tests use this instead of {@link start}. */
+  /**
+   * Starts a member on resources (storage, transport, clock) that the caller opens and closes. Servers and tests use
+   * this instead of {@link start}.
+   */
   static async attach<Command, Result, Query = never, Answer = never>(
     ports: NodePorts,
     options: MachineOptions<Command, Result, Query, Answer>,
@@ -208,25 +212,26 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
   /**
    * A variant of {@link submitWith} for servers that have already decoded the command. It avoids decoding the command
    * again. `command` must equal the result of decoding `encoded`, and must not change afterwards. The outcome is
-   * reported as unknown as soon as this node loses its quorum, so that clients can retry on another node. A large
-   * command gets extra time, because its client would resend the whole command after a timeout.
+   * reported as unknown as soon as this node loses its quorum, so that clients can retry on another node. The timeout
+   * grows with the command's size, because a premature timeout would make the client resend the whole command.
    */
   submitDecoded(command: Command, encoded: Uint8Array, callback: SubmitCallback<Result>): void {
     this.#submit(encoded, command, callback, this.#settings.timeoutMs + encoded.length / slowestBytesPerMs);
   }
 
   /**
-   * Raises the cluster version, provided that all members' support for `version` has been known for at least
-   * `understoodForMs` milliseconds. Resolves to null on success, or to the reason for the failure. Works only on the
-   * leader.
+   * Raises the cluster version to `version` (see `core/version.ts`). All members must support that version, and this
+   * node must have known of their support for at least `understoodForMs` milliseconds. Resolves to null on success, or
+   * to the reason for the failure. Works only on the leader.
    */
   async raiseVersion(version: number, understoodForMs = 0): Promise<VersionObstacle | null> {
     return version <= this.node.clusterVersion ? null : await this.#raiseVersion(version, understoodForMs);
   }
 
   /**
-   * Returns true if a majority has the same state digest as this node at `index`, or if there is nothing to compare.
-   * Otherwise requests the other members' digests and returns false; call it again later.
+   * Returns true if a majority is known to have the same state digest as this node at `index`. Also returns true if no
+   * comparison is possible, because this node has no digest or the cluster has only one voter. Otherwise requests the
+   * other members' digests and returns false; call it again later.
    */
   isAgreed(index: LogIndex): boolean {
     const { agreedIndex, configuration: { voters, outgoing } } = this.node.status();

@@ -1,12 +1,13 @@
 /**
  * Checks the arguments of public functions at run time, because JavaScript and `deno run` do not check types.
  *
- * An argument of the wrong kind is rejected. So is an unknown option whose loss would change what the call does. Any
- * other unknown option causes one warning, because programs share option objects between calls. A mistake with which
- * programs of release 0.1 may have worked correctly also causes only a warning.
+ * An argument of the wrong type is rejected. An unknown option is rejected if ignoring it would change what the call
+ * does, as with a misspelled `prefix`. Any other unknown option only causes one warning, because programs pass the same
+ * options object to different functions. Some other mistakes also cause only a warning, because release 0.1 accepted
+ * them and existing programs may work correctly despite them.
  *
- * Each option type has an {@link OptionsCheck} beside it. Its table must name every option, or it does not compile.
- * A valid call costs one map lookup for each option that it gives.
+ * Each option type has an {@link OptionsCheck} beside it. The check's table of kinds must name every option, or the
+ * code does not compile. Checking a valid call costs one map lookup for each option passed.
  *
  * @module
  */
@@ -25,7 +26,10 @@ export type Kind =
   | OptionsCheck<unknown>
   | TolerantKind;
 
-/** A kind for which some wrong values only cause a warning, because they work, and release 0.1 accepted them. */
+/**
+ * Wraps a kind so that some values of the wrong type cause a warning instead of an error. `tolerates` selects these
+ * values: they work in practice, and release 0.1 accepted them.
+ */
 export class TolerantKind {
   readonly kind: Kind;
   readonly tolerates: (value: unknown) => boolean;
@@ -38,10 +42,13 @@ export class TolerantKind {
 
 const booleanSpellings: ReadonlySet<unknown> = new Set([0, 1, "", "1", "true"]);
 
-/** A boolean that may come from an environment variable. The string "false" would count as true, so it is rejected. */
+/**
+ * A boolean that may come from an environment variable, so values such as "1" and "true" only cause a warning. The
+ * string "false" is rejected, because JavaScript would treat it as true.
+ */
 export const tolerantBoolean: Kind = new TolerantKind("boolean", (value) => booleanSpellings.has(value));
 
-/** A number that may come from an environment variable. */
+/** A number that may come from an environment variable, so a string of digits only causes a warning. */
 export const tolerantNumber: Kind = new TolerantKind(
   "number",
   (value) => typeof value === "string" && /^\d+$/.test(value),
@@ -66,21 +73,30 @@ export type Kinds<Options> = Readonly<Record<NamesOf<Options>, Kind>>;
 /** Positional arguments by name, each with the kind that it must have. */
 export type Arguments = Readonly<Record<string, readonly [value: unknown, kind: Kind]>>;
 
-/** Exceptions to the rule that an unknown option causes a warning, and a missing option has a default. */
+/** By default, an unknown option causes a warning and every option may be omitted. These rules make exceptions. */
 export interface OptionRules {
   /** Options that must be given. */
   readonly required?: readonly string[];
-  /** Unknown options that are rejected in any spelling, each with advice. */
+  /** Unknown options that are rejected, even if misspelled. Maps each name to the advice for the error message. */
   readonly rejected?: Readonly<Record<string, string>>;
-  /** Unknown options that cause no warning, because they are commonly spread into these options. */
+  /** Unknown options that cause no warning, because callers commonly include them by spreading another object. */
   readonly ignored?: readonly string[];
-  /** Whether an unknown option that would be rejected only causes a warning, such as an option of another call. */
+  /**
+   * Returns true to turn the rejection of an unknown option into a warning, for example because the option is valid for
+   * a related function.
+   */
   readonly tolerates?: (name: string, value: unknown, options: Readonly<Record<string, unknown>>) => boolean;
-  /** Whether a number instead of the options only causes a warning. `Array.map` passes an index there. */
+  /**
+   * Whether a number in place of the options object only causes a warning. This happens when the function is used as
+   * the callback of `Array.map`, which passes an index as the second argument.
+   */
   readonly toleratesIndex?: boolean;
 }
 
-/** The members of a `Platform`. Programs spread a platform into the options of a client, which needs only a part. */
+/**
+ * The property names of a `Platform`. Programs spread a whole platform into a client's options, although the client
+ * uses only some of these properties. The others must not cause warnings.
+ */
 export const platformNames: readonly string[] = [
   "clock",
   "random",
@@ -92,7 +108,7 @@ export const platformNames: readonly string[] = [
   "freeDescriptors",
 ];
 
-/** Options whose loss changes what a call does. A misspelling of one of them is rejected. */
+/** Options whose misspelling is rejected, because ignoring the option would change what the call does. */
 const essential = new Set([
   ...["prefix", "from", "to", "reverse", "cursor", "fromIndex", "lease", "ttlMs", "leaseMs"],
   ...["compare", "then", "else", "key", "version", "absent", "idempotencyKey"],
@@ -125,7 +141,10 @@ const synonyms: Readonly<Record<string, readonly string[]>> = {
   shardCount: ["shards"],
 };
 
-/** The mistakes that have been reported. The set is bounded, because names may come from a program's users. */
+/**
+ * The topics of the warnings printed so far. The set is bounded, because topics contain option names, which may come
+ * from a program's user input.
+ */
 const reported = new Set<string>();
 const maxWarnings = 256;
 
@@ -136,7 +155,7 @@ export function warnAbout(topic: string, message: string): void {
   console.warn(`Balsa: ${message}`);
 }
 
-/** Longer names are not misspellings. */
+/** An unknown name that is longer than this is never treated as a misspelling of an option. */
 const maxNameLength = 64;
 
 /** Checks the arguments of the functions that take one type of options. */
@@ -147,7 +166,7 @@ export class OptionsCheck<Options> {
   readonly #rejected: ReadonlyMap<string, string>;
   readonly #ignored: ReadonlySet<string>;
   readonly #rules: OptionRules;
-  /** Caches what unknown names stand for, so that repeated calls with such a name stay fast. */
+  /** Maps each unknown name to the option that was probably meant, so that repeated calls with that name stay fast. */
   readonly #meanings = new Map<string, string>();
 
   /** `toError` creates the error that a caller gets. */
@@ -240,16 +259,17 @@ export class OptionsCheck<Options> {
     // `sinceMs` is internal. It marks one step of a longer call, which has already checked its own options.
     if (this.#ignored.has(name) || options["sinceMs"] !== undefined) return null;
     const meant = this.#meaningOf(name);
-    // Beside the right spelling, a similar name is something else.
+    // If the correctly spelled option is set too, the similar name is not a misspelling of it.
     const isMisspelled = this.#kinds.has(meant) && (options[meant] ?? null) === null;
     const advice = isMisspelled ? `use ${quote(path + meant)}` : this.#rejected.get(meant);
     const matters = isMisspelled ? essential.has(meant) : advice !== undefined && !this.#kinds.has(meant);
     const shown = quote(path + name);
-    // An option that is switched off asks for nothing.
+    // An option set to `false` requests no behavior, so ignoring it is harmless.
     if (matters && options[name] !== false && !this.#rules.tolerates?.(name, options[name], options)) {
       return `the option ${shown} is unknown; ${advice}`;
     }
-    // The topic omits the call, because a function may pass its options on to another one.
+    // The topic omits the function's name. Otherwise a function that passes its options on to another function would
+    // cause two warnings for one mistake.
     const nextStep = isMisspelled || matters ? advice : "remove it";
     warnAbout(matters ? `lost ${shown}` : shown, `${call} ignores the unknown option ${shown}; ${nextStep}`);
     return null;
@@ -316,7 +336,10 @@ function normalized(name: string): string {
   return name.replace(/[-_]/g, "").toLowerCase().replace(/(?<=.{3})m?s$/, "");
 }
 
-/** Whether two names differ by one letter, or by two swapped letters. Short names are too alike to tell. */
+/**
+ * Whether two names differ by one letter, or by two swapped letters. Short names often resemble each other by chance,
+ * so only a swap counts for an option of 4 or 5 letters, and nothing counts for a shorter option.
+ */
 function isTypo(given: string, option: string): boolean {
   let start = 0;
   while (start < given.length && given[start] === option[start]) start++;

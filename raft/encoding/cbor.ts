@@ -14,7 +14,7 @@
  * | 7 | `false` `true` `null` | F4, F5, F6 |
  * | 7 | float64 | FB, only for finite numbers that are not integers of the range above; -0 is written as 0 |
  *
- * All lengths and arguments use their shortest form (section 4.2.1), and all lengths are definite. The decoder rejects
+ * All lengths and integers use their shortest form (section 4.2.1), and all lengths are definite. The decoder rejects
  * tags, `undefined`, other simple values, half- and single-precision floats, NaN, infinities, indefinite lengths and
  * trailing bytes. Values are nested at most {@link maxDepth} deep and have at most {@link maxItems} items. A declared
  * length or count is compared with the remaining bytes *before* any memory is allocated.

@@ -11,8 +11,8 @@ import { CborError, type CborValue, maxDepth, maxItems } from "./cbor_value.ts";
 const utf8Decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /**
- * Decodes ASCII, a subset of Latin-1. For 100 bytes, the ASCII check and this function together are more than twice as
- * fast as TextDecoder.
+ * Used to decode ASCII strings, since ASCII is a subset of Latin-1. For 100 bytes, checking that all bytes are ASCII
+ * and then calling this function is more than twice as fast as TextDecoder.
  */
 const { latin1Slice } = Buffer.prototype;
 /** Strings of more bytes than this skip the ASCII check and use TextDecoder, whose fixed cost matters less for them. */
@@ -115,9 +115,9 @@ export class CborReader {
   }
 
   /**
-   * Reads the first two bytes of an array that has fewer than 24 items and starts with a number below 24. Returns the
-   * item count and that number combined into one table index (see `CborWriter.tag`). For any other item, returns -1
-   * without advancing.
+   * A fast path for an array that has fewer than 24 items and whose first item is an unsigned integer below 24. Reads
+   * the array's head and first item, one byte each, and returns `24 * itemCount + firstItem` for use as a table index
+   * (see `CborWriter.tag`). For any other input, returns -1 without advancing. This is unrelated to CBOR tags.
    */
   tag(): number {
     const head = this.#bytes[this.#offset] ?? 0;
@@ -239,7 +239,10 @@ export class CborReader {
     return members;
   }
 
-  /** Whether the left encoded key sorts bytewise before the right one. No encoded key is a prefix of another key. */
+  /**
+   * Whether the left encoded key sorts bytewise before the right one. Comparing up to the shorter length is enough,
+   * because an encoded key starts with its length and so is never a prefix of a different key.
+   */
   #ascends(leftStart: number, leftEnd: number, rightStart: number, rightEnd: number): boolean {
     const length = Math.min(leftEnd - leftStart, rightEnd - rightStart);
     for (let at = 0; at < length; at++) {
@@ -291,7 +294,7 @@ export class CborReader {
 
   #decodeText(start: number, end: number): string {
     // For short ASCII, the common case, this loop is faster than calling the decoder. From 13 characters on, V8 would
-    // build a rope, which takes three times the memory.
+    // store the concatenated string as a rope (a tree of substrings), which takes three times the memory.
     if (end - start < 13) {
       let text = "";
       let at = start;

@@ -50,7 +50,7 @@ export class CborWriter {
 
   /**
    * Starts an array and writes its first item. `tag` is `24 * itemCount + firstItem`. The item count and the first item
-   * must both be below 24.
+   * must both be below 24. This is unrelated to CBOR tags.
    */
   tag(tag: number): void {
     this.#reserve(2);
@@ -90,7 +90,8 @@ export class CborWriter {
     const headBytes = argumentBytes(count);
     const { written } = utf8Encoder.encodeInto(value, this.#buffer.subarray(start + headBytes));
     const shift = argumentBytes(written) - headBytes;
-    // The size of the head was estimated from the UTF-16 length. The actual size is the same or larger.
+    // The space for the head was estimated from the UTF-16 length. If the UTF-8 length needs a larger head, move the
+    // encoded string to make space.
     if (shift > 0) this.#buffer.copyWithin(start + headBytes + shift, start + headBytes, start + headBytes + written);
     this.#head(textType, written);
     this.#length += written;
@@ -265,7 +266,10 @@ function argumentBytes(argument: number): number {
   return argument < 0x1_0000_0000 ? 5 : 9;
 }
 
-/** Orders keys bytewise by their encodings (RFC 8949 section 4.2.1). An encoding begins with the key's UTF-8 length. */
+/**
+ * Orders keys bytewise by their encodings (RFC 8949 section 4.2.1). An encoding begins with the key's UTF-8 length, so
+ * shorter keys sort first.
+ */
 function byEncodedKey([left]: readonly [string, unknown], [right]: readonly [string, unknown]): number {
   const leftBytes = utf8Encoder.encode(left);
   const rightBytes = utf8Encoder.encode(right);

@@ -2,8 +2,8 @@
  * Two non-cryptographic checksums. An attacker can construct collisions for both.
  *
  * Data that is stored or sent is protected by a CRC-32. Balsa uses the same variant as zlib, Ethernet and PNG
- * (polynomial 0x04C11DB7), because Deno implements it natively. It takes 0.2 µs for 9 KiB, compared with 10 µs for a
- * table-driven CRC-32C in TypeScript.
+ * (polynomial 0x04C11DB7), because Deno implements it natively. The native code takes 0.2 µs for 9 KiB, compared with
+ * 10 µs for a table-driven CRC-32C in TypeScript.
  *
  * Replicas compare their states by means of a digest. The digest mixes 32-bit words into a 32-bit accumulator, using
  * the rounds and the finalizer of MurmurHash3 (Austin Appleby, public domain).
@@ -34,7 +34,10 @@ export function mixWord(state: number, word: number): number {
   return (Math.imul((joined << 13) | (joined >>> 19), 5) + 0xe6546b64) | 0;
 }
 
-/** Finalizes a digest: spreads each bit over all others, so that sums of finalized digests do not cancel out. */
+/**
+ * Finalizes a digest, so that each input bit affects all output bits. Callers add up the digests of many items; without
+ * this step, changes to two items could easily cancel out in the sum.
+ */
 export function finishMix(state: number): number {
   let mixed = Math.imul(state ^ (state >>> 16), 0x85ebca6b);
   mixed = Math.imul(mixed ^ (mixed >>> 13), 0xc2b2ae35);

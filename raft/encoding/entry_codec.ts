@@ -126,7 +126,7 @@ function readRequiredFields(reader: CborReader): Entry {
 /** Maximum length of a member's address: a host name of 253 characters, brackets, a colon and a port. */
 const maxAddressLength = 261;
 
-/** The version of a configuration whose encoding omits the version. */
+/** The cluster version to assume if an encoded configuration has no version field. */
 const impliedVersion = 3;
 
 /**

@@ -16,7 +16,7 @@ export interface TextLimits {
   readonly least: 0 | 1;
   /** Maximum size in UTF-8 bytes. */
   readonly most: number;
-  /** Whether the string is a key, which determines the item's shard. */
+  /** Whether the string is a key in the store. A command's keys determine the shard to which the command belongs. */
   readonly isKey?: boolean;
   /** Advice that is appended to "give a string or a Uint8Array" when a value has the wrong type. */
   readonly advice?: string;
@@ -91,8 +91,9 @@ function surrogateProblem(text: string, { name }: TextLimits, otherwise: string)
 }
 
 /**
- * Returns a number that exceeds `maxBytes` if and only if the result of {@link utf8Bytes} does. The string's length is
- * usually enough to decide, because each code unit takes one to three bytes.
+ * Returns a size to compare with `maxBytes`. The size may be inexact, but it exceeds `maxBytes` if and only if the
+ * string's UTF-8 size does. Each code unit takes one to three bytes, so the string's length usually decides the
+ * comparison, and the bytes need not be counted.
  */
 function textSize(text: string, maxBytes: number): number {
   const { length } = text;

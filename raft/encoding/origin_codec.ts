@@ -1,6 +1,6 @@
 /**
- * Encodes the lineage of a cluster that did not start empty, but was recovered from another cluster's data directory or
- * restored from another cluster's backup.
+ * Encodes a cluster's *origin*: the list of its predecessors. A cluster has a predecessor if it was recovered from
+ * another cluster's data directory or restored from another cluster's backup.
  *
  * ```text
  * origin   = [isBegun, [cluster id, …]]        the predecessor clusters, oldest first

@@ -1,9 +1,10 @@
 /**
- * Defines the format of each command and reply in one place. One function visits all fields of an item; reading,
- * writing and validation all use that function.
+ * Lets the format of each command and reply be defined in one place. An *item* is such a command or reply, or an
+ * element of a list within one. Each kind of item has one function that visits all its fields; reading, writing and
+ * validation all use that function.
  *
- * An item is encoded as a CBOR array. With {@link OneOf}, the array holds the item's code followed by its fields. With
- * {@link record}, it holds only the fields.
+ * An item is encoded as a CBOR array. With {@link OneOf}, the array holds a numeric code for the item's kind, followed
+ * by the item's fields. With {@link record}, it holds only the fields.
  *
  * @module
  */
@@ -46,7 +47,8 @@ export interface ListLimits {
 
 /**
  * A visitor for the fields of an item. Each method receives a field's current value, and returns the value that the
- * field will have in the resulting item.
+ * field will have in the resulting item. A visitor that writes returns its argument. A visitor that reads ignores the
+ * current value and returns the decoded value.
  */
 export interface Fields {
   /** A string. */
@@ -153,7 +155,7 @@ export class OneOf<Item extends { readonly kind: string }> implements Shape<Item
     definition.fields(io, item);
   }
 
-  /** Returns all keys in an item, including those in lists. */
+  /** Returns the store keys in an item (the strings whose limits set `isKey`), including those in lists. */
   keysOf(item: Item): readonly string[] {
     return this.#inspect(item).keys;
   }
@@ -170,7 +172,10 @@ export class OneOf<Item extends { readonly kind: string }> implements Shape<Item
     return inspector;
   }
 
-  /** Reads the length and code of an item that has no tag. Returns undefined if no definition matches them. */
+  /**
+   * Reads the length and code of an item for which the two-byte fast path, `CborReader.tag`, does not apply. Returns
+   * undefined if no definition matches them.
+   */
   #readLongHead(from: CborReader): Tagged<Item> | undefined {
     try {
       const length = from.array();
@@ -221,7 +226,7 @@ export function valueShape<Item>(toCbor: (item: Item) => CborValue, fromCbor: (v
   };
 }
 
-/** Placeholder for an item whose fields are not read yet. */
+/** Passed to a `fields` function when there is no item yet: while decoding an item, or while counting its fields. */
 const unknown: unknown = Object.freeze({});
 const noBytes = new Uint8Array(0);
 
@@ -373,7 +378,7 @@ class FieldWriter implements Fields {
   }
 }
 
-/** Counts fields, and collects keys, without changing the item. */
+/** Counts fields, and collects store keys (the strings whose limits set `isKey`), without changing the item. */
 export class FieldInspector implements Fields {
   /** Number of fields; a list counts as one. */
   count = 0;

@@ -12,8 +12,8 @@ import { ShapeError } from "./fields.ts";
 const headBytes = 4;
 
 /**
- * Maximum size of a frame; a larger length indicates corruption. Writers use 64 KiB frames, or a larger frame for one
- * large item.
+ * Maximum size of a frame; a larger length indicates corruption. Writers normally use 64 KiB frames, and exceed that
+ * size only for a single large record.
  */
 const maxFrameBytes = 16 * 1024 * 1024;
 

@@ -2,7 +2,8 @@
  * Decodes user-supplied text from files and streams, in the forms that editors, spreadsheets and other systems produce:
  *
  * - UTF-8 is accepted with or without a byte order mark (BOM). Invalid bytes cause an error that gives their position.
- *   Without this check, a file in a Windows code page would lose characters, and two keys could become equal.
+ *   Without this check, the non-ASCII characters of a file in a Windows code page would become U+FFFD, and two
+ *   different keys in the file could become equal.
  * - UTF-16 is detected by its BOM or by the zero bytes in its first characters (RFC 4627, section 3).
  * - Lines end in LF or CRLF. The last line needs no line ending. A bare CR ends a line only if the input has no LF, as
  *   in files exported by old Mac spreadsheets.
@@ -34,7 +35,10 @@ export class TextError extends Error {
 
 const lineFeed = 10;
 
-/** Yields the lines of the input in batches. The source may reuse a block's buffer once the next block is requested. */
+/**
+ * Yields the lines of the input in batches. `blocks` are the chunks of the input; their producer may reuse a block's
+ * buffer once the next block is requested.
+ */
 export async function* readLines(
   blocks: AsyncIterable<Uint8Array>,
   { maxLineBytes = maxTextBytes, keepsCr = false, onInvalid }: TextOptions = {},
@@ -50,7 +54,8 @@ export async function* readLines(
     const lines = text.split(isEnd && count === 0 ? "\r" : keepsCr || !text.includes("\r") ? "\n" : /\r?\n/);
     // Drop the remainder after the last line ending, unless it is an unterminated last line.
     if (!isEnd || lines.at(-1) === "") lines.pop();
-    // A line within one block can exceed the limit only if the limit is smaller than the block.
+    // The `for await` loop below checks only the first line of each block. The other lines can be too long only if the
+    // bytes taken here exceed the limit in total.
     if (maxLineBytes < length) { for (const [at, line] of lines.entries()) checkLength(line.length, count + at); }
     count += lines.length;
     return lines;
@@ -181,14 +186,16 @@ function invalidUtf8(bytes: Uint8Array, linesBefore: number): TextError {
     const end = bytes.indexOf(lineFeed, start);
     const lineBytes = bytes.subarray(start, end === -1 ? undefined : end);
     const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
-    // Valid input encodes back to the same bytes, even if it contains U+FFFD.
+    // Decode and re-encode the line. Valid input yields the same bytes, even if it contains U+FFFD, so the first
+    // difference locates the invalid sequence.
     const encoded = new TextEncoder().encode(decoder.decode(lineBytes));
     let at = encoded.findIndex((byte, offset) => byte !== lineBytes[offset]);
     if (at === -1 && end !== -1) {
       start = end + 1;
       continue;
     }
-    // An invalid sequence may begin like U+FFFD, so step back to the first byte of the character.
+    // The invalid sequence may start with the same bytes as the U+FFFD that replaced it. The first difference is then
+    // in the middle of that character, so step back to the character's first byte.
     while (((encoded[at] ?? 0) & 0xc0) === 0x80) at--;
     const before = decoder.decode(lineBytes.subarray(0, at));
     const byte = lineBytes[at] ?? 0;

@@ -1,7 +1,7 @@
 /**
  * Cluster bootstrap: nodes started with the same `--peers` form a new cluster. The bootstrap is the only decision that
  * requires all nodes. Afterwards a majority is enough. The node that coordinates the bootstrap is the *founder*, and
- * the proposed initial configuration is the *draft*.
+ * the proposed initial configuration is the *draft*. As in Paxos, each attempt is a numbered *round*.
  *
  * ```text
  * a  The founder is the node whose name sorts first. It persists a new round number, then asks all other nodes to
@@ -16,15 +16,18 @@
  *    configuration.
  * ```
  *
- * All nodes must answer, and promises must be durable, because otherwise two processes that both run as n1 could create
- * two clusters. The draft lists all member ids, because a cluster that started with the founder alone would acknowledge
- * writes that are stored on a single disk. Without rounds, losing a disk between steps c and e would block the
- * bootstrap forever. A founder that has lost its disk completes the draft that it finds on the other nodes, although
- * that draft lists the founder's old member id. The founder then replaces that old member, as any node with an empty
- * data directory would.
+ * All nodes must answer, and promises must be durable. Otherwise two processes that were both started with the
+ * founder's name could each create a cluster. The draft makes all nodes voters from the start, because a cluster that
+ * started with the founder alone would acknowledge writes that are stored on a single disk.
+ *
+ * Rounds let a new attempt supersede an unfinished one. Without them, losing a disk between steps c and e would block
+ * the bootstrap forever. A founder that has lost its disk gets a new member id. It still completes the bootstrap with
+ * the draft that it finds on the other nodes, although that draft lists its old member id. The founder then joins the
+ * cluster in place of that old member, as any node with an empty data directory would.
  *
  * A crash leaves a promise or a draft behind, and the next round continues from there. If half or more of a draft's
- * members have lost their disks, the operator must decide: see {@link Bootstrap.attempt}.
+ * members have lost their disks, the others cannot form a quorum. The bootstrap then fails with a message for the
+ * operator: see {@link Bootstrap.attempt}.
  *
  * @module
  */
@@ -39,14 +42,14 @@ import type { Draft, Meta, MetaFile, Round } from "../storage/meta.ts";
 export class Bootstrap {
   readonly #cluster: KnownCluster;
 
-  /** The node may already be in a cluster. */
+  /** The node may already be in a cluster, in which case it refuses all bootstrap requests. */
   constructor(cluster: KnownCluster) {
     this.#cluster = cluster;
   }
 
   /**
-   * Runs step b. `leadsToFounder` is true if this node reaches the sender of the request at the founder's address in
-   * `--peers`.
+   * Runs step b. `leadsToFounder` is true if this node has dialed the founder's address from its own `--peers`, and the
+   * node that answered there is the sender of the request.
    */
   async promise({ round, names }: MemberRequest & { kind: "promise" }, leadsToFounder: boolean): Promise<MemberReply> {
     const { names: expected, address, options: { meta: file } } = this.#cluster;
@@ -139,7 +142,7 @@ export class Bootstrap {
 
   async #refusedBy(id: NodeId, answer: MemberReply | undefined): Promise<{ readonly failure: string }> {
     const refusal = answer?.kind === "refused" ? answer : refused("it sent an unexpected reply");
-    // The next round must be later than every round that a node has promised.
+    // Remember the round that the refusing node has promised, so that the next attempt uses a higher round number.
     await this.#cluster.options.meta.update(({ promised, memberId }) =>
       refusal.round > (promised?.number ?? 0) ? { promised: { number: refusal.round, founder: memberId } } : null
     );
@@ -148,8 +151,8 @@ export class Bootstrap {
 }
 
 /**
- * Runs step e. The node enters the cluster if its stored draft lists it as a voter, regardless of its current flags.
- * Returns whether the node is now in that cluster.
+ * Runs step e. The node enters the cluster if its stored draft lists it as a voter, regardless of the command-line
+ * flags with which the node now runs. Returns whether the node is now in that cluster.
  */
 export async function enterBootstrapped(file: MetaFile, clusterId: string): Promise<boolean> {
   await file.update(({ memberId, clusterId: current, draft }) => {
