@@ -3,7 +3,7 @@
  *
  * - {@link KvServer} and {@link Clerk}: the key/value store and its client, with {@link Lock}, {@link Election} and
  *   {@link Barrier}.
- * - {@link replicate}: replicates your own state, which is changed by functions that you define.
+ * - {@link replicate}: replicates your own state. You define the functions that change it.
  * - {@link ShardServer}, {@link ShardController} and {@link ShardClerk}: the store, sharded over several groups of servers.
  * - {@link MembersClient} changes a cluster's members; {@link TokensClient} manages its access tokens.
  *

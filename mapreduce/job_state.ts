@@ -3,7 +3,7 @@
  * deterministic, because the caller passes in the time.
  *
  * Map tasks come first, then reduce tasks, then the one task that publishes the output. If a reduce task finds that a
- * map task's files are missing, that map task is executed again first.
+ * map task's files are missing, that map task is executed again before any further reduce task starts.
  *
  * @module
  */
@@ -44,21 +44,24 @@ class TaskState {
   attempts = 0;
   /** The worker that holds the lease on attempt {@link attempts}; "" for none. */
   worker = "";
-  /** When the lease expires, in cluster time. It is only meaningful while a worker holds the lease. */
+  /**
+   * When the lease expires, in cluster time (the clock that the log replicates). It is only meaningful while a worker
+   * holds the lease.
+   */
   leaseUntilMs = 0;
   /** The number of the winning attempt, from 1 to {@link attempts}. It is 0 while no attempt has completed. */
   winner = 0;
-  /** Number of leases lost because the worker exited, went silent or was stuck. */
+  /** Number of attempts that lost their lease because the worker exited or went silent, or the attempt was stuck. */
   losses = 0;
   /**
    * Whether the task's counters were added to the job's counters. They are added only once, even if a map task is
    * executed again.
    */
   isCounted = false;
-  /** The numbers of the attempts in which the job's code has thrown, in ascending order. */
+  /** The numbers of the attempts that have thrown an error or were aborted as stuck, in ascending order. */
   readonly failed: number[] = [];
 
-  /** Whether the result exists. */
+  /** Whether an attempt has completed, so that the task's output exists. */
   get isDone(): boolean {
     return this.winner !== 0;
   }
@@ -116,8 +119,9 @@ class TaskState {
 const maxShownTasks = 64;
 
 /**
- * Returns the maximum number of parameters of a job, which is at least 2,900. The parameters and the tasks must fit
- * together into the single CBOR value that {@link JobState.toCbor} returns.
+ * Returns how many parameters this job may have; the result is at least 2,900. The limit exists because
+ * {@link JobState.toCbor} puts the parameters and the tasks into one CBOR value, which may have at most `maxItems`
+ * items.
  */
 export function maxParameters({ maps, reduces }: JobSpec): number {
   // A task takes 8 items plus its failed attempts; a counter or a parameter takes 3; 64 covers the other fields.
@@ -161,8 +165,8 @@ export class JobState {
   }
 
   /**
-   * Returns the task that this worker already holds, or null. This is needed because a worker repeats its claim if the
-   * reply was lost.
+   * Returns the task that is already leased to this worker and renews the lease, or returns null if there is none. A
+   * worker repeats its claim if the reply was lost, and must then get the same task again.
    */
   held(worker: string, nowMs: number): TaskGrant | null {
     for (const task of taskKinds) {
@@ -200,8 +204,8 @@ export class JobState {
   }
 
   /**
-   * Renews an attempt's lease, or releases the task if the attempt is stuck. Returns whether the attempt's result is
-   * still wanted.
+   * Renews an attempt's lease, or releases the task if the attempt is stuck (it has made no progress for a whole lease
+   * period). Returns whether the attempt's result is still wanted.
    */
   renew(id: AttemptId, isStuck: boolean, nowMs: number): boolean {
     const state = this.#tasks[id.task][id.index];
@@ -210,7 +214,7 @@ export class JobState {
       if (isStuck) this.#releaseLost(id.task, id.index, state, `it has shown no progress for ${this.spec.leaseMs} ms`);
       else state.leaseUntilMs = this.#leaseEnd(nowMs);
     }
-    // An attempt that has lost its lease may still finish first.
+    // The result is wanted even if the attempt has lost its lease, because the attempt may still finish first.
     return true;
   }
 
@@ -240,7 +244,10 @@ export class JobState {
     }
   }
 
-  /** Records that a map task's files are missing. The reduce task and the map task start again. */
+  /**
+   * Records that the reduce attempt `id` did not find the files of a map attempt. Both tasks become idle, so that they
+   * are executed again.
+   */
   missing(id: AttemptId, map: number, mapAttempt: number): void {
     if (this.isOver) return;
     const reader = this.#tasks[id.task][id.index];
@@ -343,7 +350,10 @@ export class JobState {
     }
   }
 
-  /** Releases a task whose attempt was lost, so that another worker can claim the task. */
+  /**
+   * Takes the lease away from the task's current attempt, so that another worker can claim the task. Fails the job once
+   * this has happened to the task `maxLosses` times.
+   */
   #releaseLost(task: TaskKind, index: number, state: TaskState, reason: string): void {
     const name = taskName({ task, index });
     this.#note(`${name}, attempt ${state.attempts} by ${state.worker}: ${reason}`);

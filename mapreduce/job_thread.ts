@@ -1,6 +1,6 @@
 /**
- * The worker's handle on the thread that runs a job's code. Each job gets a new thread, so its modules are reloaded.
- * The worker stays responsive whatever the code does, even in an infinite loop or a call of `Deno.exit`.
+ * The worker's handle on the thread that runs a job's code. Each job gets a new thread, so the job's modules are loaded
+ * afresh. The worker stays responsive whatever the code does, even in an infinite loop or a call of `Deno.exit`.
  *
  * @module
  */
@@ -33,8 +33,8 @@ export type ThreadReport =
   | { readonly kind: "stopped" };
 
 /**
- * Time allowed for a thread to confirm that it has stopped, in milliseconds. The process exits if the thread does not
- * confirm in time, so the timeout must be long enough for a thread that is merely starved of CPU.
+ * Time allowed for a thread to confirm that it has stopped, in milliseconds. If the thread does not confirm in time,
+ * the whole worker process must exit, so the timeout must be long enough for a thread that is merely starved of CPU.
  */
 const stopTimeoutMs = 5000;
 
@@ -49,7 +49,7 @@ export class JobThread {
   #report = Promise.withResolvers<ThreadReport>();
   #hasExited = false;
 
-  /** `script` is a module that calls `runTaskThread`. */
+  /** Starts the thread. `script` is the thread's main module, which must call `runTaskThread`. */
   constructor(job: string, bufferBytes: number, script: URL) {
     this.job = job;
     const { port1, port2 } = new MessageChannel();
@@ -72,8 +72,8 @@ export class JobThread {
   }
 
   /**
-   * Terminates the thread, even during a task. Returns false if the job's code is blocking it: the runtime can stop
-   * such a thread only by exiting the process.
+   * Terminates the thread, even during a task. Returns false if the job's code is blocking the thread, as an infinite
+   * loop does. The only way to stop a blocked thread is to exit the process.
    */
   async end(): Promise<boolean> {
     this.progress.stop();

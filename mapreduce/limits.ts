@@ -8,7 +8,7 @@ const mebibyte = 1024 * 1024;
 
 /**
  * Maximum number of map tasks per job. Each task may have any number of input files. Together with {@link maxReduces},
- * this limit ensures that a job fits into one snapshot frame.
+ * this limit ensures that the coordinator's state for a job fits into one frame of a snapshot.
  */
 export const maxMaps = 4096;
 /** Maximum reduce tasks per job. */
@@ -25,7 +25,7 @@ export const usualMapBytes = 32 * mebibyte;
 export const openingBytes = 16 * 1024;
 /** Maximum length of a job's description, so that it fits into a request and a log entry. */
 export const maxSpecCharacters = 400_000;
-/** Maximum number of jobs that the coordinator keeps. The oldest finished job is evicted first. */
+/** Maximum number of jobs that the coordinator keeps. At this limit, a new job evicts the oldest finished job. */
 export const maxJobs = 16;
 /** Maximum length of the name of a worker, job, parameter or counter. */
 export const maxNameCharacters = 64;
@@ -37,8 +37,8 @@ export const maxMessageCharacters = 4000;
 export const maxWorkers = 1024;
 
 /**
- * Default lease duration, in milliseconds of cluster time. A task that makes no progress for this long is reassigned to
- * another worker.
+ * Default duration of a worker's lease on a task, in milliseconds of cluster time (the clock that the log replicates).
+ * A task that makes no progress for this long is reassigned to another worker.
  */
 export const defaultLeaseMs = 10_000;
 /**
@@ -47,22 +47,27 @@ export const defaultLeaseMs = 10_000;
  */
 export const minLeaseMs = 500;
 /**
- * Number of lease periods without progress after which an attempt is aborted. Until then, a slow attempt may still win.
+ * Number of lease periods without progress after which an attempt is aborted. Until then, the attempt keeps running and
+ * may still finish before the attempt that replaced it.
  */
 export const stuckLeases = 3;
-/** Maximum number of failed or stuck attempts at one task. The job fails when a task reaches this number. */
+/**
+ * Maximum number of attempts at one task that throw an error or are aborted for lack of progress. The job fails when a
+ * task reaches this number.
+ */
 export const maxFailures = 3;
 /**
- * Maximum number of workers that one task may lose. The job fails when a task reaches this number. This is higher than
- * {@link maxFailures}, because a worker can die for reasons unrelated to the job.
+ * Maximum number of times that a task is taken away from a worker that has exited, gone silent or made no progress. The
+ * job fails when a task reaches this number. This is higher than {@link maxFailures}, because a worker can die for
+ * reasons unrelated to the job.
  */
 export const maxLosses = 20;
 /** How long a worker without a task waits before it asks again, in milliseconds. */
 export const idlePollMs = 100;
 
 /**
- * Default size of a map task's buffer, in bytes. When the buffer reaches about this size, its pairs are sorted and
- * written to disk.
+ * Default size of a map task's buffer, in bytes. When the buffer reaches about this size, its key/value pairs are
+ * sorted and written to disk.
  */
 export const defaultBufferBytes = 32 * mebibyte;
 /** How many bytes of an input file are read at a time. */
@@ -70,8 +75,8 @@ export const inputBlockBytes = 64 * 1024;
 /** Characters per block in a file of sorted pairs. A reader holds one block of each file in memory. */
 export const blockCharacters = 64 * 1024;
 /**
- * Maximum size of a block in bytes. One large pair can make a block exceed the usual size, so this must be more than
- * three times {@link maxPairCharacters}.
+ * Maximum size of a block in bytes. A block must be able to hold the largest pair, and a character takes up to three
+ * bytes in UTF-8. So this limit must be more than three times {@link maxPairCharacters}.
  */
 export const maxBlockBytes = 100 * mebibyte;
 /** Maximum combined length of a key and its value. */

@@ -1,6 +1,6 @@
 /**
- * Executes a map task: reads its input files, calls the job's map function, and writes a sorted run for each reduce
- * task.
+ * Executes a map task: reads its input files, calls the job's map function, and writes one run for each reduce task. A
+ * run is a file of key/value pairs, sorted by key.
  *
  * Pairs are collected in memory. When there are too many, they are sorted and written to disk ("spilled"). At the end,
  * the spills for each reduce task are merged, as in an external sort.
@@ -22,11 +22,11 @@ import { truncate } from "../raft/encoding/truncate.ts";
 export interface TaskTools {
   /** The job's functions. */
   readonly job: Job;
-  /** The context of the job's functions. */
+  /** The context that is passed to the job's functions. */
   readonly context: TaskContext;
   /** See {@link Progress}. */
   readonly progress: Progress;
-  /** How many bytes to collect, approximately, before writing them. */
+  /** Approximate number of bytes of pairs that a map task buffers before it writes them to disk. */
   readonly bufferBytes: number;
 }
 
@@ -142,7 +142,7 @@ class MapOutput {
     this.#buffer.add(key, value);
     if (this.#buffer.bytes < this.#tools.bufferBytes) return;
     this.#buffer.combineAll();
-    // Spill only if combining has freed less than half of the buffer.
+    // Spill only if the buffer is still at least half full after the job's combiner has run.
     if (this.#buffer.bytes >= this.#tools.bufferBytes / 2) this.#spill();
   }
 

@@ -1,6 +1,9 @@
 /**
- * Merges sorted runs into one sequence. Groups with equal keys appear in the order of their runs, so the order of a
- * key's values does not depend on how the work was divided.
+ * Merges runs into one sorted sequence. A run is a file of groups in key order, and a group is a key with some of its
+ * values (see `run_file.ts`).
+ *
+ * Groups with equal keys appear in the order in which their runs are listed. So the order of a key's values does not
+ * depend on how the input was divided into runs.
  *
  * @module
  */
@@ -44,8 +47,9 @@ export function* mergeRuns(paths: readonly string[]): Generator<Group> {
 }
 
 /**
- * Returns at most `maxMergeFiles` runs with the same groups in the same order. Merges adjacent runs into files in
- * `directory` until there are few enough, so that the memory of a merge does not grow with the number of map tasks.
+ * Merges adjacent runs into new files in `directory` until at most `maxMergeFiles` runs remain, and returns their
+ * paths. Merging the returned runs gives the same result as merging `paths`. This step keeps the memory use of a merge
+ * from growing with the number of map tasks.
  */
 export function fewerRuns(paths: readonly string[], directory: string, progress: Progress): readonly string[] {
   let current = paths;

@@ -1,9 +1,10 @@
 /**
  * MapReduce on Raft. Any number of worker processes execute a user's `map` and `reduce`. The coordinator that assigns
- * the tasks is a replicated state machine, so a job survives the loss of the coordinators' leader.
+ * the tasks is a replicated state machine, so a job survives the failure of the coordinator node that is the Raft
+ * leader.
  *
- * A job is a module; `job.ts` has a complete example. Run a job with `balsa mapreduce run`, or from code as shown
- * below.
+ * A job is a module that exports those functions; `job.ts` has a complete example. Run a job with
+ * `balsa mapreduce run`, or from code as shown below.
  *
  * @example A coordinator, a worker and a job in one program
  * ```ts

@@ -2,8 +2,8 @@
  * The commands from workers and users to a coordinator, and their results. Each command or result is a CBOR map with a
  * `kind` field. A worker sends only a few commands a second, so readable names matter more than a compact encoding.
  *
- * Every command is idempotent, so it can be retried when its outcome is unknown: a worker that claims again gets the
- * task that it already holds, and a repeated report of an attempt has no effect.
+ * Every command is idempotent, so it can be retried when its outcome is unknown: a worker that repeats its request for
+ * a task gets the task that it already holds, and reporting the same outcome twice has no further effect.
  *
  * @module
  */
@@ -112,13 +112,16 @@ export type JobSettings = {
   readonly leaseMs: number;
 };
 
-/** A job's description. The work directory has the list of input files of each map task; see `inputs.ts`. */
+/**
+ * A job's description. It does not list the input files: each map task reads its list from the work directory; see
+ * `inputs.ts`.
+ */
 export type JobSpec = JobSettings & {
   /** Number of map tasks, from 1 to `maxMaps`. */
   readonly maps: number;
 };
 
-/** Identifies an attempt at a task. */
+/** Identifies an attempt, which is one execution of a task by one worker. The first attempt to complete wins. */
 export type AttemptId = {
   /** The job's name. */
   readonly job: string;
@@ -139,8 +142,8 @@ export type Command =
   /** Asks for a task. If `job` is not null, only tasks of that job are considered. */
   | { readonly kind: "claim"; readonly worker: string; readonly job: string | null }
   /**
-   * Renews the lease. `isStuck` means that the attempt has made no progress for a whole lease period, so another worker
-   * may take the task.
+   * Renews the attempt's lease on its task. `isStuck` means that the attempt has made no progress for a whole lease
+   * period, so another worker may take the task.
    */
   | { readonly kind: "renew"; readonly id: AttemptId; readonly isStuck: boolean }
   /** The attempt is complete, with these counters. */
@@ -161,8 +164,8 @@ export type TaskGrant = {
   /** The job. */
   readonly settings: JobSettings;
   /**
-   * The numbers of the winning attempts whose output this task reads, by task index. A reduce task reads map attempts,
-   * and the publish task reads reduce attempts.
+   * Which outputs this task reads. For a reduce task, `sources[i]` is the number of the winning attempt of map task i.
+   * For the publish task, it is that of reduce task i. The list is empty for a map task.
    */
   readonly sources: readonly number[];
 };

@@ -1,10 +1,10 @@
 /**
- * The last task of a job: moves the outputs of the winning attempts into one directory, and renames that directory to
- * its final name.
+ * The last task of a job: moves the output file of each reduce task into one directory, and renames that directory to
+ * its final name. If a reduce task was executed several times, the file comes from the attempt that completed first.
  *
  * The task is idempotent: any worker can restart it after any step, and several workers may execute it concurrently. So
- * if a step does not find a file, the file may either have been moved already or be lost. The task succeeds only if one
- * directory holds all files.
+ * a file that is not found may simply have been moved already, but it may also be lost. To tell these cases apart, the
+ * task checks after the moves that all files are in the destination directory.
  *
  * @module
  */
@@ -21,15 +21,15 @@ export async function runPublishTask(grant: TaskGrant): Promise<void> {
     try {
       await Deno.rename(await gatherOutputs(grant, names), outputDirectory);
     } catch (error) {
-      // Another worker may have been faster.
+      // The error is harmless if another worker has published the output in the meantime.
       if (await firstMissing(outputDirectory, names) !== null) {
         const reason = error instanceof Error ? error.message : String(error);
         throw new JobError(`Cannot publish the output as ${outputDirectory}: ${reason}`, { cause: error });
       }
     }
   }
-  // A sandboxed worker may lack permission to open the parent directory. In that case, sync the renamed directory,
-  // which also commits the rename on journaling file systems.
+  // Sync the parent directory to make the rename durable. A sandboxed worker may lack permission to open the parent. In
+  // that case, sync the renamed directory, which also commits the rename on journaling file systems.
   const parent = dirname(outputDirectory);
   syncDirectory(
     Deno.permissions.querySync({ name: "read", path: parent }).state === "granted" ? parent : outputDirectory,

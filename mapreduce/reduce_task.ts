@@ -1,9 +1,10 @@
 /**
- * Executes a reduce task: merges the runs that the map tasks have written for it, and calls the job's reduce function
- * for each key. Only one block of each run is in memory at a time, regardless of the number of pairs.
+ * Executes a reduce task: merges the runs (files of sorted key/value pairs) that the map tasks have written for it, and
+ * calls the job's reduce function for each key. Only one block of each run is in memory at a time, regardless of the
+ * number of pairs.
  *
  * An output file has one line per key, in ascending key order: the key, a tab, and the result of `reduce`.
- * {@link runSequential} is the reference implementation.
+ * {@link runSequential} computes the same lines in one process, and serves as the reference implementation.
  *
  * @module
  */
@@ -136,8 +137,8 @@ class LineWriter implements Disposable {
 }
 
 /**
- * Runs a job sequentially and in memory in this process. Returns the lines that a distributed run would write to its
- * output files, in ascending key order.
+ * Runs a job sequentially and in memory in this process. Returns the lines that a distributed execution would write to
+ * its output files, in ascending key order.
  */
 export async function runSequential(
   job: Job,

@@ -1,7 +1,7 @@
 /**
  * A run is a file of keys in ascending order (by UTF-16 code units, as JavaScript compares them), each with a list of
- * values. A key with many values is repeated in consecutive groups. Consecutive equal values are run-length encoded,
- * because many jobs emit "1" for each key.
+ * values. A key together with its list is called a group. If a key has many values, they are split over several
+ * consecutive groups. Consecutive equal values are run-length encoded, because many jobs emit "1" for each key.
  *
  * ```text
  * run     = block*, end
@@ -22,7 +22,10 @@ import { crc32 } from "node:zlib";
 import { JobError, MissingRunError } from "./errors.ts";
 import { blockCharacters, maxBlockBytes, maxPairCharacters } from "./limits.ts";
 
-/** Approximate limit on how many numbers a block holds. It bounds the memory used by blocks of very short values. */
+/**
+ * Approximate limit on how many numbers (lengths and counts) a block holds. It bounds the memory used by blocks of very
+ * short values.
+ */
 const blockNumbers = 16 * 1024;
 
 /** One or more values of a key. */
@@ -143,7 +146,7 @@ export class RunReader implements Disposable {
   readonly #file: Deno.FsFile;
   readonly #decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
   readonly #payload = new ByteBuffer();
-  /** The numbers of the current block. They share memory with the payload. */
+  /** The numbers of the current block. The array is a view of the payload buffer, not a copy. */
   #numbers: Uint32Array<ArrayBuffer> = new Uint32Array();
   #nextNumber = 0;
   #text = "";
@@ -236,7 +239,8 @@ export class RunReader implements Disposable {
  */
 const maxKeptBytes = 1024 * 1024;
 /**
- * Allocation granularity. Buffer sizes are rounded up to a multiple of this, because blocks differ a little in length.
+ * Allocation granularity. Buffer sizes are rounded up to a multiple of this, so that the buffer is not reallocated
+ * whenever a block is slightly longer than the previous ones.
  */
 const stepBytes = 32 * 1024;
 

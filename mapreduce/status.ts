@@ -45,13 +45,13 @@ export type JobStatus = {
   readonly reduces: number;
   /** Number of completed reduce tasks. */
   readonly reducesDone: number;
-  /** Total attempts so far, across all tasks. */
+  /** Total attempts so far, across all tasks. An attempt is one execution of a task by one worker. */
   readonly attempts: number;
   /** Number of attempts that were retries of a task. */
   readonly repeated: number;
-  /** Attempts that were lost because their worker exited, went silent or was stuck. */
+  /** Number of attempts whose task was taken away because the worker exited, went silent or made no progress. */
   readonly lost: number;
-  /** Attempts in which the job's code has thrown. */
+  /** Number of attempts that have thrown an error or were aborted for lack of progress. */
   readonly failed: number;
   /** Some of the running tasks. */
   readonly running: readonly RunningTask[];
@@ -61,7 +61,7 @@ export type JobStatus = {
 export type WorkerStatus = {
   /** The worker's name. */
   readonly worker: string;
-  /** Time since the worker was last heard from, in milliseconds of cluster time. */
+  /** Time since the worker was last heard from, in milliseconds of cluster time (the log's replicated clock). */
   readonly silentMs: number;
   /** Number of tasks that the worker has completed. */
   readonly completed: number;

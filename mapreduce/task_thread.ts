@@ -82,7 +82,7 @@ function consoleOf(id: AttemptId): Console {
   return new Console({ stdout: stream, stderr: stream, colorMode: false });
 }
 
-/** Serves the worker that has started this thread. */
+/** Reports the job's calls of `Deno.exit` and its uncaught errors to the worker that has started this thread. */
 function serve(thread: TaskThread): void {
   const exit = Deno.exit;
   // Deno.exit would otherwise terminate this thread without a report to the worker.

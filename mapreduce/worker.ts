@@ -1,10 +1,10 @@
 /**
  * A worker: asks the coordinator for a task, executes it, reports the outcome, and asks again.
  *
- * The job's code runs in a separate thread, and each job gets a new thread. The worker's own thread renews the task's
- * lease as long as there is progress. If an attempt makes no progress for a whole lease period, it keeps running, but
- * another worker starts a second attempt at the task. The first attempt to complete wins. After a few more lease
- * periods the stuck attempt is aborted.
+ * The job's code runs in a separate thread, and each job gets a new thread. The worker holds a lease on its task, and
+ * its main thread renews the lease as long as the task makes progress. If an attempt (one execution of the task) makes
+ * no progress for a whole lease period, it keeps running, but another worker starts a second attempt at the task. The
+ * first attempt to complete wins. After a few more lease periods the stuck attempt is aborted.
  *
  * @module
  */
@@ -36,7 +36,7 @@ export interface WorkerOptions extends CoordinatorClientOptions {
   readonly exitWhenIdle?: boolean;
   /**
    * The module that a job's thread runs. It must call `runTaskThread`. Set this option if the program is bundled into
-   * one file.
+   * one file, because the default, `task_thread.ts`, then does not exist as a separate file.
    */
   readonly threadScript?: URL;
   /** Called with a description of each event, for logging. It must not throw. */
@@ -62,7 +62,8 @@ type Outcome = ThreadReport | { readonly kind: "unwanted" } | { readonly kind: "
 /**
  * Executes tasks until the signal is aborted or, if `job` or `exitWhenIdle` is set, until no job is running. Rejects
  * with `CoordinatorUnreachableError` if no coordinator answers for `timeoutMs`. Rejects with {@link StuckError} if the
- * job's code blocks a thread that cannot be terminated. After a `StuckError`, exit the process and start a new one.
+ * job's code blocks its thread, so that the thread cannot be terminated. After a `StuckError`, exit the process and
+ * start a new one.
  */
 export async function runWorker(options: WorkerOptions): Promise<void> {
   workerCheck.assert("runWorker()", options);

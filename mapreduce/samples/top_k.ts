@@ -1,5 +1,6 @@
 /**
- * Finds the k most frequent words, where k is given by `--parameter k=…` (default 10). All results have the same key.
+ * Finds the k most frequent words, where k is given by `--parameter k=…` (default 10). `map` emits all pairs under one
+ * key, so that a single call of `reduce` sees every word.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Counts how often each word occurs. A word is a sequence of letters together with their combining marks and joiners.
- * Without the marks and joiners, Hindi or Persian words would be split.
+ * Counts how often each word occurs. A word is a sequence of letters together with their Unicode combining marks and
+ * zero-width joiners. Without the marks and joiners, Hindi or Persian words would be split.
  *
  * @module
  */

@@ -12,13 +12,15 @@
  * complete and durable.
  *
  * **Restoring creates a new cluster.** One node gets a data directory whose log starts with the snapshot, under a new
- * cluster id. That node is the only voter, and the other names in its `--peers` are recorded as placeholder learners.
- * So the other nodes start as usual, with empty directories. Each of them joins automatically, receives the state from
- * the first node, and is promoted to a voter. Only the node whose name sorts first can be restored, since two restored
- * nodes would form two clusters at the same addresses.
+ * cluster id. That node is the only voter. The other names in its `--peers` are recorded as learners, which are
+ * placeholders for nodes that do not exist yet. Those nodes need no restore: they start as usual, with empty
+ * directories. Each of them joins automatically, receives the state from the first node, and is promoted to a voter.
+ * Only the node whose name sorts first can be restored, since two restored nodes would form two clusters at the same
+ * addresses.
  *
- * The backup includes client sessions: if the cluster executed a command before the backup and its client is still
- * waiting for the reply, the new cluster does not execute it again. Leases and locks keep their original expiry times.
+ * The backup includes client sessions, so deduplication still works: if a client retries a command that was executed
+ * before the backup, the new cluster does not execute the command again. Leases and locks keep their original expiry
+ * times.
  *
  * A restore creates the marker file `restoring` first and deletes it last, so a crash during a restore leaves the
  * marker behind. No node opens a directory that has the marker, and the next restore starts over in that directory.
@@ -68,15 +70,15 @@ export class BackupError extends Error {
   override readonly name = "BackupError";
 }
 
-/** Origin, time and size of a backup. */
+/** Source cluster, time and size of a backup. */
 export interface BackupInfo {
   /** The cluster's name. */
   readonly clusterName: string;
   /** The cluster's id. */
   readonly clusterId: string;
-  /** The last entry in the backup. */
+  /** The last log entry that the backup's state includes. */
   readonly last: EntryId;
-  /** Cluster time of the backup, in milliseconds since the Unix epoch. */
+  /** Cluster time (the clock that the log replicates) of the backup, in milliseconds since the Unix epoch. */
   readonly clusterTimeMs: number;
   /** The file size in bytes. */
   readonly bytes: number;
@@ -145,7 +147,7 @@ export async function saveState(
       await file?.close();
       await rm(temporary, { force: true });
       options.signal?.throwIfAborted();
-      // The next attempt may reach another node.
+      // Retry if fetching the state has failed, because the next attempt may reach another node.
       if (!(error instanceof FetchError) || attempt === maxAttempts) throw fail(messageOf(error), error);
     }
   }
@@ -186,7 +188,7 @@ export async function syncNameOf(path: string): Promise<void> {
 
 /** A backup with a correct checksum. */
 export interface Backup {
-  /** Its origin, time and size. */
+  /** The backup's source cluster, time and size. */
   readonly info: BackupInfo;
   /** Returns the bytes of the snapshot, starting at offset `from` (default 0). */
   readonly chunks: (from?: number) => AsyncIterable<Uint8Array>;
@@ -308,7 +310,8 @@ export async function restoreBackup({ info, chunks }: Backup, options: RestoreOp
   const memberId = mintMemberId(id, random);
   const others = Object.keys(peers).filter((name) => name !== id).map((name) => mintMemberId(name, random));
   const addresses = new Map([memberId, ...others].map((member) => [member, peers[nameOf(member)] ?? ""]));
-  // The cluster version that the state requires is unknown; all that is known is that this release can read it.
+  // The backup does not record which cluster version its state requires. So use the highest version that this release
+  // supports.
   const configuration = simpleConfiguration([memberId], others, {
     addresses,
     formerAddresses: [],
@@ -342,8 +345,9 @@ export async function restoreBackup({ info, chunks }: Backup, options: RestoreOp
 }
 
 /**
- * Yields the bytes of a snapshot for a new cluster. The snapshot's sequence number is advanced past any number that the
- * former cluster may have issued since the backup.
+ * Yields the bytes of a snapshot for a new cluster. The snapshot contains the sequence number from which session ids,
+ * lease ids and fencing tokens are taken. That number is advanced past any number that the former cluster may have
+ * issued since the backup, so that none is issued twice.
  */
 async function* forNewCluster(chunks: AsyncIterable<Uint8Array>, nowMs: number): AsyncGenerator<Uint8Array> {
   const { header, chunks: machine } = await openSnapshot(chunks);

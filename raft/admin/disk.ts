@@ -108,7 +108,7 @@ function describeEntry({ index, term }: EntryId): string {
   return `entry ${index} of term ${term}`;
 }
 
-/** Result of {@link adoptDataDirectory} and {@link recoverDataDirectory}. */
+/** Describes the directory that {@link adoptDataDirectory} or {@link recoverDataDirectory} has processed. */
 export interface DecidedDirectory {
   /** Name of the node that owns the directory. */
   readonly name: string;
@@ -121,8 +121,9 @@ export interface DecidedDirectory {
 }
 
 /**
- * Lets a node start from a copy of its data directory. The operator confirms that the copy is the node's newest state, and that no
- * process uses the original or another copy. If the node is the only member of its cluster, the copy becomes a new cluster.
+ * Lets a node start from a copy of its data directory, which a node normally refuses. By calling this function, the
+ * operator confirms that the copy is the node's newest state, and that no process uses the original or another copy. If
+ * the node is the only member of its cluster, the copy becomes a new cluster.
  */
 export async function adoptDataDirectory(
   directory: string,
@@ -130,7 +131,8 @@ export async function adoptDataDirectory(
 ): Promise<DecidedDirectory> {
   await using storage = await openOffline(directory, "adopt", platform);
   const { others } = storage.decided;
-  // Use a new cluster id, so that members that joined after the copy was made do not accept votes from the copy.
+  // The copy lists no other members, but some may have joined after it was made. Use a new cluster id, so that those
+  // members do not accept votes from the copy.
   if (others.length === 0) await startSingleNodeCluster(storage.opened, platform.random);
   else await storage.opened.meta.update(({ successorId }) => successorId === "" ? null : { successorId: "" });
   return storage.decided;
@@ -154,7 +156,10 @@ export async function recoverDataDirectory(
   return storage.decided;
 }
 
-/** Gives a directory a new cluster id, and schedules a configuration entry that makes this node the only member. */
+/**
+ * Gives a directory a new cluster id, and stores a configuration entry that makes this node the only member. The entry
+ * goes into the meta file, and the node appends it to its log at the next start.
+ */
 async function startSingleNodeCluster(
   storage: FileStorage,
   random: Random,
@@ -167,8 +172,9 @@ async function startSingleNodeCluster(
   const address = before.addresses.get(memberId) ?? "";
   await meta.update(() => ({
     clusterId: mintClusterId(random),
-    // List any known successor as a former cluster too, because the operator has chosen this directory over that
-    // successor.
+    // `origin` lists the clusters that the new cluster replaces. The old cluster may already have a successor, created
+    // by an earlier restore or recovery. List that successor too, because the operator has chosen this directory
+    // instead.
     origin: originFrom([...meta.meta.origin?.formerIds ?? [], meta.meta.clusterId, meta.meta.successorId]),
     successorId: "",
     firstEntry: {
@@ -180,7 +186,7 @@ async function startSingleNodeCluster(
       configuration: simpleConfiguration([memberId], [], {
         addresses: new Map([[memberId, address]]),
         formerAddresses: [...before.addresses.values(), ...before.formerAddresses].filter((other) => other !== address),
-        // A recovery entry requires a cluster version that understands it.
+        // Older releases cannot read an entry with `isRecovery`, so such an entry must raise the cluster version.
         version: recovery.isRecovery === true ? Math.max(before.version, currentVersion) : before.version,
       }),
     },

@@ -1,14 +1,15 @@
 /**
  * Scheduled backups. A backup's name consists of the cluster id and the backup's due time. The due time is a multiple
- * of the interval, and is therefore the same on all servers. Servers that share a directory save each backup only once,
- * and a restarted server skips a backup that already exists.
+ * of the backup interval since the Unix epoch, and is therefore the same on all servers. Servers that share a directory
+ * save each backup only once, and a restarted server skips a backup that already exists.
  *
  * Several clusters may share a directory, too. A file belongs to the cluster whose id is in its header, regardless of
  * the file name. The scheduler never saves one cluster's state under the name of another cluster, and never deletes
  * another cluster's files.
  *
- * The directory is often a network mount, which can hang. A hung call occupies a thread of the pool that the log needs
- * for fsync. So a process makes only one call at a time in each directory, and waits for that call instead of retrying.
+ * The directory is often a network mount, which can hang. A hung file system call occupies a thread of the runtime's
+ * I/O pool, and the Raft log needs the same pool for fsync. To avoid exhausting the pool, a process makes only one call
+ * at a time in each directory, and waits for that call instead of retrying.
  *
  * @module
  */
@@ -30,7 +31,7 @@ export interface BackupSchedule {
   readonly keep?: number | undefined;
 }
 
-/** The kind of the option `backups`. */
+/** Describes the fields of the server option `backups`, for checking their types at run time. */
 export const backupsKind: Kind = new OptionsCheck<BackupSchedule>(invalidNodeOption, {
   directory: "string",
   everyMs: "number",
@@ -58,7 +59,7 @@ const stalledMs = 60_000;
 /** How long `close` waits for a backup in progress to abort, in milliseconds. */
 const closeTimeoutMs = 5_000;
 
-/** The last task that was queued for each directory in this process. It never rejects. */
+/** For each directory, the promise of the last task that this process has queued. These promises never reject. */
 const directoryQueues = new Map<string, Promise<unknown>>();
 
 /** Runs `task` after all earlier tasks for the same directory have ended. */
@@ -80,7 +81,7 @@ export class BackupScheduler {
   readonly #random: Random;
   readonly #everyMs: number;
   readonly #closing = new AbortController();
-  /** Starts the next check or, during a check, reports that it has stalled. */
+  /** Between checks of the directory, this timer starts the next check. During a check, it reports a stall. */
   #timer: Timer | null = null;
   #checking: Promise<void>;
   /** The newest intact backup. */
@@ -147,14 +148,14 @@ export class BackupScheduler {
     const dueMs = Math.floor(clock.wallMs() / this.#everyMs) * this.#everyMs;
     const due = backupName(cluster, dueMs);
     // A backup that is dated in the future was saved with a wrong clock, and ranks as the oldest. The exception is the
-    // next scheduled backup, which another server may already have saved.
+    // next scheduled backup, because a server whose clock is slightly ahead may already have saved it.
     const next = backupName(cluster, dueMs + this.#everyMs);
     const rank = (name: string): string => name > next ? "" : name;
     const newestFirst = (a: string, b: string): number => rank(a) < rank(b) ? 1 : rank(a) > rank(b) ? -1 : 0;
     await createDirectory(directory);
     const node = encodeURIComponent(this.#options.id);
     const partial = `${directory}/saving-${cluster}-${node}`;
-    // Earlier releases did not include the cluster id in the name of a partial backup.
+    // The second path is the name that earlier releases gave to a partial backup; it lacks the cluster id.
     for (const path of [partial, `${directory}/saving-${node}`]) await deletePartial(path, cluster);
     const found = await this.#ownBackups(cluster);
     await this.#findNewest(found.sort(newestFirst));
@@ -187,7 +188,7 @@ export class BackupScheduler {
       );
     };
     await saveFrom(addresses).catch(async (error) => {
-      // The server's own address may be reachable only from other machines.
+      // Try the other members, because this server's own address may be reachable only from other machines.
       const others = this.#service.status().peers.map(({ address }) => address);
       if (signal.aborted || others.length === 0) throw error;
       await saveFrom(others);

@@ -1,8 +1,8 @@
 /**
  * A ring buffer that maps ascending numbers to items. It suits items that are removed roughly in insertion order.
  *
- * Unlike a Map it creates no garbage. A Map that is used as a queue also burdens the garbage collector, because its
- * discarded hash tables keep each other, and their old items, alive.
+ * It is used instead of a Map because it creates no garbage. A Map that is used as a queue repeatedly replaces its hash
+ * table. Each discarded table keeps its old items and the next table alive, which makes garbage collection slow.
  *
  * @module
  */

@@ -1,10 +1,11 @@
 /**
  * An ordered map with string keys. A consistent view can be taken at any time in O(1).
  *
- * It is a copy-on-write B-tree. Each node carries the owner token of the map that created it. Taking a view hands the
- * current root to the view and gives the map a new token. The map then owns no node, so a later write copies each node
- * on its path once, and shares all other nodes with the view. A view never changes; once it is dropped, the garbage
- * collector frees the nodes that only the view referenced.
+ * It is a copy-on-write B-tree. Each node carries the owner token of the map that created it, and a map changes a node
+ * in place only if the node carries the map's current token. Taking a view hands the current root to the view and gives
+ * the map a new token. The map then owns no node, so a later write copies each node on its path once, and shares all
+ * other nodes with the view. A view never changes; once it is dropped, the garbage collector frees the nodes that only
+ * the view referenced.
  *
  * Deletion is top-down. Before a deletion descends into an underfull node, it merges that node with a sibling or
  * rebalances the two. As a result, no node below the root becomes empty, and deletion needs no second pass.
@@ -38,7 +39,7 @@ export interface SinglePass<Item> extends Iterable<readonly [key: string, value:
   readonly size: number;
 }
 
-/** Maximum number of keys in a leaf and of children in a branch. */
+/** Maximum width of a node. The width is the number of keys in a leaf, or of children in a branch. */
 const maxWidth = 64;
 
 /** A node with fewer children or keys than this is merged or rebalanced before a deletion descends into it. */
@@ -78,13 +79,14 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
   #owner: Owner = {};
   #root: Node<Item> = { isLeaf: true, owner: this.#owner, keys: [], values: [] };
   #size = 0;
-  /** The separator to the left of the node that the last split created. */
+  /** Passes a result of the last node split to the parent: the separator key between the two resulting nodes. */
   #splitKey = "";
   /** The value that {@link set} replaced. */
   #previous: Item | undefined = undefined;
   /**
-   * The position at which {@link get} last found a key, provided that the key's leaf may be changed in place. If the
-   * next {@link set} is for the same key, it skips the descent. The position is valid until the next change.
+   * These three fields cache where {@link get} last found a key, so that a following {@link set} of the same key need
+   * not search the tree again. The leaf is null if it may not be changed in place. Any change to the map clears the
+   * cache.
    */
   #foundLeaf: Leaf<Item> | null = null;
   #foundKey = "";
@@ -137,8 +139,9 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
   }
 
   /**
-   * Returns the current entries with `from <= key < until`. Unlike a view, the result releases the entries that it has
-   * yielded, so it keeps fewer overwritten values in memory. Takes O(1) time for the whole map.
+   * Returns the current entries with `from <= key < until`. A view keeps all its values in memory, even those that the
+   * map has overwritten since. This result instead drops its references to the entries that it has yielded, so they can
+   * be freed. Takes O(1) time for the whole map.
    */
   singlePass(from = "", until?: string): SinglePass<Item> {
     const size = from === "" && until === undefined ? this.#size : this.count(from, until);
@@ -203,8 +206,9 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
   }
 
   /**
-   * Returns the child that covers `key`, after ensuring that this map owns the child and that the child's width is at
-   * least two. This map must own `branch`, which must have at least two children.
+   * Returns the child whose range includes `key`. First ensures that this map owns the child, and that the child has at
+   * least two keys or children, so that a deletion cannot leave it empty. This map must own `branch`, which must have
+   * at least two children.
    */
   #childForDeletion(branch: Branch<Item>, key: string): Node<Item> | null {
     const { separators, children } = branch;
@@ -300,7 +304,10 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
   }
 }
 
-/** Yields the entries below the `pending` nodes, last node first. Holds no reference to the nodes that it has left. */
+/**
+ * Yields the entries of the subtrees on the stack `pending`, starting with the subtree on top. Keeps no reference to a
+ * node after visiting it, so that the node can be freed.
+ */
 function* drain<Item>(
   pending: Node<Item>[],
   from: string,
@@ -311,7 +318,10 @@ function* drain<Item>(
   }
 }
 
-/** Removes the next leaf from `pending`. Replaces each branch on the way with its children that overlap the range. */
+/**
+ * Pops nodes from the stack `pending` until it finds a leaf, and returns that leaf. When it pops a branch, it pushes
+ * those children of the branch that overlap the range.
+ */
 function nextLeaf<Item>(pending: Node<Item>[], from: string, until: string | undefined): Leaf<Item> | undefined {
   let node = pending.pop();
   for (; node !== undefined && !node.isLeaf; node = pending.pop()) {

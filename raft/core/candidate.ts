@@ -1,5 +1,5 @@
 /**
- * Figure 2, "Candidates", with the PreVote of thesis section 9.6.
+ * The rules for candidates (Raft paper, Figure 2), with the PreVote of thesis section 9.6.
  *
  * @module
  */
@@ -23,8 +23,8 @@ function otherVoters(state: RaftState): NodeId[] {
 
 /** Starts a PreVote after the election timeout. */
 export function campaign(state: RaftState): void {
-  // A node that may not campaign only forgets its unresponsive leader. It may have been promoted to voter without
-  // knowing it, and a candidate may need its vote.
+  // A node that may not campaign, such as a learner, just forgets its unresponsive leader, so that it is free to vote.
+  // It may have been promoted to voter without knowing it, and a candidate may need its vote.
   if (!state.isPromotable) return state.becomeFollower(state.currentTerm, null);
   state.becomePreCandidate();
   state.votes.set(state.config.id, true);
@@ -62,8 +62,8 @@ export function tickCampaign(state: RaftState): void {
 }
 
 /**
- * Counts a candidate's own vote once the write that stores it is durable. Otherwise the node could lead the same term
- * twice.
+ * Counts a candidate's own vote once the write that stores it is durable. If the vote counted earlier, the node could
+ * win, crash before the write, and win the same term again after its restart.
  */
 export function countDurableOwnVote(state: RaftState): void {
   const { currentTerm, votedFor } = state.effects.durableHardState;
@@ -72,7 +72,10 @@ export function countDurableOwnVote(state: RaftState): void {
   if (tally(state) === "won") state.becomeLeader();
 }
 
-/** Counts a PreVote reply. If it is a rejection with a higher term, this node has already become a follower. */
+/**
+ * Counts a PreVote reply. A rejection with a higher term needs no handling here, because the caller has already made
+ * this node a follower.
+ */
 export function handlePreVoteReply(state: RaftState, reply: PreVoteReply): void {
   if (state.role !== "preCandidate") return;
   if (reply.voteGranted && reply.term !== state.currentTerm + 1) return;

@@ -1,21 +1,23 @@
 /**
- * Settings of the core. Time is counted in ticks of the driver's clock.
+ * Settings of the Raft core. The core counts time in ticks, which it gets from its driver (the code that does the I/O).
  *
  * **The election timeout does not depend on latency.** Heartbeats arrive at the same interval however long each one is in
  * transit, so the same timeout works within one rack and across three continents. Only steps that take a round trip need
  * more time between distant nodes, and each node measures the round trip when it needs it:
  *
  * - The PreVote phase measures how long a quorum takes to reply. For the RequestVote phase, the candidate adds twice
- *   that time to its election timeout and widens the timeout's random range by the same amount. Otherwise candidates
- *   would preempt each other forever. Voters may have been unreachable for part of the PreVote, so the measurement is
- *   capped at the duration of the fastest election that this node has won. The cap is reset when an election times out,
- *   because the nearby voters that made the earlier election fast may be gone.
+ *   that time to its election timeout and widens the timeout's random range by the same amount. Otherwise distant
+ *   candidates would keep starting new terms before the votes arrive. The measurement is too high if voters were
+ *   unreachable for part of the PreVote, so it is capped at the duration of the fastest election that this node has
+ *   won. The cap is reset when an election times out, because the nearby voters that made the earlier election fast may
+ *   be gone.
  * - The duration of the election predicts how long the first replies to the new leader will take. CheckQuorum allows the
  *   leader that much extra time.
  *
- * So electionTimeoutTicks is always the same on all nodes. Leader leases rely on the minimum time for which a voter
- * withholds its vote, and no measurement or runtime change can shorten that time. The drawback is that if the quorum is
- * far away, a lease expires before the quorum has confirmed it. Reads then take a round trip.
+ * Neither adjustment changes electionTimeoutTicks, which is always the same on all nodes. This matters for leader
+ * leases: they rely on a voter refusing to vote for that many ticks after it has heard from the leader. No measurement
+ * or runtime change can shorten that time. The drawback is that leases do not grow with latency: if the quorum is far
+ * away, a lease expires before the replies that confirm it arrive. Reads then take a round trip.
  *
  * @module
  */
@@ -62,13 +64,13 @@ export interface RaftConfig {
    */
   readonly maxUncommittedBytes: number;
   /**
-   * Maximum total size of the commands in one Ready's committedEntries, in bytes. A larger command is returned alone.
-   * Must be at least 1.
+   * Maximum total size of the commands that the core hands to the driver for applying in one batch
+   * (Ready.committedEntries), in bytes. A larger command is returned alone. Must be at least 1.
    */
   readonly maxApplyBytes: number;
   /**
-   * Maximum size, in bytes, of the compacted entries that stay in memory for followers that lag slightly. The limit may
-   * be 0.
+   * Maximum total size, in bytes, of the entries that stay in memory although a snapshot covers them. With these
+   * entries, a follower that lags slightly can catch up without the snapshot. The limit may be 0.
    */
   readonly maxRetainedBytes: number;
   /** Returns a random number for election timeouts: uniform in [0, 1). */

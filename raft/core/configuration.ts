@@ -1,8 +1,8 @@
 /**
  * Cluster membership: which configuration is active at which index, and the steps of joint consensus (thesis section 4.3).
  *
- * A configuration is active as soon as its entry is in the log, committed or not (thesis section 4.1). Implementations
- * that wait until the entry is *applied* have been known to get stuck.
+ * A configuration is active as soon as its entry is in the log, committed or not (thesis section 4.1). Some
+ * implementations wait until the entry is *applied*, and their clusters have been known to get stuck as a result.
  *
  * @module
  */
@@ -14,7 +14,7 @@ function sortedUnique(members: readonly NodeId[]): NodeId[] {
   return [...new Set(members)].sort();
 }
 
-/** The target of a membership change: the new members, and optionally a higher cluster version. */
+/** The target of a membership change: the new members, and optionally a higher cluster version (see `version.ts`). */
 export type Membership = Omit<Configuration, "outgoing" | "version"> & Partial<Pick<Configuration, "version">>;
 
 /** The placeholder for a log that has no configuration yet. It never has a quorum. */
@@ -137,7 +137,7 @@ export class ConfigurationHistory {
     this.#steps = this.#steps.filter((step, position) => position === 0 || step.index < index);
   }
 
-  /** Drops configurations that were replaced at `index` or before. */
+  /** Drops the configurations that are older than the one that was active at `index`. */
   compactTo(index: LogIndex): void {
     const first = this.#steps.findLastIndex((step) => step.index <= index);
     if (first > 0) this.#steps.splice(0, first);
@@ -166,8 +166,8 @@ function majorityMin(members: readonly NodeId[], valueOf: (member: NodeId) => nu
 
 /**
  * Returns the largest value that a quorum has reached. A quorum is a majority of the voters. In a joint configuration
- * it must also include a majority of the outgoing voters (thesis section 4.3). A configuration without voters, as in a
- * new data directory, never has a quorum, so the result is -Infinity.
+ * it must also include a majority of the outgoing voters, which are those of C_old (thesis section 4.3). A
+ * configuration without voters, as in a new data directory, never has a quorum, so the result is -Infinity.
  */
 export function quorumMin(configuration: Configuration, valueOf: (member: NodeId) => number): number {
   const { voters, outgoing } = configuration;

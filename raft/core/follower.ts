@@ -1,5 +1,6 @@
 /**
- * Figure 2, "Followers": a follower responds to candidates and leaders, and campaigns when it hears from neither.
+ * The rules for followers (Raft paper, Figure 2): a follower responds to candidates and leaders, and campaigns when it
+ * hears from neither.
  *
  * @module
  */
@@ -21,23 +22,24 @@ export function tickFollower(state: RaftState): void {
 const campaignSpacingTicks = 2;
 
 /**
- * Forgets a leader as soon as its connections close, without waiting for the election timeout. Closed connections
- * suggest that the leader's process has exited. This function does nothing while the leader may still rely on a lease.
- * To avoid a split vote, the remaining voters campaign one after another, in the order of their ids.
+ * Called when the connections of `peer` have closed, which suggests that its process has exited. If `peer` is the
+ * leader, this node forgets it without waiting for the election timeout. This function does nothing while the leader
+ * may still rely on a lease. To avoid a split vote, the remaining voters campaign one after another, in the order of
+ * their ids.
  *
- * A node that has not seen the connections close keeps waiting and does not vote. So a false positive on one node
- * changes nothing. A false positive on a majority only replaces a healthy leader with another leader.
+ * The leader may in fact be alive. If only one node makes this mistake, nothing changes, because the other nodes still
+ * follow the leader and refuse to vote. If a majority makes it, a healthy leader is merely replaced by another one.
  */
 export function peerGone(state: RaftState, peer: NodeId): void {
   const { config, log: { configuration }, ticksSincePromise, unansweredPreVote } = state;
   if (state.leader !== peer || ticksSincePromise < config.electionTimeoutTicks) return;
   state.becomeFollower(state.currentTerm, null);
-  // Act as if the leader had been silent since this node last promised not to vote. The leader's next message undoes
-  // this.
+  // This node's last promise not to vote (see `lease.ts`) has expired. Act as if the leader had been silent since that
+  // promise, so that this node may vote now. If the leader is alive, its next message resets the counter.
   state.ticksSinceLeader = ticksSincePromise;
   const turn = configuration.voters.filter((voter) => voter !== peer).indexOf(config.id);
   if (turn >= 0) state.electionDeadlineTicks = turn * campaignSpacingTicks;
-  // Another voter noticed first and is already campaigning.
+  // Another voter may have noticed the leader's exit first. Answer its PreVote, which this node has ignored so far.
   if (unansweredPreVote !== null) handlePreVote(state, unansweredPreVote);
   if (state.electionDeadlineTicks === 0) campaign(state);
 }
@@ -60,10 +62,11 @@ function canVoteFor(state: RaftState, request: PreVote | RequestVote): boolean {
 }
 
 /**
- * Whether a pre-candidate that grants a rival's PreVote should abandon its own campaign. Otherwise two nodes whose
- * timeouts are less than a one-way delay apart would grant each other's PreVote and split the vote. The node with the
- * shorter log yields. If the logs are equal, the node with the greater id yields. A node yields once per term, so a rival
- * that cannot reach a quorum delays the election by at most one timeout.
+ * Whether a pre-candidate that grants a rival's PreVote should abandon its own campaign. Two nodes may time out so
+ * close together that their PreVotes cross in transit. If neither yielded, each would grant the other's PreVote, and
+ * they would split the vote. The node whose log is less up to date yields. If the logs are equal, the node with the
+ * greater id yields. A node yields only once per term, so a rival that cannot reach a quorum delays the election by at
+ * most one timeout.
  */
 function mustYield(state: RaftState, request: PreVote): boolean {
   if (state.role !== "preCandidate" || state.yieldedInTerm === request.term) return false;
@@ -76,8 +79,8 @@ function mustYield(state: RaftState, request: PreVote): boolean {
 export function handlePreVote(state: RaftState, request: PreVote): void {
   const isSilent = hasLiveLeader(state);
   if (isSilent && request.term > state.currentTerm) {
-    // Do not reply: a rejection would not help the candidate, and this node may be about to notice that the leader is
-    // gone.
+    // Do not reply yet: a rejection would not help the candidate. Keep the request, so that `peerGone` can still answer
+    // it if this node notices that the leader has exited.
     state.unansweredPreVote = request;
     return;
   }
@@ -162,8 +165,9 @@ function acknowledge(state: RaftState, to: NodeId, index: number, mustPersist: b
 }
 
 /**
- * Reports lost entries if the log ends before the index that this node has acknowledged in this term. If the log is
- * long enough, nothing is lost, and the leader was only reacting to a delayed rejection.
+ * Checks whether this node's disk has lost entries. The leader's message states the highest index that this node has
+ * acknowledged in this term. If the log ends before that index, the loss is reported to the driver, which stops the
+ * node. Otherwise nothing is lost: the leader sent the message because an old rejection reached it late.
  */
 export function handleAcknowledgedIndex({ log, effects }: RaftState, { from, matchIndex }: AcknowledgedIndex): void {
   const last = log.last.index;

@@ -1,7 +1,10 @@
 /**
- * Figure 2, "Leaders": a leader accepts proposals, replicates its log to the followers, advances the commit index, and
- * steps down when it no longer hears from a quorum (CheckQuorum, thesis section 6.2). It also handles membership
- * changes (thesis section 4.3) and leadership transfer (3.10).
+ * The rules for leaders (Raft paper, Figure 2): a leader accepts proposals, replicates its log to the followers,
+ * advances the commit index, and steps down when it no longer hears from a quorum (CheckQuorum, thesis section 6.2). It
+ * also handles membership changes (thesis section 4.3) and leadership transfer (3.10).
+ *
+ * Each broadcast of heartbeats is a numbered *round*. Replies echo the number, so the leader knows which round a quorum
+ * has confirmed. ReadIndex reads and leases depend on this; see `reads.ts`.
  *
  * @module
  */
@@ -49,8 +52,8 @@ function withElapsed(entry: Entry, elapsedMs: number | undefined): Entry {
 }
 
 /**
- * Sends as many entries as the in-flight windows allow. Called once per Ready, so that all proposals since the previous
- * Ready are batched into one message.
+ * Sends each follower as many entries as its limit on in-flight messages allows. Called once per Ready (the batch of
+ * output that the driver collects), so that all proposals since the previous Ready are batched into one message.
  */
 export function replicate(state: RaftState): void {
   const leadership = leadershipOf(state);
@@ -115,7 +118,8 @@ function broadcastHeartbeat(state: RaftState): void {
   leadership.roundTimes.note(leadership.reads.lastRound, state.tickedAtMs);
   for (const progress of leadership.progress.values()) {
     const index = progress.nextIndex - 1;
-    // The last entries sent may have been lost in transit *and* compacted since. The follower then needs a snapshot.
+    // If the last entry sent has been compacted since, it cannot serve as prevLog, and it could not be resent if it was
+    // lost in transit. Send a snapshot instead.
     if (progress.state !== "snapshot" && state.log.termAt(index) === undefined) startSnapshot(state, progress);
     const term = progress.state === "snapshot" ? undefined : state.log.termAt(index);
     state.effects.send({
@@ -177,8 +181,8 @@ export function handleAppendEntriesReply(state: RaftState, reply: AppendEntriesR
   if (reply.matchIndex > log.last.index) return;
   const hasAdvanced = progress.matched(reply.matchIndex);
   if (progress.state === "probe") {
-    // A heartbeat sent before the probe may have had a zero prevLog. The reply to such a heartbeat does not show where
-    // the logs match.
+    // Stop probing only if the reply shows where the logs match. A matchIndex of 0 may answer an earlier heartbeat with
+    // a zero prevLog, which every log accepts. So 0 counts only if the probe itself starts at the first entry.
     if (reply.matchIndex > 0 || progress.nextIndex === 1) progress.becomeReplicate();
   } else if (progress.pendingSnapshot !== null) {
     // Go back to probing if the snapshot is installed (even if the log has been compacted further since), or if the
@@ -198,14 +202,15 @@ function handleRejection(state: RaftState, progress: Progress, reply: AppendEntr
   const rejectedIndex = reply.matchIndex;
   if (progress.state === "snapshot") return;
   if (rejectedIndex <= progress.matchIndex) return sendAcknowledgedIndex(state, progress);
-  // While probing, only the rejection of the probe itself counts; older rejections have already been handled.
+  // While probing, only the rejection of the latest probe counts. Any other rejection answers an older message.
   if (progress.state === "probe" && rejectedIndex !== progress.nextIndex - 1) return;
   progress.becomeProbe(state.log.conflictHint(reply.hint).index + 1);
 }
 
 /**
  * Sends AcknowledgedIndex to a follower that has rejected an index which it acknowledged earlier. Either the rejection
- * was delayed, or the follower has lost entries. Only the follower can determine which is the case.
+ * was delayed, or the follower has lost entries. Only the follower can determine which is the case, by comparing the
+ * index in this message with its log.
  */
 function sendAcknowledgedIndex(state: RaftState, { id, matchIndex }: Progress): void {
   if (matchIndex > 0) state.effects.send({ ...state.headerTo(id), type: "AcknowledgedIndex", matchIndex });
@@ -252,8 +257,9 @@ function sendChunk(state: RaftState, progress: Progress): void {
  * that the previous chunk took, whichever is longer, and it backs off exponentially. Otherwise a link that needs
  * seconds per chunk would carry almost nothing but duplicates.
  *
- * If the follower is unresponsive and has not stored any chunk, the transfer restarts with the latest snapshot, because
- * the entries after an older snapshot may be compacted by the time the follower is back.
+ * If the follower is unresponsive and has not stored any chunk, the transfer restarts with the latest snapshot. An
+ * older snapshot could be useless by the time the follower is back, because the entries after it may have been
+ * compacted.
  */
 function tickSnapshot(state: RaftState, progress: Progress): void {
   const { pendingSnapshot } = progress;
@@ -285,8 +291,8 @@ export function handleInstallSnapshotReply(state: RaftState, reply: InstallSnaps
 
 /** Starts over with the latest snapshot when the one being sent has been deleted. */
 export function snapshotUnavailable(state: RaftState, to: NodeId, snapshot: EntryId): void {
-  // Storage may delete a snapshot before the core learns of its successor. Starting over would then request the same
-  // snapshot in an endless loop. The resend timer repeats the request instead.
+  // Storage may delete a snapshot before the core learns that a newer one exists. Starting over now would request the
+  // deleted snapshot again, in an endless loop. So do nothing, and let `tickSnapshot` retry after its timeout.
   if (snapshot.index === state.log.snapshot.last.index) return;
   const progress = state.leadership?.progress.get(to);
   if (progress !== undefined && progress.isSending(snapshot)) startSnapshot(state, progress);

@@ -7,10 +7,13 @@
  * no earlier than the moment the leader *sent* its message, so the lease counts from that moment, not from the reply. The
  * duration of the lease depends on clock drift: see {@link RaftConfig.clockDriftBound}.
  *
- * The quiet period delays the next election, even though a follower can often detect that its leader has died
- * (`peerGone` in `message.ts`). So a leader requests the quiet period only while it serves lease reads. It makes the
- * request by setting `usesLease` in its AppendEntries, and only rounds that started after the first such message count
- * towards the lease. A follower that has seen the flag waits for the full period, even if its leader dies.
+ * The quiet period delays the next election. But a follower can often detect that its leader has died (`peerGone` in
+ * `message.ts`). It may then end the quiet period early, unless the leader has set `usesLease` in its AppendEntries. A
+ * follower that has seen the flag waits for the full period, even if its leader dies. The leader sets the flag only
+ * while it serves lease reads.
+ *
+ * A lease starts with a *round*, which is one broadcast of heartbeats, and is valid once a quorum has replied to that
+ * round. Only rounds that started after the leader began to set `usesLease` count.
  *
  * Two events invalidate a lease early:
  *
@@ -19,8 +22,9 @@
  * - A configuration change is appended to the log. The lease then needs a quorum of the new configuration.
  *
  * The core has no clock. The driver supplies the time with each tick and each read. A round that starts between two
- * ticks is given the time of the earlier tick, which shortens the lease and is therefore safe. But a read must supply
- * the *current* time, because ticks do not reveal that the process was suspended.
+ * ticks is stamped with the time of the earlier tick, which shortens the lease and is therefore safe. But a read must
+ * supply the *current* time, because the process may have been suspended since the last tick, and the lease may have
+ * expired meanwhile.
  *
  * @module
  */
@@ -30,9 +34,9 @@ import type { LeaderState, RaftState } from "./state.ts";
 import type { LogIndex } from "./types.ts";
 
 /**
- * The maximum number of ticks that a follower processes in a burst: two overdue ticks and the next regular tick. So any
- * n ticks take longer than `(n - tickSlack) * tickMs`. `tests/raft/node/ticker_test.ts` checks that the driver keeps to
- * this limit.
+ * The maximum number of ticks that a follower processes in a burst. After a pause, the driver delivers up to two missed
+ * ticks at once, and the next regular tick may follow immediately. So any n consecutive ticks take longer than
+ * `(n - tickSlack) * tickMs`. `tests/raft/node/ticker_test.ts` checks that the driver keeps to this limit.
  */
 export const tickSlack = 3;
 
@@ -70,7 +74,7 @@ export function leaseIndex({ role, config, log, leadership }: RaftState, nowMs: 
   // A leader knows which entries are committed only after its no-op is committed (thesis section 6.4, step 1).
   if (log.commitIndex < leadership.firstIndex) return null;
   // A leader that is being removed has no lease. If only one voter remains, that voter could restart and elect itself
-  // immediately, without waiting for an election timeout.
+  // while the lease is still running, because a sole voter does not wait for an election timeout.
   if (!isVoter(log.configuration, config.id)) return null;
   const startMs = quorumMin(
     log.configuration,

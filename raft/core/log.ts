@@ -7,9 +7,12 @@
  * Some entries that the snapshot covers stay in memory, so that a follower that lags slightly does not need the
  * snapshot.
  *
- * `lastApplied` may be behind the snapshot only while a received snapshot is being restored. An entry is handed out to
- * be applied only once it is durable on *this* node, so the state machine is never ahead of the state that a restart
- * would recover.
+ * `base` is the entry right before the first one in memory. `handedOut` is the last index that was passed on to be
+ * applied. The inequalities have one exception: `lastApplied` is behind the snapshot while a received snapshot is being
+ * restored.
+ *
+ * An entry is handed out only once it is durable on *this* node, so the state machine is never ahead of the state that
+ * a restart would recover.
  *
  * @module
  */
@@ -28,7 +31,7 @@ export function entryBytes(entry: Entry): number {
 /** Memory overhead of an entry in bytes, excluding its command. Also an upper bound on its overhead on disk. */
 export const entryOverheadBytes = 64;
 
-/** The read-only view of the log that a driver gets. */
+/** The read-only view of the log that the driver (the code that does the core's I/O) gets. */
 export type ReadableLog = Pick<
   RaftLog,
   "firstIndex" | "last" | "configuration" | "unpersistedBytes" | "configurationAt" | "termAt" | "slice"
@@ -137,9 +140,10 @@ export class RaftLog {
   }
 
   /**
-   * Returns the last entry at or before `id.index` whose term is at most `id.term`. This is the last position at which
-   * a log that contains `id` can agree with this log. After a failed consistency check, both the follower and the
-   * leader use this method, so that one round trip skips all conflicting entries of a term (end of paper section 5.3).
+   * Returns the last entry at or before `id.index` whose term is at most `id.term`. If another log contains `id`, the
+   * two logs cannot agree at any later position up to `id.index`. After a failed consistency check, both the follower
+   * and the leader use this method, so that one round trip skips all conflicting entries of a term (end of paper
+   * section 5.3).
    */
   conflictHint(id: EntryId): EntryId {
     let index = Math.min(id.index, this.last.index);

@@ -1,5 +1,6 @@
 /**
- * All messages between nodes and all events of the core. The messages follow the thesis and Figures 2 and 13 of the
+ * All messages between nodes and all events of the core. The core is the pure Raft state machine, and its driver is the
+ * code that feeds it events and does the I/O. The messages follow the Raft thesis and Figures 2 and 13 of the Raft
  * paper.
  *
  * Messages are one-way and independent: any of them may be lost, delayed, duplicated or reordered without harm. So
@@ -55,7 +56,10 @@ export interface RequestVote extends MessageHeader {
   readonly type: "RequestVote";
   /** Last entry of the candidate's log (lastLogIndex, lastLogTerm). */
   readonly lastLog: EntryId;
-  /** Whether the leader has requested this election with {@link TimeoutNow}: leader stickiness does not apply then. */
+  /**
+   * Whether the leader has requested this election with {@link TimeoutNow}. If so, a voter may grant its vote even if
+   * it has just heard from the leader.
+   */
   readonly leadershipTransfer: boolean;
 }
 
@@ -78,8 +82,8 @@ export interface AppendEntries extends MessageHeader {
   /** The leader's commitIndex. */
   readonly leaderCommit: LogIndex;
   /**
-   * The number of the leader's latest ReadIndex round (thesis section 6.4). It is unique within the term, and the reply
-   * echoes it.
+   * The number of the leader's latest round of heartbeats, by which the leader confirms ReadIndex reads (thesis section
+   * 6.4). The number is unique within the term, and the reply echoes it.
    */
   readonly readRound: number;
   /**
@@ -98,8 +102,9 @@ export interface AppendEntriesReply extends MessageHeader {
   /** On success, the index up to which the follower has the leader's log on disk. On failure, the rejected prevLog.index. */
   readonly matchIndex: LogIndex;
   /**
-   * On failure, the last entry at which the logs may agree. This is the follower's last entry whose index is at most
-   * prevLog.index and whose term is at most prevLog.term (end of paper section 5.3). Zero on success.
+   * On failure, the last entry at which the follower's log may agree with the leader's. This is the follower's last
+   * entry whose index is at most prevLog.index and whose term is at most prevLog.term (end of paper section 5.3). Zero
+   * on success.
    */
   readonly hint: EntryId;
   /** Echo of the request's readRound. */
@@ -136,10 +141,12 @@ export interface InstallSnapshotReply extends MessageHeader {
 
 /**
  * Tells a follower the highest index that it has acknowledged. The leader sends this message when the follower rejects
- * an AppendEntries at or below that index. The paper has no such message, because it assumes reliable disks. A follower
- * that has lost an fsynced write cannot detect the loss alone, and the leader never resends the entry, because it
- * counts the entry as replicated. A follower acknowledges only durable entries and does not truncate them within the
- * leader's term, so a shorter log means that its disk has lost entries.
+ * an AppendEntries at or below that index. The paper has no such message, because it assumes reliable disks.
+ *
+ * The message lets a follower detect that its disk has lost an fsynced write. The follower cannot notice this on its
+ * own, and the leader never resends the entry, because it counts the entry as replicated. A follower acknowledges only
+ * durable entries and does not truncate them within the leader's term. So if its log ends before `matchIndex`, its disk
+ * has lost entries.
  */
 export interface AcknowledgedIndex extends MessageHeader {
   /** Discriminates the union. */
@@ -214,10 +221,11 @@ export type RaftEvent =
   /** A message arrived. */
   | { readonly type: "message"; readonly message: Message }
   /**
-   * A linearizable read needs an index. The answer arrives in Ready.readStates. A process must never reuse a `context`.
+   * Asks for the index that must be applied before a linearizable read is served. The answer arrives in
+   * Ready.readStates. A process must never reuse a `context`.
    */
   | { readonly type: "readIndex"; readonly context: number }
-  /** The batch in flight is on stable storage; `last` must be its PersistBatch.last. */
+  /** The PersistBatch that the driver was writing is on stable storage; `last` must be that batch's `last`. */
   | { readonly type: "persisted"; readonly last: EntryId }
   /** The state machine has applied all entries up to `index`. */
   | { readonly type: "applied"; readonly index: LogIndex }
@@ -232,7 +240,7 @@ export type RaftEvent =
   }
   /** A snapshot received from the leader is complete, verified and on stable storage. */
   | { readonly type: "snapshotReceived"; readonly from: NodeId; readonly snapshot: SnapshotMeta }
-  /** The snapshot that a SnapshotSend refers to has been deleted: start over with the latest snapshot. */
+  /** The driver cannot send this snapshot to `to`, because it has been deleted. Start over with the latest snapshot. */
   | { readonly type: "snapshotUnavailable"; readonly to: NodeId; readonly snapshot: EntryId }
   /**
    * The connections of `peer` were closed, so its process has probably exited. This guess may be wrong, and safety does
