@@ -33,7 +33,7 @@ const queue = await replicate({
     accepted: ({ pending }, number: number) => pending.delete(number),
   },
   effects: {
-    /** Runs until it succeeds. Every attempt has the same key, so that the receiver can ignore a repeated webhook. */
+    /** Runs until it succeeds. Every attempt has the same idempotency key, so the receiver can ignore duplicates. */
     async send({ number, url, body }: Job & { number: number }, { id: key, signal }): Promise<void> {
       const response = await fetch(url, { method: "POST", body, headers: { "idempotency-key": key }, signal });
       await response.body?.cancel();

@@ -20,7 +20,7 @@ const limiter = await replicate({
   state: () => ({ clients: new ReplicatedMap<string, number>() }),
   every: { forget: windowMs },
   commands: {
-    /** Returns the number of the client's requests in this window. */
+    /** Counts a request, and returns how many requests the client has made in this window. */
     count: ({ clients }, client: string) => clients.update(client, (count) => count + 1, 0),
     forget: ({ clients }) => clients.clear(),
   },

@@ -1,6 +1,7 @@
 /**
  * A service registry with a leader. Each instance registers its address under a lease. The elected instance watches the
- * registrations and assigns six partitions to the live instances. Kill any instance, and its partitions move.
+ * registrations and assigns six partitions to the live instances. Kill any instance, and its partitions move to the
+ * others.
  *
  *     deno task example registry
  *     curl http://127.0.0.1:8001

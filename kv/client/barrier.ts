@@ -1,6 +1,7 @@
 /**
  * A barrier lets several programs start and finish together. It is the "double barrier" of the ZooKeeper and etcd
- * recipes.
+ * recipes. A barrier can be reused. Each use is called a *round*: all participants enter, the barrier opens, all
+ * participants leave, and the barrier closes.
  *
  * | key | meaning |
  * |---|---|
@@ -8,8 +9,8 @@
  * | `barrier/NAME/open` | created once all participants have entered, deleted once all have left; its value identifies the round |
  *
  * No participant enters while the barrier is open, so rounds do not overlap. Only a participant that has entered can
- * open the barrier, and only a participant that knows the current round can close it. A delayed request therefore
- * cannot disturb the next round.
+ * open the barrier, and only a participant that knows the current value of the `open` key can close it. A delayed
+ * request from one round therefore cannot open or close the barrier in the next round.
  *
  * @module
  */
@@ -54,7 +55,9 @@ export class Barrier {
   readonly participants: number;
   readonly #clerk: Clerk;
   readonly #id: string;
-  /** The round that this participant has entered; null if it has not entered. */
+  /**
+   * The id of the round that this participant has entered (the value of the `open` key); null if it has not entered.
+   */
   #round: string | null = null;
 
   /** Creates a participant of the barrier `name`. The barrier opens when `participants` participants have entered. */
@@ -155,7 +158,8 @@ export class Barrier {
   }
 
   /**
-   * Opens the barrier if all participants have entered. Returns the round, or undefined while the barrier is closed.
+   * Opens the barrier if all participants have entered. Returns the round's id, or undefined while the barrier is
+   * closed.
    */
   async #roundIfOpen(limits: CallOptions): Promise<string | undefined> {
     const round = await this.#clerk.get(this.#openKey, limits);
@@ -169,8 +173,8 @@ export class Barrier {
   }
 
   /**
-   * Removes this participant after `enter` has failed, and rethrows `failure`. If the barrier has opened in the
-   * meantime, returns the round instead.
+   * Removes this participant after `enter` has failed, and rethrows `failure`. If the barrier has opened with this
+   * participant in the meantime, `enter` succeeds after all, and this method returns the round's id.
    */
   async #withdraw(failure: unknown): Promise<string> {
     const limits = { timeoutMs: withdrawTimeoutMs };

@@ -1,5 +1,10 @@
 /**
- * What each call of a Clerk accepts as options, and which unknown options it rejects.
+ * The run-time checks of the options that each call of a Clerk accepts.
+ *
+ * An unknown option normally causes only a warning, because programs share one options object between different calls.
+ * It is an error if ignoring it would change what the call does. That applies to a misspelling of an essential option,
+ * and to the options in `rejected`, which maps each name to advice for the error message. `tolerates` turns such an
+ * error back into a warning.
  *
  * @module
  */
@@ -27,12 +32,15 @@ import {
 } from "../../raft/encoding/arguments.ts";
 import { consistencies, serviceCallKinds } from "../../raft/service/client/options.ts";
 
-/** Returns the check of a call's options. Reads and writes may share one object, so `consistency` is never reported. */
+/**
+ * Creates the check for a call's options. Every call accepts `consistency` without a warning, because a program may
+ * pass the same options object to reads and writes.
+ */
 export function checkOf<Options>(kinds: Kinds<Options>, rules: OptionRules = {}): OptionsCheck<Options> {
   return new OptionsCheck<Options>(invalidArgument, kinds, { ignored: ["consistency"], ...rules });
 }
 
-/** The kinds of {@link ClerkOptions}. */
+/** The expected type of each of the {@link ClerkOptions}. */
 export const clerkKinds: Kinds<ClerkOptions> = {
   timeoutMs: "number",
   tls: tlsKind,
@@ -48,7 +56,7 @@ export const clerkKinds: Kinds<ClerkOptions> = {
   connect: "unchecked",
 };
 
-/** The kinds of {@link CallOptions}. */
+/** The expected type of each of the {@link CallOptions}. */
 export const callKinds: Kinds<CallOptions> = { ...serviceCallKinds, timeoutMs: "unchecked" };
 
 const getKinds: Kinds<GetOptions> = { ...callKinds, consistency: consistencies };
@@ -60,7 +68,7 @@ const expiring = "to make a key expire, give the option to put";
 const leasing = 'use a transaction with a comparison and a "putWithLease"';
 const wholePrefix = "this call deletes every key with the prefix; to delete only some, use scan and delete";
 
-/** Whether an option belongs to `lease`, `put` or a lock. Programs share such options with other calls. */
+/** Whether an option sets the lifetime of a key, a lease or a lock. Programs often pass these to other calls too. */
 export function isLifetimeOption(name: string): boolean {
   return name === "ttlMs" || name === "lease" || name === "leaseMs";
 }
@@ -76,7 +84,10 @@ export const checks = {
     rejected: conditions,
     tolerates: isLockOption,
   }),
-  /** The conditional writes that replace a value. They remove the key's lease, so `lease` is never harmless. */
+  /**
+   * The conditional writes that replace a value. They detach the key from its lease. `lease` is therefore an error: if
+   * it were ignored, the key would never expire.
+   */
   replace: checkOf<TtlOptions>({ ttlMs: "unchecked", ...callKinds }, {
     rejected: { ...conditions, lease: leasing },
     tolerates: isLockOption,
@@ -88,12 +99,13 @@ export const checks = {
   }),
   delete: checkOf<CallOptions>(callKinds, {
     rejected: { ...conditions, prefix: "use deletePrefix" },
-    // A string is the prefix of the range in which the key was found.
+    // A string `prefix` only causes a warning: the caller is probably reusing the options of the range that found the
+    // key.
     tolerates: (name, value) => name === "prefix" && typeof value === "string",
   }),
   deletePrefix: checkOf<CallOptions>(callKinds, {
     rejected: { from: wholePrefix, to: wholePrefix, limit: wholePrefix },
-    // In the options of a range, it is the size of a page.
+    // Together with `prefix`, `limit` only causes a warning: these are a range's options, and `limit` is its page size.
     tolerates: (name, _value, options) => name === "limit" && typeof options["prefix"] === "string",
   }),
   get: checkOf<GetOptions>(getKinds, { toleratesIndex: true }),

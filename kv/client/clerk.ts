@@ -107,9 +107,10 @@ export class StoreCalls extends KeyCalls {
   }
 
   /**
-   * Grants a lease and returns its id. `ttlMs` is the TTL in milliseconds of cluster time, from 100 to 2,678,400,000.
-   * Keys that are attached to the lease are deleted atomically when the lease is revoked or expires. The caller must
-   * renew the lease with {@link keepLeaseAlive}, or use {@link lease}, which renews automatically.
+   * Grants a lease and returns its id. `ttlMs` is the TTL in milliseconds, from 100 to 2,678,400,000. It is measured in
+   * cluster time, the clock that is replicated through the log. Keys that are attached to the lease are deleted
+   * atomically when the lease is revoked or expires. The caller must renew the lease with {@link keepLeaseAlive}, or
+   * use {@link lease}, which renews automatically.
    */
   grantLease(ttlMs: number, options: CallOptions = {}): Promise<number> {
     return checks.call.rejection("grantLease()", options) ??
@@ -161,7 +162,8 @@ export class StoreCalls extends KeyCalls {
   }
 
   /**
-   * Grants a lease and renews it in the background until it is released. If the lease is lost, its `signal` is aborted.
+   * Grants a lease and renews it in the background until it is released. If the lease expires, is revoked or cannot be
+   * renewed, its `signal` is aborted.
    *
    * @example A key that exists as long as this program runs
    * ```ts
@@ -220,7 +222,7 @@ export class StoreCalls extends KeyCalls {
   }
 
   /**
-   * The given addresses, followed by those of the other members that the cluster has reported.
+   * The addresses passed to the constructor, followed by the addresses of other members that the cluster has reported.
    *
    * @internal
    */
@@ -258,7 +260,8 @@ export class StoreCalls extends KeyCalls {
 
   /** @internal */
   protected override longPoll(query: KvQuery, options: ServiceWaitOptions): Promise<KvAnswer> {
-    // This query goes to the leader, so it must not share the connection of watches, which any node may serve.
+    // This query must go to the leader. The main client's long-poll connection carries watches and may lead to any
+    // node, so use the spare client, which has its own connections.
     return this.#service.spare.wait(query, options);
   }
 
@@ -273,8 +276,8 @@ export class StoreCalls extends KeyCalls {
     const range = (query: RangeOptions): Promise<Page<RangeEntry>> =>
       this.range({ ...query, timeoutMs: Infinity, scope });
     /**
-     * Runs `read`. If that fails because the cluster was replaced, the watch positions are no longer valid. In that
-     * case, calls the `instead` function against the new cluster.
+     * Runs `read`. If `read` fails because a different cluster now answers at the same addresses, the watch's position
+     * is no longer valid. In that case, switches to the new cluster and runs the callback `instead`.
      */
     const inScope = async <Result>(read: () => Promise<Result>, instead: () => Promise<Result>): Promise<Result> => {
       try {

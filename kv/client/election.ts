@@ -2,8 +2,9 @@
  * Leader election among the clients of a cluster. At most one client leads at a time, and all clients can find out who
  * the leader is.
  *
- * An election consists of a lock, whose holder is the leader, and a key with the value that the leader proclaims. The
- * key also holds the leader's fencing token, so that a delayed write from a former leader can be recognized.
+ * An election consists of a lock, whose holder is the leader, and a key in which the leader proclaims (publishes) a
+ * value, such as its address. The key also holds the leader's fencing token, so that a delayed write from a former
+ * leader can be recognized.
  *
  * @module
  */
@@ -163,8 +164,8 @@ export class Election {
   }
 
   /**
-   * Sends a no-op command if the leader's lock is overdue. Servers of earlier releases expire a lock only when a client
-   * writes.
+   * Sends a write that changes nothing if the leader's lock should have expired by now but is still reported as held.
+   * Servers of earlier releases expire a lock only when a client writes, so a dead leader would otherwise stay forever.
    */
   async #advanceTime(limits: CallOptions): Promise<void> {
     const { name } = this.#lock;
@@ -174,7 +175,7 @@ export class Election {
     if (!isSame) this.#lease = { token, remainingMs, sinceMs: now };
     if (!isSame || token === 0 || now < this.#lease.sinceMs + remainingMs) return;
     await this.#clerk.releaseLock(name, 1, limits).catch((error) => {
-      // An observer need not be able to write.
+      // Observing must also work for a client that is not allowed to write.
       if (!(error instanceof ClerkError && ["forbidden", "invalid", "unknown"].includes(error.code))) throw error;
     });
   }
@@ -221,15 +222,16 @@ export class Leadership implements AsyncDisposable {
    */
   async proclaim(value: string, options: CallOptions = {}): Promise<void> {
     checks.call.assert("proclaim()", options);
-    // Options may be shared with other calls, and a `ttlMs` among them must not make the proclamation expire.
+    // The caller may reuse the options of another call. Drop `ttlMs` and `lease`, so that the key does not expire.
     const limits = { ...options, ttlMs: undefined, lease: undefined };
     checkProclamation(this.#name, value);
     const key = prefix + this.#name;
     for (;;) {
       if (!this.#held.isHeld) throw this.#lost();
       const former = await this.#clerk.getValue(key, options);
-      // Never overwrite a later leader's value. But a greater token may also have been imported from another cluster. If
-      // this client still holds the lock after reading the key, no later leader has written it.
+      // A greater token in the key usually means that a later leader wrote the value, which must not be overwritten.
+      // But the key may also have been imported from another cluster, whose tokens are unrelated. The lock tells the
+      // two cases apart: if this client still holds it after reading the key, there has been no later leader.
       const isGreater = (parse(former.value)?.token ?? 0) > this.token;
       if (isGreater && (await this.#clerk.lockState(key, options)).token !== this.token) throw this.#lost();
       const { kind } = await this.#clerk.putIfVersion(key, `${this.token} ${value}`, former.version, limits);
@@ -266,7 +268,10 @@ export class Leadership implements AsyncDisposable {
   }
 }
 
-/** Throws a {@link ClerkError} unless the value is a string. A template literal would silently convert other types. */
+/**
+ * Throws a {@link ClerkError} unless the value is a string. Without this check, `proclaim` would silently convert other
+ * types to strings.
+ */
 function checkProclamation(name: string, value: unknown): void {
   if (typeof value === "string") return;
   const text = `Cannot proclaim in election ${quote(name)}: the value is ${describeType(value)}; give a string`;

@@ -41,15 +41,15 @@ export type ClerkErrorCode =
    * {@link CompactedError}.
    */
   | "compacted"
-  /** All servers have reached their limit of waiting watches. */
+  /** Every server already has the maximum number of watches that are waiting for changes. */
   | "tooManyWatches"
   /** Not executed: the lease does not exist, has expired or was revoked. */
   | "unknownLease"
   /** Not executed: the lease already has 10,000 keys. */
   | "leaseFull"
-  /** A held lease was lost before it was released. */
+  /** A lease expired, was revoked or could not be renewed before its holder released it. */
   | "leaseLost"
-  /** A held lock was lost before it was released. */
+  /** A lock expired or could not be renewed before its holder released it. */
   | "lockLost"
   /**
    * Not executed: the Clerk's access token does not allow the call, or the cluster requires a token and the Clerk has
@@ -77,11 +77,11 @@ export class ClerkError extends Error {
 export const invalidArgument = (message: string): ClerkError => new ClerkError("invalid", message);
 
 /**
- * A watch cannot continue, because all servers have discarded the changes that it needs next, or because the cluster
- * was replaced.
+ * A watch cannot continue, because all servers have discarded the changes that it needs next, or because a different
+ * cluster now answers at the same addresses.
  */
 export class CompactedError extends ClerkError {
-  /** The earliest log index from which a watch can still start. */
+  /** The earliest index from which a watch can still start. */
   readonly firstIndex: number;
 
   /** Created by the Clerk. */
@@ -108,7 +108,7 @@ const failureMessages: Readonly<Record<WriteFailure, string>> = {
 
 const tooManyLocks = `the store already has ${maxLocks} locks; release some, or wait until they expire`;
 
-/** Explains "storeFull" for the operations that have a limit other than the quota. */
+/** Explains "storeFull" for operations that are limited by the number of locks or leases, not by the store's size. */
 const limitMessages: Readonly<Partial<Record<Operation["kind"], string>>> = {
   acquireLock: tooManyLocks,
   enqueueLock: tooManyLocks,

@@ -18,7 +18,8 @@ export async function* follow(createWatch: () => Watch): AsyncIterableIterator<R
   let last: ReadResult | null = null;
   for await (const event of watch) {
     const state = stateOf(event);
-    // After a compaction, the watch yields another snapshot. This key may not have changed in the meantime.
+    // If the servers have discarded changes that the watch has not read yet, it yields another snapshot. Skip that
+    // snapshot if the key is still the same.
     const isUnchanged = event.kind === "snapshot" && state.version === last?.version &&
       valuesEqual(state.value, last.value);
     last = state;

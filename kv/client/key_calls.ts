@@ -101,7 +101,8 @@ export abstract class KeyCalls {
   protected abstract watchSource(selection: WatchSelection): WatchSource;
 
   /**
-   * Replaces the value of a key, and its TTL or lease. Fails with "unknownLease" if `lease` is given and does not exist.
+   * Sets the value of a key. The key loses any previous TTL or lease. Fails with "unknownLease" if `lease` is set and
+   * that lease does not exist.
    *
    * With `ttlMs`, the key is deleted shortly after that time, never before it, and watches see the deletion. `append` and
    * `increment` keep a key's TTL.
@@ -124,7 +125,8 @@ export abstract class KeyCalls {
     if (rejection !== null) return rejection;
     const { lease, ttlMs } = options;
     if (lease !== undefined) {
-      // Programs share the options of `lease()` with the puts for that lease.
+      // Only warn about `ttlMs`, because a program may reuse the options of `lease()` when it attaches keys to the
+      // lease.
       if (ttlMs !== undefined) warnAbout("ttlMs and lease", 'put() ignores "ttlMs" beside "lease"; give one of them');
       return this.execute({ kind: "putWithLease", key, value, lease }, options, done);
     }
@@ -162,10 +164,10 @@ export abstract class KeyCalls {
   }
 
   /**
-   * Replaces the value of a key if the key's version is `version`. Pass version 0 to create a missing key. With a
-   * session, the write is executed exactly once, even if it was sent several times. The result is "maybe" only if the
-   * outcome cannot be known. That happens if the session has expired. It also happens if, after the write was sent, the
-   * call times out, the call is aborted, or the Clerk is closed.
+   * Replaces the value of a key if the key's version is `version`. Pass version 0 to create a missing key. With
+   * sessions enabled (the default), the write is executed exactly once, even if it was sent several times. The result
+   * is "maybe" only if the outcome cannot be known. That happens if the session has expired. It also happens if the
+   * write has been sent and then the call times out or is aborted, or the Clerk is closed.
    *
    * @example A counter without lost updates
    * ```ts
@@ -363,9 +365,10 @@ export abstract class KeyCalls {
   }
 
   /**
-   * Tries once to acquire the lock `name` for `leaseMs` of cluster time. Most programs should use `Lock`, which renews
-   * the lease and waits in the lock's queue. If this call fails with "unknown", the lock may be held under an
-   * unknown token until the lease expires.
+   * Tries once to acquire the lock `name` for `leaseMs` of cluster time, the clock that is replicated through the log.
+   * Most programs should use `Lock`, which renews the lease and waits in the lock's queue. If this call fails with
+   * "unknown", the lock may have been acquired without the caller learning the fencing token. It then stays held until
+   * the lease expires.
    */
   acquireLock(name: string, leaseMs: number, options: CallOptions = {}): Promise<AcquireResult> {
     return checks.call.rejection("acquireLock()", options) ??
@@ -393,8 +396,8 @@ export abstract class KeyCalls {
   }
 
   /**
-   * Returns the milliseconds until a key expires, through its TTL or its lease. Returns null if the key is missing or does
-   * not expire, and 1 if its deletion is overdue.
+   * Returns the milliseconds until a key expires, through its TTL or its lease. Returns null if the key is missing or
+   * does not expire, and 1 if it has expired but has not been deleted yet.
    */
   ttl(key: string, options: GetOptions = {}): Promise<number | null> {
     return checks.get.rejection("ttl()", options) ??
@@ -444,8 +447,8 @@ export abstract class KeyCalls {
    * earlier changes, so a slow consumer delays only itself.
    *
    * If the consumer falls so far behind that all servers have discarded the next change, the consumer gets a
-   * `CompactedError`, or a snapshot if the options request one. A server keeps at most 65,536 changes or 32 MiB of
-   * changes. When a server restores a snapshot, it discards all earlier changes.
+   * `CompactedError`, or a `snapshot` event with all watched keys if the options request one. A server keeps at most
+   * 65,536 changes or 32 MiB of changes. When a server restores a Raft snapshot, it discards all earlier changes.
    *
    * The iteration rejects with "aborted" when the signal is aborted, and with "closed" when the Clerk is closed.
    * Changes that are made before `started` resolves may be missed.

@@ -24,7 +24,7 @@ import { ClusterScope } from "../../raft/service/client/cluster_scope.ts";
 import { quote } from "../../raft/encoding/truncate.ts";
 import { type Kinds } from "../../raft/encoding/arguments.ts";
 
-/** The part of a `Clerk` or `ShardClerk` that a lock uses. A lock whose client lacks `lockQueue` polls. */
+/** The part of a `Clerk` or `ShardClerk` that a lock uses. Without `lockQueue`, the lock waits by polling. */
 export type LockClerk =
   & Pick<KeyCalls, "clock" | "acquireLock" | "renewLock" | "releaseLock" | "lockState">
   & Partial<Pick<KeyCalls, "lockQueue">>
@@ -81,12 +81,12 @@ export class Lock {
 
   /**
    * Waits until the lock is free and acquires it. Waits indefinitely unless `timeoutMs` is set. Waiting clients get the
-   * lock in the order in which they joined its queue. Until the cluster uses version 7, they poll instead, and get the
+   * lock in the order in which they joined its queue. If the cluster version is below 7, they poll instead, and get the
    * lock in no particular order.
    *
    * On failure, rejects with a {@link ClerkError} with the code "timeout", "aborted", "closed", "storeFull" or
-   * "unknown". The code "unknown" means that this client may have acquired the lock without learning the token. In that case, the lock
-   * becomes free when its lease expires.
+   * "unknown". The code "unknown" means that this client may have acquired the lock without learning the fencing token.
+   * In that case, the lock becomes free when its lease expires.
    */
   async acquire(options: CallOptions = {}): Promise<HeldLock> {
     checks.call.assert("acquire()", options);
@@ -96,8 +96,9 @@ export class Lock {
     const timeoutReason = "another client, or another call of this client, holds it";
     const pollOptions = { ...options, attempt, timeoutReason, nextMs: () => heldUntilMs };
     return await poll(this.#clerk, pollOptions, async (limits) => {
-      // Reading the lock's state is cheaper than trying to acquire the lock. However, cluster time advances only with
-      // commands. Once the lease is due to expire, only an attempt to acquire the lock shows whether it has expired.
+      // While the holder's lease lasts, only read the lock's state, which is cheaper than trying to acquire the lock.
+      // Once the lease is due to expire, try to acquire the lock. A read might never show the expiry, because cluster
+      // time advances only with writes.
       const isHeld = clock.monotonicMs() < heldUntilMs && (await this.#clerk.lockState(this.name, limits)).token !== 0;
       const result = isHeld ? null : await this.#attempt(limits);
       if (result instanceof HeldLock) return result;
@@ -123,7 +124,8 @@ export class Lock {
     const { signal, ...limits } = options;
     this.#throwIfAborted(signal);
     const sentAtMs = clock.monotonicMs();
-    // Do not pass the signal on. The cluster may grant the lock after an abort, and this client must then release it.
+    // Do not pass the signal to `acquireLock`. The cluster may still grant the lock after an abort, and this client
+    // then needs the token from the answer to release the lock.
     const scope = new ClusterScope();
     const acquiring = this.#clerk.acquireLock(this.name, this.#leaseMs, { ...limits, scope });
     const result = await this.#orAborted(acquiring, signal, scope);

@@ -1,15 +1,20 @@
 /**
  * Waits in the queue of a lock; see `kv/state/locks.ts` for the cluster's side.
  *
- * A waiter renews its lease with commands, and learns of its grant from a long-poll query, or else from the next
- * renewal. Invariants:
- * 1. The lease of a grant counts from before the last acknowledged enqueue or renewal was first sent, and never from
- *    the answer to a query. So a late or stale answer cannot make a client believe in a lock that it has lost.
- * 2. A waiter keeps its place until the cluster reports that it is gone, however long the cluster is unreachable.
- * 3. A waiter that gives up leaves the queue, which also releases a grant that it has not noticed. If the cluster does
- *    not answer, the waiter's lease expires instead.
- * 4. Once a grant is returned, its ticket is never used again. After a restore from a backup, the ticket may belong to
- *    a waiter again, whose renewals would succeed while another client holds the lock.
+ * A waiter joins the queue and gets a *ticket*, the number that identifies its place. It also has a lease, which it
+ * renews while it waits. When the cluster grants it the lock, the same lease becomes the lock's lease. The waiter
+ * learns of the grant from a long-poll query, or else from the answer to its next renewal. Invariants:
+ * 1. The client measures the lease from the time at which it began to send the last acknowledged enqueue or renewal.
+ *    The answer to a long-poll query never restarts the lease. So a late or stale answer cannot make the client believe
+ *    that it holds a lock whose lease has expired.
+ * 2. A waiter keeps using its ticket, however long the cluster is unreachable, until the cluster reports that the
+ *    waiter is no longer in the queue.
+ * 3. A waiter that gives up (on a timeout, an abort or a close) leaves the queue. If it has been granted the lock
+ *    without noticing, leaving also releases the lock. If the cluster does not answer, the waiter's lease expires
+ *    instead.
+ * 4. Once the lock is handed to the caller, it is renewed by its fencing token, and the ticket is never used again. A
+ *    restore from a backup may put the ticket back into the queue. Renewals by ticket would then succeed even though
+ *    another client holds the lock.
  *
  * @module
  */
@@ -30,8 +35,8 @@ import { quote } from "../../raft/encoding/truncate.ts";
 const leaveWaitMs = 500;
 
 /**
- * The maximum time between two renewals, in milliseconds. Only a renewal reveals that a waiter is gone, for example
- * because a backup was restored.
+ * The maximum time between two renewals, in milliseconds. Only a renewal reveals that a waiter is no longer in the
+ * queue, for example because a backup was restored.
  */
 const maxRenewalMs = 10_000;
 
@@ -51,7 +56,7 @@ export type QueueOutcome =
   | { readonly kind: "granted"; readonly token: number; readonly sentAtMs: number; readonly scope: ClusterScope }
   /** The waiter is no longer in the queue: it has given up, its lease has expired, or the cluster was replaced. */
   | { readonly kind: "left" }
-  /** The cluster does not use queues yet. */
+  /** The cluster version is too old for lock queues. */
   | { readonly kind: "unsupported" };
 
 const left: QueueOutcome = { kind: "left" };
@@ -63,7 +68,7 @@ const left: QueueOutcome = { kind: "left" };
  */
 export class LockQueue {
   readonly #calls: QueueCalls;
-  /** Maps the controller that stops each waiter to the waiter's outcome. */
+  /** One entry per waiter: the controller that stops the waiter, and the promise of its outcome. */
   readonly #waiters = new Map<AbortController, Promise<unknown>>();
   #isClosed = false;
 
@@ -113,7 +118,7 @@ class QueuedWaiter {
   readonly #scope = new ClusterScope();
   /** When the last acknowledged enqueue or renewal was sent, in monotonic milliseconds. */
   #sentAtMs: number;
-  /** The long-poll query in flight. It outlasts renewals. */
+  /** The long-poll query in flight. It stays open while renewals are sent. */
   #longPoll: Promise<number> | null = null;
 
   constructor(calls: QueueCalls, name: string, leaseMs: number, signal: AbortSignal) {
@@ -127,7 +132,8 @@ class QueuedWaiter {
 
   async run(): Promise<QueueOutcome> {
     if (this.#signal.aborted) return left;
-    // Without the signal, because a waiter that gives up needs its ticket to leave the queue.
+    // The signal must not cancel the enqueue: a waiter that gives up needs the ticket from the answer to leave the
+    // queue.
     const limits = { timeoutMs: this.#leaseMs + defaultTimeoutMs, scope: this.#scope };
     const operation = { kind: "enqueueLock", name: this.#name, leaseMs: this.#leaseMs } as const;
     const enqueuing = this.#calls.execute(operation, limits, ticketOf);
@@ -146,7 +152,10 @@ class QueuedWaiter {
     return left;
   }
 
-  /** Returns the token, with at least half of the lease left unless a renewal was slow. Null if the waiter is gone. */
+  /**
+   * Waits until the lock is granted, and returns the fencing token. At least half of the lease is then left, unless the
+   * last renewal was slow. Returns null if the waiter is no longer in the queue or must give up.
+   */
   async #awaitGrant(ticket: number): Promise<number | null> {
     const ageMs = (): number => this.#clock.monotonicMs() - this.#sentAtMs;
     while (!this.#signal.aborted) {
@@ -163,7 +172,10 @@ class QueuedWaiter {
     return null;
   }
 
-  /** Returns the token, or 0 if there is no grant yet. A failure only delays the waiter until its next renewal. */
+  /**
+   * Long-polls for the grant. Returns the fencing token, or 0 if there is no grant yet or the query fails. A failure is
+   * harmless, because the next renewal also reports the grant.
+   */
   async #askForGrant(ticket: number): Promise<number> {
     const options = { waitMs: clerkWatchWaitMs, signal: this.#signal, scope: this.#scope };
     try {
@@ -175,7 +187,10 @@ class QueuedWaiter {
     }
   }
 
-  /** Returns the token, 0 if there is no grant yet, or null if the waiter is gone. */
+  /**
+   * Renews the waiter's lease. Returns the fencing token, 0 if there is no grant yet, or null if the waiter is no
+   * longer in the queue.
+   */
   async #renew(ticket: number): Promise<number | null> {
     const sentAtMs = this.#clock.monotonicMs();
     const limits = { timeoutMs: Infinity, signal: this.#signal, scope: this.#scope };

@@ -1,5 +1,6 @@
 /**
- * The options and results of a Clerk's calls. `checks.ts` lists each option for the check at run time.
+ * The options and results of a Clerk's calls. Each option is also listed in `checks.ts`, which validates options at run
+ * time.
  *
  * @module
  */
@@ -43,7 +44,7 @@ export interface ClerkOptions {
   /**
    * Whether writes use a session, so that each is executed exactly once; true by default. A Clerk without sessions
    * leaves no state on the servers. It can only read and call `putIfVersion`, which returns "maybe" if a retry finds a
-   * different version.
+   * different key version, because the first attempt may have caused that change.
    */
   readonly sessions?: boolean;
   /** Closes the Clerk when aborted. */
@@ -85,7 +86,8 @@ export interface CallOptions {
    */
   readonly sinceMs?: number;
   /**
-   * Binds the call to the cluster that answered earlier calls with this scope. The call fails on any other cluster.
+   * Ties a series of calls to one cluster: the cluster that answered the first call with this scope. The call fails if
+   * an unrelated cluster now answers at the same addresses.
    *
    * @internal
    */
@@ -101,7 +103,7 @@ export interface TtlOptions extends CallOptions {
   readonly ttlMs?: number | undefined;
 }
 
-/** Settings of one put. Beside `lease`, `ttlMs` is ignored with a warning. */
+/** Settings of one put. If both `lease` and `ttlMs` are set, `ttlMs` is ignored with a warning. */
 export interface PutOptions extends TtlOptions {
   /**
    * The id of a lease. The key is deleted when the lease expires or is revoked. Without this option, the key is
@@ -166,7 +168,8 @@ export interface SnapshotOptions extends Pick<CallOptions, "signal"> {
   /** Returns only keys with this prefix. */
   readonly prefix?: string;
   /**
-   * Whether keys with a TTL or a lease have `ttlMs`; false by default. Servers of release 0.1 do not report it.
+   * Whether to include `ttlMs` in the entries of keys that have a TTL or a lease; false by default. Servers of release
+   * 0.1 do not report `ttlMs`.
    */
   readonly ttls?: boolean;
   /**
@@ -201,8 +204,8 @@ export interface Page<Entry> {
   /** The cursor for the next page; null on the last page. */
   readonly cursor: string | null;
   /**
-   * The number of commands that the store had executed when the page was read. Pages with the same index show the same
-   * state.
+   * The sequence number of the last command that the store had executed when the page was read. Pages with the same
+   * index show the same state.
    */
   readonly index: number;
 }
@@ -238,7 +241,10 @@ export interface Transaction {
 export type AcquireResult =
   /** The lock was acquired. The fencing token is greater than all earlier tokens. */
   | { readonly kind: "acquired"; readonly token: number }
-  /** Another client holds the lock, or is next in its queue. Its lease expires after `remainingMs` of cluster time unless it is renewed. */
+  /**
+   * Another client holds the lock, or is next in its queue. That client's lease expires after `remainingMs` of cluster
+   * time (the clock that is replicated through the log) unless it is renewed.
+   */
   | { readonly kind: "held"; readonly remainingMs: number };
 
 /** Converts a range of keys to the form that queries use. */

@@ -13,7 +13,10 @@ import { anyOf, type CallOptions } from "./options.ts";
 import type { Operation } from "../operations/mod.ts";
 import type { Clock } from "../../raft/ports/clock.ts";
 
-/** A renewal is repeated after this many milliseconds, or after a quarter of its timeout if that is shorter. */
+/**
+ * An unanswered renewal is also sent on the spare connection after this many milliseconds, or after a quarter of its
+ * timeout if that is shorter.
+ */
 const maxDelayMs = 250;
 
 /** Whether an operation only extends a lease. */
@@ -24,7 +27,10 @@ export function isRenewal({ kind }: Operation): boolean {
 /** Sends a renewal on one connection. */
 type Send<Result> = (options: CallOptions) => Promise<Result>;
 
-/** Calls `usual`, and also `spare` if the answer is late. The first outcome counts, and cancels the other request. */
+/**
+ * Sends a renewal with `usual`, and again with `spare` if the answer is late. The first request to succeed or fail
+ * decides the result, and the other request is cancelled.
+ */
 export async function sendRenewal<Result>(
   clock: Clock,
   options: CallOptions,
@@ -50,7 +56,7 @@ export async function sendRenewal<Result>(
   try {
     return await first.finally(stop);
   } catch (error) {
-    // The other request may have been executed.
+    // One request has failed, but the other may have been executed. If so, the error code must be "unknown".
     const mayHaveRun = (await Promise.all(errors)).some((one) => one === null || isUnknown(one));
     if (!mayHaveRun || isUnknown(error) || !(error instanceof ClerkError)) throw error;
     throw new ClerkError("unknown", error.message, { cause: error });

@@ -4,6 +4,8 @@
  * The holder measures the lease with its own clock, starting from when it sent the last successful renewal. The lease
  * therefore expires for the holder before it expires in the cluster, as long as the clocks run at about the same rate.
  *
+ * A lease is *lost* if it ends before the holder releases it: it has expired or was revoked, or a renewal has failed.
+ *
  * @module
  */
 import { checks } from "./checks.ts";
@@ -135,10 +137,12 @@ export abstract class RenewedLease implements AsyncDisposable {
       this.#expiresAtMs = sentAtMs + durationMs;
       this.#scheduleRenewal();
     } catch (error) {
-      // The new cluster may already have granted the lock to another client.
+      // If a different cluster now answers at the same addresses, the lease ends at once, because that cluster may
+      // already have granted the lock to another client.
       if (scope?.isReplaced) this.#expiresAtMs = -Infinity;
       if (this.#isReleased) return;
-      // The outcome is unknown before the timeout if the session has expired, for example after a step of the clock.
+      // A renewal fails with "unknown" before its timeout if the Clerk's session has expired, for example because the
+      // servers' clocks jumped forward. The lease may still be alive, so retry while there is time left.
       if (error instanceof ClerkError && error.code === "unknown" && this.remainingMs > retryMs) {
         this.#timer = clock.after(retryMs, () => void this.#renew());
       } else this.#lose(error instanceof Error ? error.message : String(error));

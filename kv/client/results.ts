@@ -1,5 +1,6 @@
 /**
- * Converts the outcomes and answers of the store to the results of a Clerk's calls.
+ * Converts what the store returns (an *outcome* for a write, an *answer* for a query) to the results of a Clerk's
+ * calls.
  *
  * @module
  */
@@ -11,7 +12,7 @@ import { type Operation, operationText } from "../operations/mod.ts";
 
 /**
  * Converts an operation's outcome to the caller's result, or throws. `isRepeated` is true if the operation was resent
- * without a session.
+ * without a session, so that an earlier attempt may also have been executed.
  */
 export type ToResult<Result> = (outcome: Outcome, operation: Operation, isRepeated: boolean) => Result;
 

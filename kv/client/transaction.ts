@@ -1,5 +1,5 @@
 /**
- * Validates a caller's transaction, and converts it to its operation.
+ * Validates a caller's transaction, and converts it to the operation that is sent to the cluster.
  *
  * @module
  */
@@ -57,9 +57,11 @@ export function transactionOf(transaction: Transaction): TransactionOperation {
   }
   transactionCheck.assert("transaction()", transaction);
   for (const [name, part] of Object.entries(transaction)) {
-    // Under whatever name, a list or an object holds comparisons or writes, which must not be dropped.
+    // An unknown field whose value is an array or an object probably holds comparisons or writes under a wrong name.
+    // Reject it, because ignoring it would silently drop them.
     if (!isObject(part) || Object.hasOwn(transactionKinds, name)) continue;
-    // Beside both parts, a field without keys or locks is the caller's own data.
+    // Exception: if `compare` and `then` are both present and the field names no key or lock, it is the caller's own
+    // data.
     const namesKey = [part].flat().some((item) => isObject(item) && ("key" in item || "lock" in item));
     if (!namesKey && transaction.compare !== undefined && transaction.then !== undefined) continue;
     const problem = `the field ${quote(name)} is unknown; use "compare", "then" and "else"`;
@@ -92,7 +94,10 @@ function writeOf(write: TransactionWrite): KeyWrite {
   return ttlMs === undefined ? write : { kind: "putWithTtl", key, value, ttlMs };
 }
 
-/** Converts a comparison. Of several conditions, the first of `value`, `version` and `absent` counts, as in release 0.1. */
+/**
+ * Converts a comparison. If it has several conditions, only one is checked, as in release 0.1: `value` takes precedence
+ * over `version`, and `version` over `absent`.
+ */
 function comparisonOf(comparison: TransactionComparison): Comparison {
   comparisonCheck.assert("transaction()", comparison);
   if ("lock" in comparison || "token" in comparison) {
@@ -111,7 +116,8 @@ function comparisonOf(comparison: TransactionComparison): Comparison {
   if ("version" in comparison) return { kind: "version", key, version: comparison.version };
   if (absent) return { kind: "version", key, version: 0 };
   const advice = "give version, value or absent: true";
-  // Any other field, such as `exists` or `absent: false`, may mean the opposite of a missing key.
+  // A comparison with only `key` tests that the key is missing. With any further field, such as `exists` or
+  // `absent: false`, the caller may mean the opposite, so reject the comparison.
   if (Object.keys(comparison).length > 1) {
     const problem = `the comparison of ${quote(key)} has no condition; ${advice}`;
     throw new ClerkError("invalid", `Cannot run the transaction: ${problem}`);

@@ -1,11 +1,12 @@
 /**
  * A watch provides the changes of keys as an async iterator.
  *
- * The state of a watch is a position in the log. All changes before that position have been delivered. The watch can
- * request later changes from any server, and does so only after the consumer has taken all earlier changes. Lost
- * connections, leader changes and slow consumers are therefore harmless, unless a consumer falls so far behind that all
- * servers have discarded the next change. The watch then either fails or yields a snapshot of the keys, depending on
- * its options.
+ * Every command (write) that the store executes has an *index*. This is the store's increasing sequence number, not the
+ * index of a Raft log entry. The state of a watch is a position in this sequence of commands. All changes before that
+ * position have been delivered. The watch can request later changes from any server, and does so only after the
+ * consumer has taken all earlier changes. Lost connections, leader changes and slow consumers are therefore harmless,
+ * unless a consumer falls so far behind that all servers have discarded the next change. The watch then either fails or
+ * yields a snapshot of the keys, depending on its options.
  *
  * @module
  */
@@ -28,7 +29,10 @@ export type WatchTarget =
 
 /** Settings of a watch. */
 export interface WatchOptions {
-  /** The first log index to report changes from, 1 or more. By default, only future changes are reported. */
+  /**
+   * The index (sequence number) of the first command to report changes from, 1 or more. By default, only future changes
+   * are reported.
+   */
   readonly fromIndex?: number;
   /**
    * When to yield all watched keys as a `snapshot` event. With "never", the default, the watch fails with a
@@ -42,7 +46,7 @@ export interface WatchOptions {
 }
 
 const secondArgument = "give it in the second argument";
-/** Whether an option belongs to a range, whose options a watch may share. */
+/** Whether an option belongs to `range()`. It only causes a warning, as programs reuse those options for a watch. */
 const isRangeOption = (name: string, value: unknown): boolean =>
   (name === "prefix" || name === "from") && typeof value === "string";
 const targetCheck = checkOf<WatchTarget>({ key: "unchecked", prefix: "unchecked" }, {
@@ -50,15 +54,15 @@ const targetCheck = checkOf<WatchTarget>({ key: "unchecked", prefix: "unchecked"
   tolerates: isRangeOption,
 });
 const watchCheck = checkOf<WatchOptions>(
-  // Any other value of `snapshot` means "ifCompacted".
+  // An unknown value of `snapshot` causes a warning, and is treated as "ifCompacted".
   { fromIndex: "unchecked", snapshot: new TolerantKind(["never", "ifCompacted", "first"]), signal: "signal" },
   { rejected: { prefix: "give it in the first argument, as in watch({ prefix })" }, tolerates: isRangeOption },
 );
 
 /**
- * An event of a watch. Each change is reported once, in log order. One log entry has several changes if it holds a
- * transaction or a batch of writes. A transaction changes each key at most once. The changes of an entry are yielded
- * only after all of them have arrived.
+ * An event of a watch. Each change is reported once, in log order. One command, such as a transaction, can change
+ * several keys. A transaction reports at most one change per key. The changes of a command are yielded only after all
+ * of them have arrived.
  */
 export type WatchEvent =
   /** A key was written. */
@@ -68,11 +72,11 @@ export type WatchEvent =
     readonly key: string;
     /** The key's new value. */
     readonly value: string | Uint8Array;
-    /** The key's new version; 1 for a new key. */
+    /** The key's new version, at least 1. */
     readonly version: number;
-    /** Index of the log entry that wrote the key. */
+    /** The index (sequence number) of the command that wrote the key. */
     readonly index: number;
-    /** Whether this is the last change of its log entry. If so, a new watch from `index + 1` misses nothing. */
+    /** Whether this is the last change of its command. If so, a new watch from `index + 1` misses nothing. */
     readonly isLast: boolean;
   }
   /** A key was deleted. */
@@ -80,9 +84,9 @@ export type WatchEvent =
     readonly kind: "delete";
     /** The key. */
     readonly key: string;
-    /** Index of the log entry that deleted the key. */
+    /** The index (sequence number) of the command that deleted the key. */
     readonly index: number;
-    /** Whether this is the last change of its log entry. If so, a new watch from `index + 1` misses nothing. */
+    /** Whether this is the last change of its command. If so, a new watch from `index + 1` misses nothing. */
     readonly isLast: boolean;
   }
   /** A consistent snapshot of all watched keys. It supersedes all earlier events. */
@@ -90,11 +94,11 @@ export type WatchEvent =
     readonly kind: "snapshot";
     /** The keys with values and versions, in order. */
     readonly entries: readonly RangeEntry[];
-    /** The log index that the snapshot reflects. The next event has a greater index. */
+    /** The index of the last command that the snapshot reflects. The next event has a greater index. */
     readonly index: number;
   };
 
-/** The result of reading changes when the position belongs to a cluster that has since been replaced. */
+/** The result of reading changes when the position is invalid because a different cluster now answers. */
 interface ReplacedReading {
   readonly kind: "compacted";
   /** The current position in the new cluster. */
@@ -115,14 +119,14 @@ export const fromNow: WatchPosition = { index: 0, offset: 0 };
 
 /** See `KeyCalls.watch`. */
 export class Watch implements AsyncIterableIterator<WatchEvent>, AsyncDisposable {
-  /** Resolves when the watch has started. The result is the first log index from which the watch reports changes. */
+  /** Resolves when the watch has started. The result is the first index from which the watch reports changes. */
   readonly started: Promise<number>;
   readonly #source: WatchSource;
   readonly #snapshot: "never" | "ifCompacted" | "first";
   readonly #closing = new AbortController();
   readonly #signal: AbortSignal;
   #position: WatchPosition = fromNow;
-  /** The changes received so far from a log entry that has not arrived completely. */
+  /** The changes received so far of a command whose remaining changes have not arrived yet. */
   #partial: readonly KeyChange[] = [];
   /** The received events. The events from position `#at` onward have not been yielded yet. */
   #events: WatchEvent[] = [];
@@ -141,7 +145,8 @@ export class Watch implements AsyncIterableIterator<WatchEvent>, AsyncDisposable
    */
   constructor(sourceOf: (selection: WatchSelection) => WatchSource, target: WatchTarget, options: WatchOptions) {
     const selection = selectionOf(target);
-    // One object may serve as both arguments.
+    // A caller may pass one object as both `target` and `options`. Skip the checks then, because each check would
+    // report the other argument's fields as unknown.
     if (options !== target) watchCheck.assert("watch()", options, { target: [target, targetCheck] });
     const { fromIndex, snapshot = "never", signal } = options;
     this.#snapshot = snapshot;
@@ -213,7 +218,7 @@ export class Watch implements AsyncIterableIterator<WatchEvent>, AsyncDisposable
     await this.#readSnapshot();
   }
 
-  /** Queues the changes of all log entries that have arrived completely. */
+  /** Queues the changes of each command whose changes have all arrived. */
   #enqueue({ changes, index: nextIndex, offset }: Extract<WatchReading, { readonly kind: "changes" }>): void {
     this.#position = { index: nextIndex, offset };
     const all = this.#partial.length === 0 ? changes : [...this.#partial, ...changes];
@@ -270,8 +275,8 @@ export interface WatchedState {
  * Reads a consistent snapshot of the watched keys, page by page. `ask` reads changes, and `range` reads a page.
  *
  * Other clients may write between the reads of two pages, so the pages may show different states. To bring all pages up
- * to the latest state, this function replays the intervening changes from the history. A page may already contain some
- * of those changes, which is harmless because the last change of each key wins.
+ * to the latest state, this function fetches the intervening changes with `ask` and replays them. A page may already
+ * contain some of those changes, which is harmless because the last change of each key wins.
  */
 export async function readWatched(
   ask: WatchSource["ask"],

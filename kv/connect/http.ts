@@ -1,7 +1,8 @@
 /**
  * A gateway that serves KV Connect, the protocol of `Deno.openKv("http://…")`, from a cluster. This file has the
  * request limits, the calls, and the HTTP handler (HTTP/1.1 for Node's client, HTTP/2 for Deno). The messages are
- * defined in `kv/state/open_kv/messages.ts`.
+ * defined in `kv/state/open_kv/messages.ts`. The cluster stores the data of `Deno.openKv` in a *table* that is separate
+ * from its ordinary keys.
  *
  * | status | meaning | Deno's observed reaction |
  * |---|---|---|
@@ -120,11 +121,11 @@ export interface Reply {
   readonly body: Uint8Array | string;
 }
 
-/** One step of a watch. */
+/** The result of one step of a watch. A watch polls its keys, and each poll is a step. */
 export interface WatchStep {
   /** A frame for the client; null if nothing has changed. */
   readonly frame: Uint8Array | null;
-  /** The versions that the client has now seen. They are the input of the next step. */
+  /** The key versions that the client has now seen. They are the input of the next step. */
   readonly seen: readonly Check[];
 }
 
@@ -165,7 +166,7 @@ export function readWatch(body: Uint8Array): Watch | Reply {
 export async function watchStep(store: ConnectStore, { keys }: Watch, seen: readonly Check[]): Promise<WatchStep> {
   const { ranges } = await store.read({ ranges: keys.map(({ key }) => rangeOf(key)), unless: seen });
   if (ranges.length === 0) return { frame: null, seen };
-  // Send all keys each time, because Deno reports a key as missing if the message marks it as unchanged.
+  // Mark every key as changed and send its entry, because Deno reports a key that is marked as unchanged as missing.
   const outputs = ranges.map(({ values: [entry = null] }) => ({ changed: true, entry }));
   const message = watchOutput.encode({ status: readSuccess, keys: outputs });
   const frame = new Uint8Array(4 + message.length);
@@ -271,7 +272,7 @@ const watchPingMs = 5_000;
  */
 const maxWatches = 150;
 
-/** The origin of a request, as reported by `Deno.serve`. */
+/** The connection on which a request arrived, as reported by `Deno.serve`. */
 export interface RequestOrigin {
   /** The other end of the connection. */
   readonly remoteAddr: unknown;
@@ -287,7 +288,7 @@ export function connectHandler(
     const { pathname } = new URL(request.url);
     if (request.method !== "POST") return responseTo({ status: 405, body: "This is the address for Deno.openKv.\n" });
     // The header is required even if any token is accepted. This keeps out cross-origin web pages, which cannot send
-    // this header without permission.
+    // this header without CORS permission.
     const token = /^Bearer (.+)$/i.exec(request.headers.get("authorization") ?? "")?.[1];
     if (token === undefined || (accessToken !== "" && token !== accessToken)) {
       return responseTo({ status: 401, body: "Invalid access token." });

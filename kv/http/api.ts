@@ -3,13 +3,16 @@
  *
  * Access:
  * 1. **The cluster authorizes every call, with the request's own token.** Each token has its own Clerk, and the handler
- *    caches neither rights nor data. A connection with a node's certificate and no token has full access, so with TLS a
- *    request without a token is sent with {@link noToken}.
- * 2. **A foreign web page can neither read nor write.** Browsers send `Origin` with every request that can write or whose
- *    response a script can read, and it must be the API's own or a listed one. `Host` must be a known name, because a
- *    page that rebinds its own name to this address has a matching origin. GET never writes.
+ *    caches neither rights nor data. With TLS, the handler may connect with a node's certificate, and the cluster gives
+ *    such a connection full access if it presents no token. For a request without a token, the handler therefore
+ *    presents {@link noToken}, which grants no rights.
+ * 2. **A foreign web page can neither read nor write.** Browsers send `Origin` with every request that can write or
+ *    whose response a script can read. That origin must be the API's own, or be listed in `origins`. In addition,
+ *    `Host` must be loopback or be listed in `hosts`. This stops DNS rebinding, in which a page points its own host
+ *    name at this address and so passes the origin check. GET never writes.
  * 3. **A stored value never runs in a browser.** It is served as plain text, bytes or JSON, with sniffing turned off.
- * 4. **Everything a client can occupy is bounded**; see `callers.ts`. Beyond a limit, a request is refused at once.
+ * 4. **Every resource that a client can use is limited**; see `callers.ts`. Beyond a limit, a request is refused at
+ *    once.
  *
  * Outcomes:
  * 5. **A request takes effect at most once.** The Clerk's session deduplicates its retries, and the handler never
@@ -46,8 +49,8 @@ export interface HttpApiOptions
   /** The origins whose web pages may use the API (CORS), such as "https://app.example.com"; none by default. */
   readonly origins?: readonly string[] | undefined;
   /**
-   * Whether to refuse all calls while the cluster has no access tokens, and so would allow anything; false by default.
-   * Set it if other machines can reach the API.
+   * Whether to refuse all calls while the cluster has no access tokens; false by default. A cluster without tokens lets
+   * anybody read and write, so set this option if other machines can reach the API.
    */
   readonly requireTokens?: boolean | undefined;
   /** Maximum number of access tokens in use at once. Each has its own connections to the cluster. 64 by default. */
@@ -64,24 +67,30 @@ const optionsCheck = checkOf<HttpApiOptions>({
   maxClerks: "number",
 }, { rejected: { token: "each request brings its own token in the Authorization header" } });
 
-/** A token that no cluster can have, because its name is invalid. */
+/** A placeholder token for requests without one. No cluster can have issued it, because the token name is invalid. */
 const noToken = "(none).";
 
 /** Maximum size of a transaction's JSON, in bytes. It leaves space for escapes in a value of the maximum size. */
 const maxTransactionBytes = 2 * maxValueBytes;
 
-/** Bodies up to this many bytes are bounded by the number of requests alone, so slow uploads cannot block them. */
+/**
+ * A body of up to this many bytes does not count towards the limit on body bytes in flight, only towards the limit on
+ * requests. Large, slow uploads therefore cannot block small writes.
+ */
 const smallBodyBytes = 16 * 1024;
 
-/** The number of ranges that are read at once. More could keep a node's event loop from sending heartbeats. */
+/**
+ * The maximum number of CPU-heavy calls (listing or counting keys) that run at once. More could keep a node's event
+ * loop so busy that it misses its heartbeats.
+ */
 const maxHeavyCalls = 4;
 
-/** How long it is assumed that the cluster still has tokens, in milliseconds. */
+/** How long `requireTokens` caches the finding that the cluster has access tokens, in milliseconds. */
 const tokensKnownMs = 1_000;
 
 const noQuery: Query = {};
 
-/** The routes by method, keyed by the part of the path before its parameter. */
+/** Maps a path without its parameter, such as "/v1/kv/", to the routes of that path, keyed by HTTP method. */
 const routesByPath = new Map<string, Map<string, Route>>();
 for (const route of routes) {
   const path = route.path.replace(/\{\w+\}$/, "");
@@ -132,7 +141,8 @@ export class HttpApi implements AsyncDisposable {
     checkSites(options);
     const { sharded, hosts: _hosts, origins: _origins, requireTokens: _required, maxClerks = 64, ...rest } = options;
     this.#options = options;
-    // Without TLS, a Clerk is never taken for a node, and cannot send a token to another machine.
+    // Use `noToken` only with TLS. Without TLS it is not needed, because the cluster cannot mistake the Clerk for a
+    // node. It would also fail, because a Clerk does not send a token to another machine unencrypted.
     const anonymous = options.tls === undefined ? undefined : noToken;
     const connect = (token: string): Clerk | ShardClerk =>
       new (sharded ? ShardClerk : Clerk)(addresses, { ...rest, token: token || anonymous });
@@ -202,7 +212,8 @@ export class HttpApi implements AsyncDisposable {
     let query = noQuery;
     const hasName = route.path.endsWith("}");
     if (queryAt !== -1) {
-      // Clients remove dot segments from a path, so `?key=` can stand in for the path parameter.
+      // HTTP clients remove the segments "." and ".." from a path. A key that contains them can be passed as `?key=`
+      // instead.
       const allowed = [...Object.keys(route.query ?? {}), ...hasName && name === "" ? ["key"] : []];
       query = readQuery(target.slice(queryAt + 1), allowed);
       if (hasName) name ||= query.key ?? "";
@@ -264,7 +275,10 @@ export class HttpApi implements AsyncDisposable {
     }
   }
 
-  /** Throws unless the cluster refuses a client without a token. Concurrent requests share one check. */
+  /**
+   * Throws if the cluster has no access tokens. The check is a read without a token, which the cluster must refuse.
+   * Concurrent requests share one check.
+   */
   #requireTokens(): Promise<void> {
     const caller = this.#callers.get("");
     if (caller.clerk.clock.monotonicMs() < this.#tokensSeenMs + tokensKnownMs) return Promise.resolve();
@@ -278,7 +292,8 @@ export class HttpApi implements AsyncDisposable {
     try {
       await clerk.getValue("any", hadTokens ? { timeoutMs: tokensKnownMs } : {});
     } catch (error) {
-      // One unavailable shard must not close the API for all others, so a timeout leaves the last result in force.
+      // "forbidden" shows that the cluster has tokens. After a timeout, assume that it still has them if it had them
+      // before. Otherwise, one unavailable shard would make the API refuse the requests for all other shards.
       const code = error instanceof ClerkError ? error.code : null;
       if (code !== "forbidden" && !(code === "timeout" && hadTokens)) throw error;
       [caller.isProven, this.#tokensSeenMs] = [true, clerk.clock.monotonicMs()];
@@ -304,7 +319,10 @@ function withoutRoute(method: string, path: string, methods: Map<string, Route> 
   return problem("wrongMethod", `Cannot ${method} ${quote(path)}: use ${allow}; with curl, add -X METHOD`, { allow });
 }
 
-/** Rejects a write that lacks a parameter, or that has a precondition or a body which its route would ignore. */
+/**
+ * Throws if a write lacks a required parameter, or if it has a precondition header or a body that its route would
+ * ignore.
+ */
 function checkWrite(request: Incoming, route: Route, query: Query): void {
   for (const header of ["If-Match", "If-None-Match"] as const) {
     if (route.headers?.includes(header) || request.header(header.toLowerCase()) === null) continue;

@@ -1,12 +1,12 @@
 /**
- * Serves the key browser, whose source is `web/keys*`.
+ * Serves the key browser, a web page for viewing and editing keys. Its source is `web/keys*`.
  *
  * @module
  */
 import { browserPage, browserPolicy } from "./browser_page.ts";
 import { safeHeaders } from "./replies.ts";
 
-/** Returns the response to `GET /`. The page holds no data, so it needs no token. */
+/** Returns the response to `GET /`. The page holds no data, so it needs no access token. */
 export function browserResponse(): Response {
   return new Response(browserPage, {
     headers: {

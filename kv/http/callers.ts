@@ -1,5 +1,8 @@
 /**
- * One Clerk for each access token in use, and the limits on what callers may have in flight.
+ * Keeps one Clerk for each access token in use, and limits what HTTP clients may have in flight.
+ *
+ * A *caller* stands for all clients that send the same token. A token is *proven* once a request with it has succeeded.
+ * Until then, it may be an attacker's guess.
  *
  * @module
  */
@@ -22,7 +25,7 @@ type Usage = Record<Resource, number>;
 
 const noUsage = (): Usage => ({ requests: 0, streams: 0, bodyBytes: 0 });
 
-/** One share of the resources in {@link httpLimits}. */
+/** Counts what one caller uses of the resources in {@link httpLimits}, and adds it to the total of all callers. */
 class Budget {
   readonly #own = noUsage();
   readonly #all: Usage;
@@ -47,14 +50,14 @@ class Budget {
     this.release(resource, -amount);
   }
 
-  /** Returns what {@link take} has reserved. */
+  /** Frees an amount that {@link take} has reserved. */
   release(resource: Resource, amount = 1): void {
     this.#own[resource] -= amount;
     this.#all[resource] -= amount;
   }
 }
 
-/** The holders of one token, or all clients without a token. */
+/** All clients that send the same token, or all clients that send none. */
 export class Caller extends Budget {
   readonly clerk: Clerk | ShardClerk;
   /** Whether a request has succeeded, which shows that the token is not a guess. */
@@ -81,7 +84,10 @@ export class Callers {
     this.#maxCallers = maxCallers;
   }
 
-  /** Returns the caller with this token. It may be evicted in any later turn in which it is idle. */
+  /**
+   * Returns the caller with this token. An idle caller can be evicted and its Clerk closed, so reserve a request on it
+   * before the next `await`.
+   */
   get(token: string): Caller {
     let caller = this.#callers.get(token);
     if (caller !== undefined) return caller;
@@ -93,8 +99,8 @@ export class Callers {
   }
 
   /**
-   * Returns the budget for reading a body. Unproven tokens share one that has no Clerk. Otherwise, stalled uploads with
-   * invented tokens could occupy every Clerk.
+   * Returns the budget to charge while a request's body is being read. All unproven tokens share one budget, and get no
+   * Clerk until the body has arrived. Otherwise, stalled uploads with invented tokens could occupy every Clerk.
    */
   uploadBudget(token: string): Budget {
     const caller = this.#callers.get(token);
@@ -107,7 +113,10 @@ export class Callers {
     await Promise.all([...this.#callers.values()].map(({ clerk }) => clerk.close()));
   }
 
-  /** Unproven callers go first, so that requests with wrong tokens do not cost the others their connections. */
+  /**
+   * Removes one idle caller and closes its Clerk. Prefers an unproven caller, so that requests with wrong tokens do not
+   * close the connections of valid ones.
+   */
   #evict(): void {
     const idle = [...this.#callers].filter(([, { isIdle }]) => isIdle);
     const [token, caller] = idle.find(([, { isProven }]) => !isProven) ?? idle[0] ?? [];

@@ -1,8 +1,8 @@
 /**
  * Serves the HTTP API next to a node, for `balsa node --api`.
  *
- * It uses `node:http`, because `Deno.serve` cannot limit its connections, and a node must stop if they take its last file
- * descriptor.
+ * It uses `node:http`, because `Deno.serve` cannot limit the number of connections. Without a limit, connections could
+ * use up the process's file descriptors, and a node that cannot open a file must stop.
  *
  * @module
  */
@@ -34,13 +34,19 @@ export interface NodeApiOptions extends Pick<HttpApiOptions, "hosts" | "origins"
 /** A running node. */
 type RunningNode = AsyncDisposable & { readonly address: string };
 
-/** In bytes. The URL of a range may hold four percent-encoded keys of the maximum size. */
+/**
+ * The maximum size of a request's URL and headers, in bytes. The URL of a range may hold four percent-encoded keys of
+ * the maximum size.
+ */
 const maxHeaderSize = 16 * maxKeyBytes;
 const maxConnections = 4_096;
 const maxClerks = 64;
-/** A connection is closed if more requests than this wait behind its current one. */
+/** A connection is closed if more pipelined requests than this are waiting behind the request that is being served. */
 const maxPipelined = 32;
-/** A Clerk has up to three connections to a cluster, or two to each shard group. */
+/**
+ * The file descriptors reserved for each Clerk. A Clerk has up to three connections to a cluster, or two to each shard
+ * group.
+ */
 const descriptorsPerClerk = 16;
 const maxDescriptors = maxConnections + maxClerks * descriptorsPerClerk;
 
@@ -95,7 +101,9 @@ export async function startWithApi(
     sharded: controllers !== undefined || clusterName === controllerClusterName,
     tls,
     origins,
-    // A page that rebinds its name fails the certificate check, and `insecure` trusts whoever reaches the port.
+    // On a non-loopback address, allow any host name by default. The host check guards against DNS rebinding, but such
+    // an address requires TLS or `insecure`. With TLS, a rebinding page fails the browser's certificate check. With
+    // `insecure`, everyone who reaches the port is trusted anyway.
     hosts: hosts ?? (isLocal ? [] : ["*"]),
     requireTokens: !isLocal && !insecure,
     maxClerks: budget.clerks,
@@ -115,7 +123,10 @@ export async function startWithApi(
   return { address: node.address, apiUrl, [Symbol.asyncDispose]: () => running.disposeAsync() };
 }
 
-/** Returns an HTTPS server that presents the node's current certificate. Clients authenticate with tokens instead. */
+/**
+ * Returns an HTTPS server that presents the node's current certificate. Clients need no certificate: they authenticate
+ * with access tokens.
+ */
 async function secureServer(tls: TlsOptions): Promise<Server> {
   const files = new TlsFiles(tls);
   let { cert, key } = files.contents;
@@ -141,7 +152,7 @@ function serve(server: Server, api: HttpApi, { listen, emit }: NodeApiOptions, c
     }),
   );
   let [open, reportedMs] = [0, -Infinity];
-  // Deno does not emit "drop" for a refused connection.
+  // Count the connections to notice when the limit is reached, because Deno does not emit "drop" when it refuses one.
   server.on("connection", (socket) => {
     socket.once("close", () => open--);
     if (++open < connections || performance.now() < reportedMs + 60_000) return;
@@ -153,7 +164,8 @@ function serve(server: Server, api: HttpApi, { listen, emit }: NodeApiOptions, c
   });
   const { hostname: host, port } = parseAddress(listen);
   return new Promise((resolve, reject) => {
-    // Later errors are failures to accept a connection, which must not crash the process.
+    // This listener stays after the server has started listening. An error then means that one connection could not be
+    // accepted, and without a listener it would crash the process.
     server.on("error", (cause) => {
       reject(new Error(`Cannot serve the API on ${listen}: ${describeListenError(cause, host)}`, { cause }));
     });
@@ -196,7 +208,7 @@ function send({ status, headers, body }: Reply, response: ServerResponse): void 
   response.writeHead(status, { ...headers, "content-length": length }).end(body);
 }
 
-/** Takes the next chunk only when the socket has accepted the previous one. */
+/** Streams a response with backpressure: reads the next chunk only when the socket has accepted the previous one. */
 async function stream({ status, headers, body }: Response, response: ServerResponse): Promise<void> {
   response.writeHead(status, Object.fromEntries(headers));
   const reader = body?.getReader();

@@ -7,7 +7,10 @@ import { Buffer } from "node:buffer";
 import { ClerkError, type ClerkErrorCode } from "../client/errors.ts";
 import type { Value } from "../values.ts";
 
-/** A response with a complete body. It is cheaper than a `Response`, which a node's own server does not need. */
+/**
+ * A response with a complete body. It is cheaper to create than a `Response`, and the `node:http` server in `node.ts`
+ * can send it directly.
+ */
 export interface Reply {
   readonly status: number;
   readonly headers: Readonly<Record<string, string>>;
@@ -31,7 +34,10 @@ export function json(body: unknown, status = 200): Reply {
   return { status, headers: jsonHeaders, body: `${JSON.stringify(body)}\n` };
 }
 
-/** Returns a reply whose body is a stored value. The type never depends on the content or on the request. */
+/**
+ * Returns a reply whose body is a stored value. The content type depends only on whether the value is a string or
+ * bytes, so a browser never treats a value as HTML or a script.
+ */
 export function valueReply(body: Value, etag: string): Reply {
   const type = typeof body === "string" ? "text/plain; charset=utf-8" : "application/octet-stream";
   return { status: 200, headers: { "content-type": type, etag, ...safeHeaders }, body };
@@ -65,7 +71,7 @@ const clerkStatuses: Readonly<Record<ClerkErrorCode, number>> = {
   diskFull: 507,
 };
 
-/** The HTTP status of each error code: the Clerk's codes, and those of results and refusals that only HTTP has. */
+/** The HTTP status of each error code: the Clerk's codes, and the codes that exist only in the HTTP API. */
 export const statuses = {
   ...clerkStatuses,
   unauthorized: 401,
@@ -125,7 +131,8 @@ export function failure(error: unknown, hasToken: boolean): Reply {
   if (!(error instanceof ClerkError)) return problem("internal", `This is a bug in Balsa; please report it: ${error}`);
   if (error.code !== "forbidden") return problem(error.code, error.message);
   if (!hasToken) return tokenMissing;
-  // The protocol has one refusal for an unknown token and for a missing right.
+  // The cluster answers "forbidden" both for an unknown token (401) and for a missing right (403). Only the message
+  // tells them apart.
   const isUnknown = error.message.endsWith("does not know the client's token; it may have been removed");
   return problem(isUnknown ? "unauthorized" : "forbidden", error.message);
 }

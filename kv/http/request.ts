@@ -1,6 +1,6 @@
 /**
- * Reads the parts of a request: its key, query parameters, preconditions and body. Input that would be altered or
- * ignored is rejected.
+ * Reads the parts of a request: its key, query parameters, preconditions and body. Invalid input is rejected, never
+ * silently altered or ignored.
  *
  * @module
  */
@@ -52,7 +52,10 @@ const boolean: ParameterType<boolean> = {
 const unitsMs: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 const durationPattern = /^(\d{1,12}(?:\.\d{1,3})?)(ms|s|m|h|d)$/;
 
-/** The unit is required, because other stores read a plain number as seconds and Balsa's shell as milliseconds. */
+/**
+ * The unit is required, because a plain number is ambiguous: it means seconds in other stores, but milliseconds in
+ * Balsa's shell.
+ */
 const duration: ParameterType<number> = {
   expected: "a duration with a unit, such as 500ms, 10s, 5m, 2h or 7d",
   schema: { type: "string", pattern: durationPattern.source, example: "10s" },
@@ -97,7 +100,10 @@ export function invalid(reason: string): Problem {
   return new Problem("invalid", `Cannot read the request: ${reason}`);
 }
 
-/** Decodes percent-encoded UTF-8. `URLSearchParams` would silently turn invalid input into another key. */
+/**
+ * Decodes percent-encoded UTF-8. Throws for invalid input, which `URLSearchParams` would silently decode to a different
+ * key.
+ */
 export function decode(encoded: string): string {
   try {
     return encoded.includes("%") ? decodeURIComponent(encoded) : encoded;
@@ -154,7 +160,7 @@ export function valueOf(body: Uint8Array, contentType: string | null): Value {
 /** Adapts a fetch `Request`. */
 export function incomingOf(request: Request): Incoming {
   const { url, method, headers } = request;
-  // `new URL` would remove dot segments from a key.
+  // Split the URL by hand, because `new URL` would remove the path segments "." and ".." from a key.
   const [, host = "", target = "/"] = /^\w+:\/\/([^/?#]*)([^#]+)?/.exec(url) ?? [];
   return {
     method,
@@ -170,7 +176,10 @@ export function incomingOf(request: Request): Incoming {
   };
 }
 
-/** Collects a body. It copies the chunks, because a list of one-byte chunks takes hundreds of times their size. */
+/**
+ * Collects a body. It copies the chunks into one buffer. If it kept them in a list, a body sent in one-byte chunks
+ * would take hundreds of times its size in memory.
+ */
 export class BodyBuffer {
   readonly #maxBytes: number;
   #buffer: Uint8Array = new Uint8Array(0);
