@@ -1,6 +1,7 @@
 /**
- * Finds the values that the state accepts but does not keep as JavaScript would, and warns about them once. Programs
- * may rely on how these values are stored, so they are not rejected.
+ * Detects *alterations*, and warns about them once. An alteration is a value that the replicated state accepts, but
+ * that then behaves differently than in plain JavaScript. For example, an object that is stored in two places becomes
+ * two objects. Such values are not rejected, because programs may rely on how they are stored.
  *
  * @module
  */
@@ -26,15 +27,18 @@ const messages: Readonly<Record<Alteration["kind"], (path: string, other: string
     "the state, but the object was reset when the command ended. Read the value from the state, or store a copy",
 };
 
-/** Observes copies, and reports what they alter. */
+/** Inspects each object while a value is being copied, and reports where the copy will differ from the original. */
 export class AlterationFinder implements CopyObserver {
   readonly #report: (alteration: Alteration) => void;
-  /** Where each object was found; null if repeated objects do not matter. */
+  /** Where each object was first found; null if aliases are not reported. */
   readonly #places: Map<object, Place> | null;
   /** The first view of each buffer. */
   #views: Map<ArrayBufferLike, readonly [Uint8Array, Place]> | null = null;
 
-  /** `findsAliases` is for values whose parts can be changed later. */
+  /**
+   * `findsAliases` also reports an object that occurs in two places. This matters only if the copy can be changed
+   * later, because a change in one place then does not show in the other.
+   */
   constructor(report: (alteration: Alteration) => void, findsAliases: boolean) {
     this.#report = report;
     this.#places = findsAliases ? new Map() : null;
@@ -47,11 +51,11 @@ export class AlterationFinder implements CopyObserver {
     if (source instanceof Uint8Array && Object.getPrototypeOf(source) !== Uint8Array.prototype) {
       this.#report({ kind: "subclass", place });
     }
-    // One Date often serves as several timestamps, and is rarely changed.
+    // Dates are not reported as aliases: one Date often serves as several timestamps, and is rarely changed.
     if (!(copy instanceof Date)) this.occupy(source, place);
   }
 
-  /** Records that `source` is at `place`. */
+  /** Records that `source` is at `place`. Reports it if the same object, or the same bytes, were found elsewhere. */
   occupy(source: object, place: Place): void {
     if (this.#places === null) return;
     const other = this.#places.get(source);
@@ -71,7 +75,10 @@ function overlap(left: Uint8Array, right: Uint8Array): boolean {
   return left.byteOffset < right.byteOffset + right.length && right.byteOffset < left.byteOffset + left.length;
 }
 
-/** Maximum number of warnings, because the top-level fields of a state may be data. */
+/**
+ * Maximum number of warnings. Each top-level field gets its own warnings, and a state that is keyed by ids has many
+ * such fields.
+ */
 const maxWarnings = 32;
 
 /** Returns a function that emits one warning for each kind of alteration and each top-level field. */

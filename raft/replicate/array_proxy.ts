@@ -1,6 +1,7 @@
 /**
- * Arrays in the state. Read-only methods run on the proxy, item by item. Mutating methods are implemented here, so that
- * a single undo step reverts the whole call, and so that items keep their identity when they move.
+ * The proxy through which commands and reads see an array of the state. Read-only methods are the built-in ones, which
+ * read the items through the proxy. Mutating methods are implemented here, so that a single undo step reverts the whole
+ * call, and so that items keep their identity when they move.
  *
  * @module
  */
@@ -9,7 +10,10 @@ import { StateHandler } from "./state_handler.ts";
 
 type Method = (...values: never[]) => unknown;
 
-/** Returns `method` for calls on `proxy`. A call on another array, as in `a.push.call(b, 1)`, goes to `builtIn`. */
+/**
+ * Returns a function that runs `method` when it is called on `proxy`. When it is called on another array, as in
+ * `a.push.call(b, 1)`, it runs `builtIn`.
+ */
 function boundTo(proxy: unknown, method: Method, builtIn: Method): Method {
   return function (this: unknown, ...values) {
     return this === proxy || this === undefined ? method(...values) : builtIn.apply(this, values);
@@ -188,8 +192,9 @@ export class ArrayHandler extends StateHandler<unknown[]> implements ProxyHandle
     this.view.assertWritable(this.place);
     const { target, view } = this;
     const before = [...target];
-    // The comparator receives the items as the command sees them, and the stored objects are reordered to match. A
-    // single object that the command sees may stand in for several stored objects.
+    // The comparator receives the items as the command sees them (for example as proxies), and the stored objects are
+    // reordered to match. If the command has inserted one object twice, that object corresponds to two stored objects,
+    // so `originals` holds lists.
     const originals = new Map<unknown, unknown[]>();
     const visibleItems = before.map((item, at) => {
       const visible = view.wrap(item, this.place, at);

@@ -7,13 +7,16 @@ import { Buffer } from "node:buffer";
 import { defineThresholds } from "../ports/thresholds.ts";
 
 const thresholds = defineThresholds("bytePatch", {
-  /** Shorter arrays are logged whole, which `connect()` clients of release 13b5482 can replay without a reload. */
+  /**
+   * Minimum length of an array that gets a patch. Shorter arrays are written to the log whole, because a patch forces
+   * `connect()` clients of release 13b5482 to reload the state.
+   */
   minBytes: { normal: 256, tiny: 1 },
   /** Number of bytes that are compared natively at a time. */
   blockBytes: { normal: 4096, tiny: 2 },
 });
 
-/** Changed ranges are joined if fewer bytes lie between them, because each range has about this overhead. */
+/** Two changed ranges are joined if their gap is below this many bytes, which is about the overhead of a range. */
 const minGap = 8;
 /** A CBOR array holds at most 65,536 items, and each range takes two. */
 const maxRanges = 30_000;

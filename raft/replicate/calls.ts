@@ -55,7 +55,7 @@ const callCheck = new OptionsCheck<ReplicatedCallOptions>(invalidCall, {
 /** Checks the arguments of `read`. */
 export const readCheck: OptionsCheck<ServiceReadOptions> = new OptionsCheck<ServiceReadOptions>(invalidCall, {
   ...serviceCallKinds,
-  // Any other value means "linearizable".
+  // An unknown value is treated as "linearizable".
   consistency: new TolerantKind(consistencies),
 });
 
@@ -81,7 +81,10 @@ export type ReplicatedArgument<Values extends readonly unknown[]> = Values exten
 
 type Execute = (call: ObjectCall, options: ServiceCallOptions) => Promise<ObjectResult>;
 
-/** Sends a call in the form that requires cluster version 7. `key` is its idempotency key, or "". */
+/**
+ * Sends a call with the field `key`, which makes the call require cluster version 7. `key` is the idempotency key, or
+ * "" if the call has none and needs that version only for timers.
+ */
 async function executeWithKey(
   execute: Execute,
   call: ObjectCall,
@@ -91,7 +94,7 @@ async function executeWithKey(
   try {
     return await execute({ ...call, key }, options);
   } catch (cause) {
-    // A leader of an earlier release can only say that it cannot decode the call.
+    // A leader of an earlier release reports only that it cannot decode the call. Replace that with a useful message.
     if (!(cause instanceof CallError) || !/^the server refused it: Cannot (decode|read)/.test(cause.message)) {
       throw cause;
     }
@@ -101,7 +104,10 @@ async function executeWithKey(
   }
 }
 
-/** Returns the options of a call. A command may serve as a callback, and then gets further arguments. */
+/**
+ * Returns the options of a call, which are its second argument. Warns if that argument is not an options object, unless
+ * the command seems to be used as a callback.
+ */
 function optionsOf(name: string, second: unknown, third: unknown): ReplicatedCallOptions {
   if (isRecord(second)) return second;
   // `numbers.map(app.call.add)` passes an index and the array.
@@ -114,7 +120,7 @@ function optionsOf(name: string, second: unknown, third: unknown): ReplicatedCal
 
 /** Returns the commands as callers see them. */
 export function callsOf<Commands>(execute: Execute): ReplicatedCalls<Commands> {
-  // Arguments are copied in the caller's process, which may have no node and therefore no event log.
+  // Warnings about arguments go to the console, because the caller's process may have no node and so no event log.
   const observer = new AlterationFinder(warnOnce((_, message) => console.warn(message)), false);
   const call = async (name: string, argument: unknown, options: ReplicatedCallOptions): Promise<unknown> => {
     callCheck.assert("a command", options);
@@ -133,7 +139,7 @@ export function callsOf<Commands>(execute: Execute): ReplicatedCalls<Commands> {
     throw new CommandError(message, { code, ...cause && { cause } });
   };
   return new Proxy({}, {
-    // An object with the property "then" is treated as a promise.
+    // "then" is not a command, because `await` would otherwise treat this object as a promise.
     get: (_, name) =>
       typeof name === "string" && name !== "then"
         ? (argument: unknown, second?: unknown, third?: unknown) => call(name, argument, optionsOf(name, second, third))

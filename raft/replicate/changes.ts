@@ -22,10 +22,13 @@
  *
  * | code | what follows |
  * |---|---|
- * | 7 maps | a list of new ReplicatedMaps, as a snapshot (`state.ts`); later writes consume them in order |
+ * | 7 maps | a list of new ReplicatedMaps, as a snapshot (`state.ts`) |
  * | 8 initial | the initial state, as a snapshot |
  * | 9 check | the digest that the state must have at this point; 0 if the state has no digest yet |
- * | 10 moved | digest and size of a ReplicatedMap in the state, and changes to it; the result counts as a new map |
+ * | 10 moved | a new map, as the digest and size of an existing ReplicatedMap plus changes to a copy of it |
+ *
+ * Codes 7 and 10 add maps to a queue. Where the value of a later write contains a ReplicatedMap, the value has only a
+ * marker, which stands for the next map in the queue.
  *
  * Codes 10 and 11 require cluster version 7. A `connect()` client of release 13b5482 rejects them, and then loads the
  * state again.
@@ -59,9 +62,9 @@ const movedCode = 10;
 /** The first cluster version that has patches and moved maps. */
 export const compactVersion = 7;
 
-/** Describes a ReplicatedMap by a map that the state had before the command. */
+/** Describes a newly stored ReplicatedMap as a map that the state had before the command, plus changes. */
 export interface Move {
-  /** Every map of that state with the same digest and size has the same entries. */
+  /** The earlier map. Replicas find it by digest and size, so all maps that match these must have the same entries. */
   readonly from: LargeCollection;
   /** See {@link LargeCollection.recorded}. */
   readonly recorded: readonly unknown[];
@@ -70,15 +73,15 @@ export interface Move {
 /** How {@link writeChanges} encodes large values. */
 export interface ChangeFormat extends Pick<StateCodec, "encode"> {
   /**
-   * Present from {@link compactVersion} on, and then also enables patches. The function that it returns yields null for
-   * a map that must be written whole.
+   * Returns a function that describes a map as a {@link Move}, or returns null if the map must be written whole. This
+   * property is present from {@link compactVersion} on. Its presence also enables patches of Uint8Arrays.
    */
   readonly movesOf?: (() => (map: LargeCollection) => Move | null) | undefined;
 }
 
 /** One write. */
 export interface Change {
-  /** The state object that the write modifies; null for a write that was derived from another change. */
+  /** The state object that the write modifies; null for a write that {@link diff} or {@link patch} has produced. */
   readonly container: object | null;
   /** One of {@link changeCodes}. */
   readonly code: number;
@@ -158,7 +161,7 @@ export function writeChanges(
   );
 }
 
-/** Appends the maps that the following writes consume. */
+/** Appends the new maps that the values of the following writes contain. */
 function writeMaps(to: CborWriter, maps: readonly LargeCollection[], { encode, movesOf }: ChangeFormat): void {
   const moveOf = movesOf?.();
   const whole: LargeCollection[] = [];
@@ -189,7 +192,7 @@ export function largeCollectionsIn(value: unknown, found: LargeCollection[] = []
   return found;
 }
 
-/** Reads a moved map, and returns it with its changes. `stored` are the maps of the state. */
+/** Reads a moved map: finds the original in `stored`, the maps of the state, and returns a copy with the changes. */
 function readMoved(reader: CborReader, plain: PlainReader, stored: readonly LargeCollection[]): LargeCollection {
   const [digest, size] = [reader.unsigned(), reader.unsigned()];
   const map = stored.find((one) => one.digest >>> 0 === digest && one.size === size)?.copy();
@@ -229,7 +232,7 @@ export function replayChanges(bytes: Uint8Array, state: ReplayTarget): void {
   const { root } = state;
   const inverses: (() => void)[] = [];
   let target: unknown = null;
-  /** The maps of the state; null if a write may have changed them. */
+  /** A cached list of the maps in the state. Reset to null by each write, which may change the maps. */
   let stored: LargeCollection[] | null = null;
   try {
     while (reader.offset < bytes.length) {

@@ -1,6 +1,7 @@
 /**
- * Makes the copies that a command has received reject changes after it has finished, for example from a timer. Such a
- * change would be lost. The copies stay readable. Writes to a Uint8Array cannot be intercepted.
+ * A command receives some values of the state, such as Dates, as copies that are written back when it finishes. A later
+ * change to a copy, for example from a `setTimeout` callback, would never reach the state. So this module *closes* the
+ * copies: they stay readable, but changing them throws. Writes to a Uint8Array cannot be intercepted.
  *
  * @module
  */

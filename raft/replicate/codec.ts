@@ -49,7 +49,10 @@ export function encodePlain(value: unknown, what: string, options?: CopyOptions)
   return encodeCopy(copyPlain(value, what, options));
 }
 
-/** Encodes the argument of a command or an effect. It keeps undefined properties, with which a patch clears fields. */
+/**
+ * Encodes the argument of a command or an effect. Undefined properties are kept, because an argument such as
+ * `{ note: undefined }` may ask the command to clear a field.
+ */
 export function encodeArgument(argument: unknown, observer: CopyOptions["observer"]): Uint8Array {
   return encodeCopy(copyPlain(argument, "argument", { keepsUndefined: true, observer }));
 }
@@ -188,8 +191,8 @@ export class PlainReader {
     }
     const count = reader.array() - 1;
     const kind = reader.unsigned();
-    // The innermost container may contain a bigint or an invalid Date. These are also encoded as arrays, so they need
-    // extra depth.
+    // Values such as bigints and Dates are encoded as arrays too. They may occur in a container at the maximum depth,
+    // so they are allowed one more level.
     const isContainer = kind <= kinds.set;
     if (depth > (isContainer ? maxDepth : maxDepth + 1)) throw cannotDecode(`it is nested more than ${maxDepth} deep`);
     if (isContainer && kind !== kinds.array) return this.#readKeys(kind, count, depth);

@@ -1,8 +1,9 @@
 /**
  * The objects through which commands and reads see the Maps and Sets of the state.
  *
- * A proxy is not a Map for `isDeepStrictEqual`, which would then call any two of them equal. So a view is a real Map or
- * Set whose prototype is a proxy, which forwards to the view's handler.
+ * These *views* cannot be plain proxies: `isDeepStrictEqual` does not recognize a proxy as a Map, and would report any
+ * two such proxies as equal. So a view is a real Map or Set with a proxy in its prototype chain. That proxy forwards
+ * property accesses to the view's handler.
  *
  * @module
  */
@@ -16,7 +17,7 @@ export interface ViewHandler {
 
 let handlerOf: (view: unknown) => ViewHandler | undefined;
 
-/** Returns its argument, so that a subclass adds its private field to an existing object. */
+/** The constructor returns its argument as `this`, so a subclass adds its private field to that existing object. */
 class Existing {
   constructor(object: object) {
     return object;
@@ -55,12 +56,12 @@ function forward(prototype: object, builtIn: object): void {
 forward(MapView.prototype, Map.prototype);
 forward(SetView.prototype, Set.prototype);
 
-/** The prototypes of views, for methods that are independent of the handler. */
+/** The prototypes of views. A method that is defined on them is called directly, not through the handler. */
 export const viewPrototypes: readonly object[] = [MapView.prototype, SetView.prototype];
 
 /**
- * Returns a view. Its own storage holds only a unique symbol, so native code that bypasses the handler cannot take the
- * view for an empty collection: cloning it throws, and it equals no other collection.
+ * Returns a view. Native code bypasses the handler and sees the real Map or Set, which must therefore not look like a
+ * valid empty collection. So it holds one unique symbol: cloning the view throws, and it equals no other collection.
  */
 export function createView(isMap: boolean, handler: ViewHandler): object {
   const view = isMap ? new MapView() : new SetView();

@@ -23,7 +23,10 @@ const checkMs = 250;
 export class ContactMonitor {
   readonly #options: ContactMonitorOptions;
   readonly #waiting = new Set<(error: Error) => void>();
-  /** The waits for each change. A promise keeps its callbacks until it settles, so it gets only one. */
+  /**
+   * The pending waits for each `change` promise. They share one `then` callback, because a callback cannot be removed
+   * from a promise: with one per wait, failed waits would leak memory until the promise settles.
+   */
   readonly #changes = new WeakMap<Promise<void>, Set<() => void>>();
   #timer: Timer | null = null;
   /** When contact was lost, in monotonic milliseconds; null if there is contact. */

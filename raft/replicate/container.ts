@@ -5,7 +5,7 @@
  * @module
  */
 
-/** An object of the state. It is stored without a prototype; commands see one through their proxies. */
+/** An object of the state. It has no prototype, but the proxy that a command sees reports `Object.prototype`. */
 export type Properties = Record<string, unknown>;
 /** An object with ordered keys. */
 export type Container = Properties | Map<unknown, unknown> | Set<unknown>;

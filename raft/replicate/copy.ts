@@ -97,11 +97,14 @@ export interface View {
   assertOpen(place?: Place): void;
   /** Keys and members that are marked as deleted but still in `container`. */
   deletedFrom(container: object): ReadonlySet<unknown> | undefined;
-  /** The command's own object that stands in for `original`; undefined if there is none. */
+  /**
+   * Returns the object that the command uses in place of the state object `original`; undefined if there is none. This
+   * is an object that the command has just stored, or its copy of an {@link Opaque} object.
+   */
   standInFor(original: object): object | undefined;
 }
 
-/** A value that the state accepts but does not keep as JavaScript would; see `alterations.ts`. */
+/** A value that the state accepts, but that then behaves differently than in plain JavaScript; see `alterations.ts`. */
 export interface Alteration {
   readonly kind: "alias" | "overlap" | "subclass" | "properties" | "reordered" | "reset";
   readonly place: Place;
@@ -111,7 +114,10 @@ export interface Alteration {
 
 /** Is notified of each object that is copied. */
 export interface CopyObserver {
-  /** `copy` may still be empty. `isStored` is true if `source` is the object behind a proxy, or a part of that object. */
+  /**
+   * Called before `source` is copied into `copy`, which may still be empty. `isStored` is true if `source` is already
+   * in the state, which means that it was reached through a proxy.
+   */
   visit(source: object, copy: object, place: Place, isStored: boolean): void;
 }
 
@@ -119,9 +125,12 @@ export interface CopyObserver {
 export interface Run {
   /** See `TransactionKind`. */
   readonly kind: "read" | "command" | "oldCommand";
-  /** Yields the members of `Object.prototype` that objects inherit (`inherited.ts`); null if they inherit none. */
+  /** Looks up the members of `Object.prototype` that state objects inherit (`inherited.ts`); null if there are none. */
   readonly names: { lookUp(name: string): unknown } | null;
-  /** Observes the copies of values that are stored whole; undefined if nobody wants to be warned. */
+  /**
+   * Warns about values that are stored in encoded form: the values of a ReplicatedMap, and the arguments of timers and
+   * effects. Undefined if warnings are off.
+   */
   readonly valueObserver: CopyObserver | undefined;
   /** Calls `settle` when the command has returned, and `close` when it has ended, with or without success. */
   onEnd(settle: () => void, close: () => void): void;
@@ -130,7 +139,10 @@ export interface Run {
 /** Holds the command or read that is running now. */
 export const current: { run: Run | null } = { run: null };
 
-/** Whether a command from an old log entry is running, whose behaviour must never change. */
+/**
+ * Whether the running command comes from a log entry that predates cluster version 4. Every replica executes such a
+ * command itself, so it must behave exactly as in the release that wrote the entry.
+ */
 export function isOldRun(): boolean {
   return current.run?.kind === "oldCommand";
 }
@@ -209,7 +221,8 @@ export function emptyLike(value: unknown, place: Place): object {
   if (value instanceof Uint8Array) return new Uint8Array(value.length);
   if (value instanceof LargeCollection) return value.copy();
   const base = Object.getPrototypeOf(prototype);
-  // Views of the state and closed copies have prototypes of their own, but no constructor.
+  // Accept the Maps, Sets and Dates of `collection_views.ts` and `closed_copies.ts`. They have special prototypes,
+  // which unlike those of subclasses have no `constructor` of their own.
   if (base !== null && !Object.hasOwn(prototype, "constructor") && !isOldRun()) {
     if (types.isMap(value)) return new Map();
     if (types.isSet(value)) return new Set();
@@ -322,7 +335,8 @@ class Copier {
     const deleted = view?.deletedFrom(value);
     const { rejectsGetters, keepsUndefined } = this.#options;
     for (const key of keys) {
-      // Read first, because that removes the getter of a property that was reset; see `own_objects.ts`.
+      // Read the property before checking for a getter. `own_objects.ts` installs temporary getters, which must not be
+      // rejected, and which remove themselves when they are read.
       const property = (value as Properties)[key];
       if (rejectsGetters && view === null && Object.getOwnPropertyDescriptor(value, key)?.get !== undefined) {
         throw new StateError(

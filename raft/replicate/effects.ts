@@ -1,11 +1,13 @@
 /**
- * Runs the effects that are due, on the leader.
+ * Runs the effects that are due, on the leader. An *effect* is an asynchronous function of the program, such as sending
+ * mail. A command schedules it, and it is retried until an attempt succeeds.
  *
  * - An effect starts only from the committed schedule, so never before the commit of the command that scheduled it.
- * - A node runs one attempt of an effect at a time. It starts the next only after the promise of the last has settled,
- *   and after that outcome was submitted.
- * - Attempts on different nodes can overlap, because a deposed leader can only abort the signal.
- * - An attempt that times out frees its place, so that effects that hang do not block the others.
+ * - A node runs one attempt of an effect at a time. It starts the next attempt only after the promise of the previous
+ *   attempt has settled and the outcome has been submitted to the log.
+ * - Attempts on different nodes can overlap, because a deposed leader cannot stop its attempt. It can only abort the
+ *   attempt's `AbortSignal`.
+ * - An attempt that times out no longer counts towards `maxInFlight`, so effects that hang do not block the others.
  *
  * @module
  */
@@ -42,7 +44,7 @@ const resubmitMs = 100;
 /** See the module's description. */
 export class EffectRunner {
   readonly #options: EffectRunnerOptions;
-  /** The attempts whose outcome is not committed yet, by the key of their job. */
+  /** The attempts whose outcome is not committed yet, by `slot`: the key of the effect's record in the schedule. */
   readonly #inFlight = new Map<string, AbortController>();
   /** The ids of the effects whose promise has not settled. */
   readonly #running = new Set<string>();
@@ -54,8 +56,8 @@ export class EffectRunner {
   }
 
   /**
-   * Starts due effects, as far as there is capacity. `leading` is aborted when this node's term ends. Returns when the
-   * next effect is due, in cluster time.
+   * Starts due effects, as far as there is capacity. `leading` is aborted when this node's term ends. Returns the
+   * cluster time at which the next effect is due; Infinity if there is none, or no capacity for it.
    */
   start(system: SystemArea, nowMs: number, leading: AbortSignal): number {
     const slots: string[] = [];

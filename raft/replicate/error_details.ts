@@ -2,8 +2,10 @@
  * Carries the name, the stack and the plain properties of a command's error to the caller.
  *
  * - Describing an error never throws, whatever was thrown, and calls none of its getters except `name` and `stack`.
- * - The details have a bounded size. A property that is not plain data or does not fit is left out; the rest arrives.
- * - The details are data. The caller gets a built-in error class, never a class that the details name.
+ * - The details have a bounded size. A property that is not plain data or does not fit is left out, and the other
+ *   properties are still sent.
+ * - The caller always gets an instance of a built-in error class. The name in the details never selects any other
+ *   class.
  *
  * @module
  */
@@ -65,7 +67,7 @@ function encodeIfPlain(value: unknown): Uint8Array | null {
   }
 }
 
-/** Returns an error's stack down to the command, or "". The frames below it are the same for every command. */
+/** Returns an error's stack, or "". Omits the frames of the code that called the command, which are always the same. */
 export function stackOf(error: object): string {
   try {
     const { stack } = error as Partial<Error>;
@@ -97,7 +99,7 @@ export function errorFrom(details: Uint8Array): ThrownError | undefined {
   }
 }
 
-/** An assignment would treat the key `__proto__` specially. */
+/** Sets a property. A plain assignment would replace the prototype if the key is `__proto__`. */
 function define(error: Error, key: string, value: unknown, enumerable: boolean): void {
   Object.defineProperty(error, key, { value, enumerable, writable: true, configurable: true });
 }

@@ -2,10 +2,12 @@
  * Publishes the changes of a node's state: to `follow()` iterators in the same process, and to `connect()` clients
  * (`feed_protocol.ts`).
  *
- * - The history is a gapless sequence of changes that ends at the current state. The history and each answer have
- *   limits on their bytes and on their items. The cost of an answer does not depend on the length of the history.
- * - A long-poll query gets the answer "none" only after the node has confirmed that it is up to date. So a lagging
- *   follower does not make a client reload the state.
+ * - Each committed change gives the state a new id. A client sends the id of its copy, and gets the changes since then
+ *   from the history. The history is a gapless sequence of changes that ends at the current state. The history and each
+ *   answer have limits on their bytes and on their items. The cost of an answer does not depend on the length of the
+ *   history.
+ * - The answer "none" (unknown id) makes a client reload the whole state. A long-poll query gets this answer only after
+ *   the node has confirmed that it is up to date, so a lagging follower does not cause a reload.
  * - Only a query for id 0 starts a transfer of the whole state; see `transfers.ts`.
  *
  * @module
@@ -147,7 +149,10 @@ export class Feed implements Waiting<FeedQuery, FeedAnswer> {
     return query.id === this.#id || !this.#positions.has(query.id) ? null : this.answer(query);
   }
 
-  /** See {@link Waiting}. The node is up to date by now, so a query for an unknown id is answered without delay. */
+  /**
+   * See {@link Waiting}. The caller has confirmed that this node is up to date, so a query for an unknown id is
+   * answered without delay.
+   */
   wait(query: FeedQuery, waiter: Waiter<FeedAnswer>): boolean {
     if (this.#waiting.size >= thresholds.maxWaiting) {
       for (const one of this.#waiting) if (!one.waiter.isWanted()) this.#answer(one, null);

@@ -10,6 +10,8 @@
  *        | [2]                                   unknown id or transfer, no state yet, or too many transfers
  * ```
  *
+ * A *transfer* sends the whole encoded state to a client, one chunk per query.
+ *
  * A state's id is the id of the log entry that last changed the state (`raft/service/server/changes_entry.ts`). The id
  * is random, so it identifies one state across all nodes of all clusters. The id 0 does not identify a state. A state
  * has id 0 after a command that every node ran itself (see `old_commands.ts`).

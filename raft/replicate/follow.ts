@@ -2,7 +2,8 @@
  * Implements `follow()`, which yields the current value of a part of the state, and a new value whenever that part
  * changes. `viewers.ts` computes the values.
  *
- * - The first value, and the first value after an outage, includes everything that was acknowledged before.
+ * - The first value reflects every command that was acknowledged before `follow()` was called. Likewise, the first
+ *   value after an outage reflects every command that was acknowledged before or during the outage.
  * - An outage is never silent: it either ends the iteration with an error, or calls `onStale` once.
  * - Each call of `onStale` is followed by a value, even an unchanged one, unless the iteration ends first.
  *
@@ -109,7 +110,7 @@ export class Follow<Answer> implements AsyncIterableIterator<Answer, undefined>,
   }
 }
 
-/** Whether waiting can cure an error. It cannot cure a missing access token or a stopped node. */
+/** Whether an error may go away by itself. A missing access token or a stopped node does not. */
 function isOutage(error: unknown): error is Error {
   if (error instanceof NotDoneError) return error.reason !== "stopped";
   return error instanceof CallError && !["invalid", "forbidden", "closed"].includes(error.reason);

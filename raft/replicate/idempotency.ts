@@ -1,12 +1,14 @@
 /**
- * The results of calls that have an `idempotencyKey`. They are records of the system area.
+ * The results of calls that have an `idempotencyKey`. They are stored in the system area (`system_area.ts`), which is
+ * replicated together with the program's state.
  *
  * - A key has one result, a value or an error, for at least the retention time. The record commits with the changes of
  *   the command.
  * - A repeated call is answered through a log entry like any other, so nobody sees a result that is not committed.
- * - A key that is used with another command or argument is rejected. The order of an object's properties is irrelevant.
+ * - A call that reuses a key with a different command or argument is rejected. Arguments that differ only in the order
+ *   of their properties count as equal.
  * - A call that was refused before its command ran leaves no record.
- * - When the memory is used up, new keys are rejected. No result is dropped early.
+ * - When the results reach their memory limit, new keys are rejected. No result is dropped early.
  *
  * @module
  */
@@ -29,7 +31,7 @@ export function fingerprintOf(name: string, argument: Uint8Array): string {
   try {
     canonical = encodeCopy(sorted(decodePlain(argument)));
   } catch {
-    // The call will fail with the reason.
+    // The argument is invalid. Running the command will report that, so hash the bytes as they are.
   }
   const hash = createHash("sha256").update(JSON.stringify(name)).update(canonical).digest();
   return textOfBytes(hash.subarray(0, fingerprintBytes));
@@ -46,7 +48,7 @@ function sorted(value: unknown): unknown {
   return copy;
 }
 
-/** Returns the answer to a call whose key is known; null if the key is new. */
+/** Returns the stored result for `key`, or an error if the key was used for a different call; null if it is new. */
 export function recall(system: SystemArea, key: string, fingerprint: string): ObjectResult | null {
   const record = system.get(tables.results + key);
   if (record === undefined) return null;

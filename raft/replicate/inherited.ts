@@ -1,13 +1,15 @@
 /**
  * Decides what `object.constructor`, `object.hasOwnProperty` and the like yield if a state object has no such key.
  *
- * Libraries expect the members of `Object.prototype`. But in `accounts[name] ?? 0` the name is data, and a user who is
- * called "constructor" must not find a function there, wherever the name has come from. A proxy cannot tell the two
- * apart, so a name is an ordinary key unless the program's code shows that it means the member:
+ * Libraries expect the members of `Object.prototype`. But in `accounts[name] ?? 0` the name is data: for a user called
+ * "constructor", the result must be 0, not a function. A proxy cannot distinguish the two uses, so it guesses, for each
+ * *run* (one execution of a command or a read). A name is an ordinary key, except in these cases, in which it yields
+ * the inherited member:
  *
- * - The run has failed by calling the method by its literal name. It is then undone and repeated with that member.
- * - The source code of the command or selector has `.constructor`, and the argument does not have that string. A run
- *   that disproves this guess is repeated without the member.
+ * - A run has thrown a TypeError such as "x.hasOwnProperty is not a function". The run is then undone, and repeated
+ *   with that member inherited.
+ * - The source code of the command or selector contains `.constructor`, and the argument does not contain the string
+ *   "constructor". If the run then uses the name as a key after all, it is repeated without the member.
  * - `isDeepStrictEqual` asks for `constructor`.
  *
  * `__proto__` is always an ordinary key.
@@ -49,7 +51,7 @@ export class InheritedNames {
     return members.has(name);
   }
 
-  /** Whether a correction has turned an inherited name into a key. */
+  /** Whether a name that was first guessed to be inherited is now treated as an ordinary key. */
   get hasWithdrawn(): boolean {
     return [...this.#corrected ?? []].some((name) => !this.#guesses?.get(name));
   }
@@ -78,7 +80,7 @@ export class InheritedNames {
     if (this.#guesses?.get(name) && !this.#corrected?.has(name)) this.#assigned ??= name;
   }
 
-  /** Throws if the run has disproved a guess without failing. */
+  /** Throws if the run has assigned to a name that was guessed to be inherited. The error makes the run repeat. */
   assertConsistent(): void {
     if (this.#assigned !== null) throw new StateError(`${this.#assigned} is used as a key`);
   }
@@ -97,7 +99,8 @@ export class InheritedNames {
   #suspectOf(error: unknown, guesses: ReadonlyMap<string, boolean>): string | null {
     if (error instanceof StateError) return error.message.includes(" is a function") ? this.#last : null;
     if (!(error instanceof TypeError)) return null;
-    // Only a call by its literal name reveals a member, so that data can never do so.
+    // Match only a call that is spelled out in the source, as in `x.toString()`. A name that comes from data, as in
+    // `x[name]()`, must never become inherited.
     for (const [name, isInherited] of guesses) {
       if (!isInherited && String(error.message).includes(`.${name} is not a function`)) return name;
     }

@@ -1,8 +1,9 @@
 /**
  * Prepares the decoded values of a ReplicatedMap for the program.
  *
- * In a command or read, their objects are proxies, so that they inherit like the rest of the state (`inherited.ts`).
- * Otherwise `rooms.get(id).members[name]` would find a member called "constructor" in every room.
+ * In a command or read, the objects in these values are wrapped in proxies, which hide the members of
+ * `Object.prototype` as in the rest of the state (`inherited.ts`). Otherwise `rooms.get(id).members[name]` would find a
+ * user called "constructor" in every room.
  *
  * @module
  */
@@ -49,7 +50,8 @@ function prepare(value: unknown, freezes: boolean): unknown {
   if (typeof value !== "object" || value === null || isOpaque(value)) return value;
   if (value instanceof Map || value instanceof Set) {
     if (value instanceof Map) value.forEach((inner, key) => value.set(key, prepare(inner, freezes)));
-    // Freezing a Map or a Set would only prevent `closeCopy`.
+    // Freezing does not protect the entries of a Map or a Set, and would stop `closeCopy` from replacing its prototype.
+    // Only commands from old log entries still get frozen ones, because their behaviour must not change.
     return freezes && isOldRun() ? Object.freeze(value) : value;
   }
   const object = value as Properties;

@@ -1,9 +1,11 @@
 /**
- * Finds the origin of the ReplicatedMaps that a command has stored, so that the log can refer to a map instead of
+ * A command may move or copy a ReplicatedMap within the state, as in `state.archive = state.orders`. This module finds
+ * the *origin* of such a map: the existing map that it came from. The log entry can then refer to the origin instead of
  * repeating its entries.
  *
- * The log names the origin by its digest and size, because the path that it had before the command is unknown once
- * array items have moved. The leader checks that this name is unambiguous.
+ * The log identifies the origin by its digest and size. A path would not work, because the origin's path before the
+ * command is unknown once array items have moved. The leader checks that all maps with this digest and size have the
+ * same entries.
  *
  * @module
  */
@@ -21,7 +23,7 @@ const thresholds = defineThresholds("movedMaps", {
 export interface CommandMaps {
   /** Returns the maps that the state had before the command, with their former entries. */
   readonly before: () => readonly LargeCollection[];
-  /** Returns the map that a stored map was copied from, and the changes that the command has made to that one. */
+  /** Returns the map that a stored map was copied from, and the changes that the command made to that origin. */
   readonly originOf: (map: LargeCollection) => Move;
 }
 

@@ -46,7 +46,7 @@ export class ObjectMachine<State extends object>
   readonly waiting: Feed;
   /** The program of this node. */
   readonly program: Program<State>;
-  /** What the state has altered in the program's initial state. */
+  /** The values in the program's initial state that are not stored faithfully and need a warning (`alterations.ts`). */
   readonly initialAlterations: Alteration[] = [];
   /** Called after an entry has changed the system area. */
   onSystemChange: () => void = () => {};
@@ -74,12 +74,18 @@ export class ObjectMachine<State extends object>
     return this.#isInitialized;
   }
 
-  /** The committed records beside the state. A restore replaces this object. */
+  /**
+   * The committed system area: the records kept beside the state, such as its version, timers and idempotency keys.
+   * Restoring a snapshot replaces this object.
+   */
   get system(): SystemArea {
     return this.#system;
   }
 
-  /** Whether the committed state has this program's version, fields and recurring work. */
+  /**
+   * Whether the committed state matches this program: it has the program's version, its top-level fields, and the
+   * recurring jobs of its `every` option.
+   */
   get isPrepared(): boolean {
     const { program } = this;
     if (!this.#isInitialized) return !program.needsSystemArea;
@@ -140,7 +146,10 @@ export class ObjectMachine<State extends object>
       (program.failure === null || this.isPrepared ? null : program.failure);
   }
 
-  /** Reads the committed state. New fields have their initial values even if the leader has not filled them in yet. */
+  /**
+   * Reads the committed state. Top-level fields that are new in this program have their initial values, even if the
+   * leader has not added them to the stored state yet.
+   */
   read<Answer>(selector: (state: State) => Answer, clusterVersion: number): Answer {
     const { program } = this;
     const isOutdated = program.version < this.#system.number(versionCounter);
@@ -161,7 +170,10 @@ export class ObjectMachine<State extends object>
     return this.#isInitialized ? null : { kind: "initialize", state: this.state.encode() };
   }
 
-  /** Reports this program's commands and version to other nodes, and the counts that are not 0. */
+  /**
+   * Returns statistics for the node's status, from which other nodes learn this program's commands and version.
+   * Counters that are 0 are omitted.
+   */
   figures(): Readonly<Record<string, number | string>> {
     const system = this.#system;
     const counts = {
@@ -192,7 +204,10 @@ export class ObjectMachine<State extends object>
     return true;
   }
 
-  /** Only these changes reach the feed, because `connect()` clients of any release must be able to replay them. */
+  /**
+   * Replays changes to the program's state, and publishes them to `connect()` clients. Writes to the system area are
+   * not published, because clients of older releases could not replay them.
+   */
   #repeatOnState(changes: Uint8Array, id: number): boolean {
     if (!this.state.repeat(changes)) return false;
     this.#isInitialized = true;
@@ -243,7 +258,10 @@ export class ObjectMachine<State extends object>
   }
 }
 
-/** Throws a plain error, as the missing function did in the release that wrote the entry. */
+/**
+ * Serves as `context.after` and `context.cancel` for commands of old log entries. The release that wrote those entries
+ * had neither function, so calling one threw. To give the same kind of result, this throws an Error, not a StateError.
+ */
 function noSchedule(): never {
   throw new Error(needsUpgrade.message);
 }

@@ -12,8 +12,9 @@
  *         | [1, message, code | null, details]    the command threw; see `error_details.ts`
  * ```
  *
- * Earlier releases take any kind but 0 for a call and ignore further fields. Kinds 2 and 3 have no name where those
- * releases expect one, so they reject these commands instead of dropping the key.
+ * Earlier releases decode every kind except 0 as `[kind, name, argument]`, and ignore further fields. They must not run
+ * a call without its idempotency key. So kinds 2 and 3 deliberately have no string in the second position, which makes
+ * those releases reject them.
  *
  * Earlier releases cannot read a result with details. So such a result is created only from cluster version 7 on, and a
  * client of an earlier version gets it without the details.
@@ -90,8 +91,8 @@ const maxCodeLength = 200;
 export const encodedUndefined: Uint8Array = encodePlain(undefined, "encodedUndefined") as Uint8Array;
 
 /**
- * The result of a command that has used the schedule before cluster version 7, and was undone. The caller repeats the
- * call in the form that makes the leader raise the version.
+ * The result of a command that called `context.after` or `context.cancel` while the cluster version was below 7. The
+ * command was undone. The caller then resends the call as kind 2, which makes the leader raise the cluster version.
  */
 export const needsUpgrade = {
   kind: "wrong",
@@ -102,7 +103,7 @@ export const needsUpgrade = {
 /** Maximum length of an idempotency key or of a timer's key, in characters. */
 const maxKeyLength = 256;
 
-/** Returns why a value is no idempotency key or key of a timer, or null if it is one. */
+/** Returns why a value is invalid as an idempotency key or as a timer's key; null if it is valid. */
 export function keyProblem(key: unknown): string | null {
   if (typeof key === "string" && key.length > 0 && key.length <= maxKeyLength && key.isWellFormed()) return null;
   const found = typeof key === "string" ? `has ${key.length} characters` : `is of type ${typeof key}`;

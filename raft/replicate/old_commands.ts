@@ -39,7 +39,8 @@ const DateWithoutNow: DateConstructor = new Proxy(Date, {
   apply: noDate,
 });
 
-// Read these globals only once. They are getters, and calling them would take longer than everything else here.
+// Read these globals only once. They are getters, and calling them for each command would take longer than all the rest
+// of `deterministic`.
 const { crypto, performance } = globalThis;
 /** Not every runtime has Temporal, and the type declarations do not include it. */
 const temporal: { Now?: unknown } = Reflect.get(globalThis, "Temporal") ?? {};

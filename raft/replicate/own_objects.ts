@@ -1,8 +1,10 @@
 /**
- * Resets the objects that a command has stored in the state to their contents at the time they were stored.
+ * When a command assigns one of its own objects to the state, it keeps working on that object, and the state gets a
+ * copy when the command ends. This module then resets the object to the contents that it had when it was assigned.
  *
- * Such an object may be a constant of the program, as in `state.settings = defaults`. A later `state.settings.theme = …`
- * in the same command changes that constant, and constants must not differ between replicas.
+ * The reason is that the object may be a constant of the program, as in `state.settings = defaults`. A later
+ * `state.settings.theme = …` in the same command changes `defaults`. Without the reset, that constant would then differ
+ * between the node that ran the command and the other nodes.
  *
  * @module
  */
@@ -11,7 +13,10 @@ import { type Alteration, assignOpaque, copyOpaque, isOpaque, maxDepth, type Pla
 
 type Entries = readonly (readonly [unknown, unknown])[];
 
-/** Watching an object takes several microseconds, so only this many are watched for each receiver of reports. */
+/**
+ * Maximum number of reset objects that are watched for later use ({@link onFirstRead}), per `report` function. The
+ * limit exists because watching an object takes several microseconds.
+ */
 const maxWatched = 1000;
 const watched = new WeakMap<object, number>();
 
@@ -76,7 +81,10 @@ export class OwnObjects {
   }
 }
 
-/** Turns a property into an accessor until its first use. Most reset objects are garbage, and deserve no warning. */
+/**
+ * Calls `notify` when a property is first read, by turning it into an accessor until its first use. The warning waits
+ * for a read because most objects are never used again after their reset.
+ */
 function onFirstRead(object: object, key: string, value: unknown, notify: () => void): void {
   const set = (value: unknown): void => void Reflect.defineProperty(object, key, { value, writable: true });
   const get = (): unknown => {

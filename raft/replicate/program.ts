@@ -1,16 +1,21 @@
 /**
- * A program: its commands, effects, recurring work and version, and how a stored state is brought up to date with it.
+ * A *program* is what the application passes to `replicate()`: its initial state, commands, effects, recurring work and
+ * version. This module validates the program, and brings a stored state up to date with it.
  *
- * - The stored state has a version, 0 if it was never set. A leader with a higher version runs `migrate` before any of
- *   its commands. The changes and the new version are one log entry, so a migration takes effect once, or not at all.
- * - No change by an older program applies after that entry, because each entry names its predecessor
- *   (`changes_entry.ts`), and a leader prepares each copy of the state before it runs a command on it.
+ * - The stored state has a version, 0 if it was never set. A leader whose program has a higher version runs `migrate`
+ *   before any command. The changes and the new version are one log entry, so a migration takes effect once, or not at
+ *   all.
+ * - After that entry, no change by an older program takes effect. A change that was computed on the unmigrated state is
+ *   ignored, because each entry names the entry that it builds on (`changes_entry.ts`). And an older program never runs
+ *   on the migrated state, because a leader checks the version of each speculative copy of the state before it runs a
+ *   command on it.
  * - A leader whose program is older than the state, or whose migration fails, runs no command, timer or effect. It
  *   refuses calls so that they are retried, and transfers leadership to a member that can serve (`scheduler.ts`).
- * - A top-level field of `state()` that the stored state lacks is filled in before any command runs, unless it is
- *   recorded as deleted. The entry that deletes a field records it.
- * - Deletions before cluster version 7 have no record. A field that a program without a version finds missing at that
- *   time therefore counts as deleted, and a warning names it.
+ * - A top-level field of `state()` that the stored state lacks is *filled in* (set to its initial value) before any
+ *   command runs, unless a command has deleted it. To distinguish a deleted field from a new one, each such deletion is
+ *   recorded in the system area (`system_area.ts`), in the same log entry.
+ * - Before cluster version 7, deletions are not recorded, so a missing field may be either new or deleted. A program
+ *   without a `version` then treats the field as deleted, and emits a warning that names it.
  *
  * @module
  */
@@ -30,7 +35,8 @@ export interface ReplicatedContext {
   random(): number;
   /**
    * Schedules the command or effect `name` to run with `argument` in `delayMs` milliseconds of cluster time. The
-   * schedule commits with this command's changes. It replaces what is pending under the same `key`.
+   * request commits together with this command's changes. It replaces any pending command or effect that has the same
+   * `key`.
    */
   after(delayMs: number, name: string, argument?: unknown, options?: { readonly key?: string | undefined }): void;
   /** Cancels what {@link after} has scheduled under `key`, if anything. */
@@ -56,7 +62,7 @@ export type NotAPromise = object & { readonly then?: never };
 
 /** The context that an effect receives after its argument. */
 export interface EffectContext {
-  /** The same in every attempt, on every node. Pass it to the receiver as an idempotency key. */
+  /** The same in every attempt, on every node. Pass it as an idempotency key to the service that you call. */
   readonly id: string;
   /** 1 plus the number of failed attempts. */
   readonly attempt: number;
@@ -78,11 +84,15 @@ export interface ProgramOptions<State> {
    */
   readonly version?: number | undefined;
   /**
-   * Changes a state that was stored by version `from`, like a command. It takes effect once, before any command of this
-   * version. New top-level fields are already filled in. It does not run for a new cluster.
+   * Migrates a state that was stored by version `from` of the program. Like a command, it changes the state in place.
+   * It takes effect once, before any command of this version. New top-level fields already have their initial values.
+   * It does not run for a new cluster.
    */
   migrate?(state: State & Record<string, unknown>, from: number, context: ReplicatedContext): void;
-  /** Effects by name, for `context.after` and {@link every}. Each starts on the leader, after the commit. */
+  /**
+   * Effects by name, for `context.after` and {@link every}. An effect runs on the leader, after the command that
+   * scheduled it is committed.
+   */
   readonly effects?: Readonly<Record<string, ReplicatedEffect>> | undefined;
   /** Time after which an attempt of an effect is aborted and counts as failed, in milliseconds; 60,000 by default. */
   readonly effectTimeoutMs?: number | undefined;
@@ -97,7 +107,10 @@ export interface ProgramOptions<State> {
   } | undefined;
 }
 
-/** Maximum delay, period and retention, in milliseconds: 1,000 years, so that every due time fits into its key. */
+/**
+ * Maximum delay, period and retention, in milliseconds: 1,000 years. Due times are part of the keys in the system area,
+ * where they must fit into 48 bits.
+ */
 export const maxDelayMs: number = 1000 * 365 * 24 * 3600 * 1000;
 
 /** The counter of the system area that holds the version of the state. */
@@ -123,12 +136,14 @@ export class Program<State extends object> {
   readonly maxResultsBytes: number;
   /** Reports events. */
   emit: Tell = () => {};
-  /** Warns about a value that the state does not keep as JavaScript would, unless it has warned about a similar one. */
+  /**
+   * Warns about a value that the state does not store faithfully (`alterations.ts`). Similar values get one warning.
+   */
   readonly warn: (alteration: Alteration) => void = warnOnce((event, message) => this.emit(event, message));
-  /** Why this node's last attempt to prepare the state failed; null if it did not. */
+  /** Why this node's last attempt to initialize, fill in or migrate the state failed; null if it did not fail. */
   failure: string | null = null;
   readonly #fields: readonly string[];
-  /** Fields that were missing before cluster version 7, so that a command may have deleted them. */
+  /** Fields that were missing before cluster version 7. A command may have deleted them, so they are not filled in. */
   readonly #presumedDeleted = new Set<string>();
 
   /** Throws a {@link StateError} if an option is invalid. */
@@ -189,7 +204,7 @@ export class Program<State extends object> {
     return `${who} has no command ${quote(name)}; it has ${Object.keys(this.commands).join(", ") || "none"}`;
   }
 
-  /** Returns why the versions do not let this program run commands, or null. */
+  /** Returns why the state's version or the cluster version prevents this program from running commands, or null. */
   versionProblem(system: SystemArea, clusterVersion: number): string | null {
     const stored = system.number(versionCounter);
     if (stored > this.version) {
@@ -228,7 +243,7 @@ export class Program<State extends object> {
     }
   }
 
-  /** Records every absent field as deleted. The new fields must have been filled in. */
+  /** Records every absent field as deleted. Fill in the new fields first, or they would be recorded too. */
   recordDeletions(stored: Stored<State>): void {
     for (const field of this.absentFields(stored)) stored.system.write(deletionKey(field), "");
   }
@@ -245,7 +260,7 @@ export class Program<State extends object> {
   }
 }
 
-/** JSON makes any field name a well-formed string. */
+/** Returns the key that marks a field as deleted. Keys must be well-formed, and JSON escapes lone surrogates. */
 function deletionKey(field: string): string {
   return tables.deletedFields + JSON.stringify(field);
 }

@@ -111,7 +111,10 @@ abstract class CollectionHandler<Target extends AnyMap | AnySet> extends KeyedHa
     this.view.assertOpen(this.place);
   }
 
-  /** Unlike a generator, a built-in iterator continues after a `break` or a destructuring assignment. */
+  /**
+   * Makes a generator behave like the iterator of a built-in Map or Set, which can be resumed after a `break` or a
+   * destructuring assignment. A generator would be closed through its `return` method.
+   */
   protected resumable<Item>(items: Generator<Item>): Iterator<Item> {
     return this.isOld ? items : Object.assign(items, { return: undefined });
   }
@@ -165,7 +168,7 @@ export class SetHandler extends CollectionHandler<AnySet> {
   override get(target: AnySet, key: string | symbol, proxy: unknown): unknown {
     const found = super.get(target, key, proxy);
     if (found !== undefined || !Object.hasOwn(Set.prototype, key)) return found;
-    // `union`, `isSubsetOf` and similar methods do not change the Set.
+    // `union`, `isSubsetOf` and similar methods do not change the Set, so they can run on a copy.
     return (...values: unknown[]): unknown => {
       const copy = new Set(this.keys());
       return Reflect.apply(Reflect.get(copy, key), copy, values);
@@ -231,7 +234,7 @@ export function createProxy(transaction: Transaction, target: object, place: Pla
 const plainString = (): string => "[object Object]";
 
 class ObjectHandler extends KeyedHandler<Properties> implements ProxyHandler<Properties> {
-  /** The names for which this object has yielded an inherited member. */
+  /** The names, such as `constructor`, for which this proxy has returned a member of `Object.prototype`. */
   #inherited: Set<string> | null = null;
   /** The keys that were deleted by assigning undefined. */
   #cleared: Set<string> | null = null;

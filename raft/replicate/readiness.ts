@@ -1,5 +1,6 @@
 /**
- * What a node's calls and reads wait for: the initial state, the latest changes, and an imminent migration.
+ * Makes a node's calls wait until the initial state is set. Reads also wait until the node has the latest changes, and
+ * until the leader has migrated the state if it is about to do so.
  *
  * @module
  */
@@ -40,8 +41,8 @@ export class Readiness<State extends object> {
     const state = this.#initial ??= program.initial.encode();
     const problem = initialProblem(state);
     if (problem !== null) throw new StateError(problem);
-    // A leader with an older program would store this program's state without its version, to be migrated later. So a
-    // program with a version leaves this to the leader.
+    // A program with a `version` sends nothing, and lets the leader set its own initial state. If the leader ran an
+    // older program, it would store our state without our version, and the state would later be migrated wrongly.
     if (program.version === 0) await this.#client.execute({ kind: "initialize", state }, options);
   }
 
@@ -55,7 +56,7 @@ export class Readiness<State extends object> {
     if (isStale || this.#askedTerm === currentTerm) return;
     if (machine.system.number(versionCounter) >= machine.program.version) return;
     await this.#client.execute({ kind: "prepare" }, options).catch((error) => {
-      // The cluster cannot use version 7 yet, so no migration is imminent.
+      // Ignore "invalid": migrations need cluster version 7, which is not available yet, so there is none to wait for.
       if (!(error instanceof CallError) || error.reason !== "invalid" || !machine.isInitialized) throw error;
     });
     await service.caughtUp({ timeoutMs: this.#timeoutMs, ...options });

@@ -91,7 +91,10 @@ export { CallError, type CallErrorReason } from "../service/client/call_error.ts
 /** Options of {@link replicate}: the node, the state and its commands. */
 export interface ReplicateOptions<State extends object, Commands>
   extends ServiceOptions, ProgramOptions<NoInfer<State>> {
-  /** Returns the initial state of a new cluster. Top-level fields that it gains later are added to the stored state. */
+  /**
+   * Returns the initial state of a new cluster. If a later version of your program returns additional top-level fields,
+   * they are added to the stored state.
+   */
   readonly state: () => State;
   /**
    * Functions that change the state, by name. They run on the leader. A command that throws changes nothing. A command
@@ -132,8 +135,8 @@ export interface Replicated<State, Commands> extends AsyncDisposable {
    * Executes a command exactly once, and resolves with its result. It can be called on any node.
    *
    * Rejects with a {@link CommandError} if the command throws. Rejects with a {@link StateError} if the command does
-   * something that is not allowed, such as storing a class instance in the state, or blocking the leader until it is
-   * replaced. Rejects with a {@link CallError} if the call times out.
+   * something that is not allowed, such as storing a class instance in the state, or running for so long that the
+   * cluster elects a new leader. Rejects with a {@link CallError} if the call times out.
    */
   readonly call: ReplicatedCalls<Commands>;
   /**
@@ -146,7 +149,7 @@ export interface Replicated<State, Commands> extends AsyncDisposable {
    * Yields the current answer, as {@link read} returns it, and a new answer after each change that affects the answer.
    * Several changes in quick succession may produce only one answer. Rejects with a {@link CallError} when the node has
    * been partitioned for longer than the call timeout, unless `onStale` is given. Finishes when the node is closed or
-   * `signal` is aborted. Iterators that are given the same function share its evaluation.
+   * `signal` is aborted. If several iterators use the same `look` function, it is evaluated once for all of them.
    */
   follow<Answer>(look: ReadFunction<State, Answer>, options?: FollowOptions): Follow<CopiedAnswer<Answer>>;
   /** The node's status. */

@@ -7,8 +7,8 @@
  * snapshots.
  *
  * The program gets decoded copies of the values, which are frozen. Maps, Sets, Dates and Uint8Arrays cannot be frozen,
- * so a value that contains one is lent to the running command: the command gets the same object each time, and its
- * changes are written back.
+ * so a command could change them. A value that contains one is therefore *lent* to the running command: the command
+ * gets the same object each time it reads the key, and changes to that object are written back to the map.
  *
  * @module
  */
@@ -85,7 +85,7 @@ export let encodedEntries: (map: AnyMap, from: string) => IterableIterator<reado
 /** Stores an entry in the encoded form that {@link encodedEntries} yields. */
 export let putEncoded: (map: AnyMap, text: string, value: string) => void;
 
-/** Makes every change throw, because the command that found the map at `place` has ended. */
+/** Makes every later change to `map` throw. Call it when the command that read the map at `place` has ended. */
 export let closeMap: (map: AnyMap, place: Place) => void;
 
 /** A value that the running command may change. */
@@ -161,8 +161,8 @@ const rangeCheck = new OptionsCheck<ReplicatedRange<string>>((message) => new St
 export class ReplicatedMap<Key extends string | number, Value> extends LargeCollection {
   /** Encoded values by encoded key. */
   #entries = new OrderedMap<string>();
-  // The next two properties are enumerable on purpose. The digest makes `isDeepStrictEqual` compare the contents, and
-  // the function makes `structuredClone` throw instead of returning `{}`.
+  // The next two properties are enumerable on purpose. `isDeepStrictEqual` sees `digest`, and so in effect compares the
+  // contents. `structuredClone` cannot clone the function `toJSON`, and so throws instead of returning `{}`.
   /** The sum of the digests of all entries, modulo 2^32; see {@link LargeCollection.digest}. */
   readonly digest: number = 0;
   /** Returns the entries as `[key, value]` pairs, which the constructor accepts. */
@@ -176,7 +176,7 @@ export class ReplicatedMap<Key extends string | number, Value> extends LargeColl
   #isReplaced = false;
   /** The values that are lent to the running command, by encoded key. */
   #loans: Map<string, Loan> | null = null;
-  /** Where a command that has ended found this map; null if the map can be changed. */
+  /** The map's position in the state, for error messages. Set by `closeMap`; null while the map can be changed. */
   #closedAt: Place | null = null;
 
   /** Creates a map with these entries. */
@@ -322,7 +322,7 @@ export class ReplicatedMap<Key extends string | number, Value> extends LargeColl
   }
 
   #range(range: ReplicatedRange<Key> = {}): Iterable<readonly [text: string, value: string]> {
-    // A command in the log of an earlier release must have the same effect when it is replayed.
+    // Earlier releases did not validate the range. Skip the check for their log entries, which must replay unchanged.
     if (!isOldRun()) rangeCheck.assert("entries(), keys() or values()", range);
     const { reverse = false, limit = Infinity } = range;
     const [first, end] = boundsOf(range);
@@ -337,7 +337,10 @@ export class ReplicatedMap<Key extends string | number, Value> extends LargeColl
     if (this.#closedAt !== null) throw lateChange(this.#closedAt);
   }
 
-  /** Returns the value for the program. An iteration may pass a value that has been replaced since it started. */
+  /**
+   * Decodes a value for the program, and lends it if it cannot be frozen. During an iteration, `encoded` may be
+   * outdated because the entry has been replaced since the iteration started. An outdated value is not lent.
+   */
   #valueOf(text: string, encoded: string): Readonly<Value> {
     const loan = this.#loans?.get(text);
     if (loan?.encoded === encoded) return loan.value as Value;
@@ -452,7 +455,7 @@ function mixText(state: number, text: string): number {
 }
 
 function closeValue(value: unknown, place: Place): void {
-  // The command may have put one of its own objects or a proxy into a Map of the value, so Maps are not entered.
+  // Do not recurse into Maps. The command may have put its own objects or proxies there, which must not be closed.
   if (typeof value !== "object" || value === null) return;
   if (!Object.isFrozen(value)) return closeCopy(value, place);
   for (const [key, inner] of entriesOf(value)) closeValue(inner, { parent: place, key, depth: 0 });

@@ -1,18 +1,20 @@
 /**
- * The pending timers and effects, together called jobs. They are records of the system area, sorted by their due time
- * and then by the order in which they were scheduled.
+ * The pending *jobs*: timers (scheduled commands) and effects (asynchronous functions that run on the leader). Each job
+ * is a record in the system area (`system_area.ts`). The record's key is the job's *slot*. Slots sort by due time, and
+ * then by the order in which the jobs were scheduled.
  *
  * - What a command schedules or cancels commits with its changes. If the command throws, the schedule is unchanged.
- * - A key has at most one pending job, and so has each name in `every`.
- * - A scheduled command takes effect once, and not before its due time in cluster time: the leader takes it from the
- *   speculative copy, and its removal and its changes are one entry. If it throws, it is removed and reported.
+ * - At most one job is pending for each `key` passed to `context.after`, and for each name in the `every` option.
+ * - A scheduled command takes effect once, and not before its due time in cluster time. It cannot take effect twice,
+ *   because one log entry both removes the job and carries the command's changes. If the command throws, the job is
+ *   removed and the error is reported.
  * - An effect stays in the schedule until an entry records its success, or until it is cancelled or replaced. Its id is
  *   random, so that a cluster that was restored from a backup does not issue an id again.
- * - A job whose name the leader's program lacks is postponed, never dropped.
+ * - If the leader's program has no command or effect with a job's name, the job is postponed, never dropped.
  * - Recurring work is scheduled again even if it fails. Missed periods collapse into one run, and a restart keeps the
  *   due time unless the period has changed.
  *
- * These guarantees hold within one history. After a restore, the jobs that were pending in the backup run again.
+ * These guarantees do not extend across a restore from a backup: the jobs that were pending in the backup run again.
  *
  * @module
  */
@@ -37,7 +39,7 @@ const jobOverhead = 160;
 const minBackoffMs = 1_000;
 const maxBackoffMs = 600_000;
 
-/** The counters of the system area: the jobs ever stored, and the pending jobs whose last attempt has failed. */
+/** Names of two counters in the system area: all jobs ever stored, and pending jobs whose last attempt failed. */
 const serialCounter = "jobs";
 export const failingCounter = "failing";
 
@@ -47,7 +49,10 @@ export interface Job {
   readonly argument: Uint8Array;
   /** See `EffectContext.id`. */
   readonly id: string;
-  /** The key of the record that points to this job; "" if there is none. */
+  /**
+   * The key of the index record that holds this job's slot, so that the job can be found by its `key` or by its name in
+   * `every`; "" if the job has neither.
+   */
   readonly index: string;
   readonly failures: number;
   /** The period in milliseconds; 0 unless the job recurs. */
@@ -152,7 +157,7 @@ export class Schedule {
     if (this.#requests.length > 0) this.#requests = [];
   }
 
-  /** Stores a job, among the effects if this program has an effect of its name. */
+  /** Stores a job: in the table of effects if this program has an effect with the job's name, otherwise as a timer. */
   put(job: Job, dueMs: number): void {
     const system = this.#system;
     const { name, argument, id, index, failures, periodMs } = job;
@@ -176,7 +181,7 @@ export class Schedule {
     return job;
   }
 
-  /** Schedules the next run of a job that was taken from `slot`, if it recurs. */
+  /** If a job recurs, schedules its next run. {@link take} must have removed the job from `slot`. */
   repeat(job: Job, slot: string, nowMs: number): void {
     const { name, periodMs } = job;
     if (periodMs === 0) return;
@@ -184,7 +189,7 @@ export class Schedule {
     this.put({ ...job, id: this.#newId(name), failures: 0 }, nextMs > nowMs ? nextMs : nowMs + periodMs);
   }
 
-  /** Schedules another attempt of a job that was taken. */
+  /** Schedules another attempt of a job that {@link take} has removed. */
   retry(job: Job, nowMs: number): void {
     const backoffMs = Math.min(minBackoffMs * 2 ** job.failures, maxBackoffMs, job.periodMs || Infinity);
     this.put({ ...job, failures: job.failures + 1 }, nowMs + backoffMs * (1 - this.#random.next() / 4));
@@ -228,13 +233,18 @@ export class Schedule {
     );
   }
 
-  /** Returns 96 random bits. Only an effect needs an id, and a command that has become an effect gets one later. */
+  /**
+   * Returns an id of 96 random bits for an effect, and "" for a command, which needs no id. If a later program turns
+   * the command into an effect, {@link putAsEffect} assigns the id.
+   */
   #newId(name: string): string {
     if (this.#program.effect(name) === undefined) return "";
     return sortable(Math.floor(this.#random.next() * 2 ** 48)) + sortable(Math.floor(this.#random.next() * 2 ** 48));
   }
 
-  /** Stores a job that was scheduled as a command, and that this program has as an effect. */
+  /**
+   * Stores a job as an effect. Used if the job was scheduled as a command, but this program defines it as an effect.
+   */
   putAsEffect(job: Job, nowMs: number): void {
     this.put({ ...job, id: job.id || this.#newId(job.name) }, nowMs);
   }

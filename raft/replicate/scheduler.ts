@@ -1,11 +1,14 @@
 /**
- * The leader's background task. It prepares the state for this program, runs the timers and effects that are due, and
- * removes expired idempotency keys. If this node cannot serve, it transfers leadership to a member that can.
+ * The leader's background task. It *prepares* the state for this node's program: it migrates the state, adds new fields
+ * and schedules recurring work. It also runs the timers and effects that are due, and removes expired idempotency keys.
+ * If this node's program cannot run commands on the state, the task transfers leadership to a member that can.
  *
- * - It reads only the committed state, and only after the entries of earlier terms are applied. What it reads is a
- *   hint: each of its commands checks the speculative copy again, so a stale or repeated command does no harm.
- * - One batch is in flight at a time, and the task yields to the event loop between batches. Each timer is a request of
- *   its own, so the time budget of an entry applies between timers. The number of pending timers does not matter.
+ * - The task reads only the committed state, and only after the entries of earlier terms are applied. That state may
+ *   lag behind the leader's speculative copy, on which the task's commands run. So each command checks again whether
+ *   its work is due, and a stale or repeated command never does the work twice.
+ * - One batch of commands is in flight at a time, and the task yields to the event loop between batches. Each timer is
+ *   a separate request, so the leader can end a log entry between two timers when the entry's time budget is used up.
+ *   The cost of a batch does not depend on the number of pending timers.
  * - It proposes nothing unless there is work.
  *
  * @module
@@ -30,7 +33,7 @@ const maxSleepMs = 1_000;
 /** The pause while entries of earlier terms are not applied yet, and the pause after a failure, in milliseconds. */
 const catchUpMs = 10;
 const retryMs = 250;
-/** How long an expired key may stay, in milliseconds, so that one entry removes many keys. */
+/** Delay before an expired idempotency key is removed, in milliseconds, so that one log entry removes many keys. */
 const sweepDelayMs = 1_000;
 
 /** The service of a `replicate()` node. */
@@ -72,7 +75,8 @@ export class Scheduler<State extends object> implements Disposable {
     this.#leading?.controller.abort(reason);
     this.#leading = term === undefined ? null : { term, controller: new AbortController() };
     this.#wake?.();
-    // The listeners of the signals are the program's code, which must not run within a turn of the node.
+    // Defer the abort. It calls the program's abort listeners, which must not run in the middle of the node's event
+    // processing.
     queueMicrotask(() => this.#effects.abort(reason));
     if (this.#leading !== null) this.#lead(this.#leading.controller.signal).catch((error) => node.fail(error));
   }
@@ -169,8 +173,8 @@ export class Scheduler<State extends object> implements Disposable {
 }
 
 /**
- * Returns the member id of a voter that can run commands on a state of version `stored`. It prefers one that need not
- * migrate, and then the one that has applied the most entries.
+ * Returns the member id of a voter that can run commands on a state of version `stored`. It prefers a voter whose
+ * program has that same version, so that no migration is needed, and then the voter that has applied the most entries.
  */
 function successorIn(
   { self, voters, members }: ClusterStatus,

@@ -1,8 +1,10 @@
 /**
- * The leader's speculative copy of a state, on which commands, timers and migrations run.
+ * The leader's speculative copy of a state, on which commands, timers and migrations run before they are committed.
  *
- * Each of them runs in two layers. The program's function runs in a transaction, which buffers what it schedules and
- * is undone if it throws. The bookkeeping in the system area happens outside that transaction and cannot fail.
+ * Each of them has two steps. The program's function runs in a transaction: the timers and effects that it schedules
+ * are buffered, and everything is undone if it throws. The other step updates the system area (`system_area.ts`), which
+ * holds the schedule, the idempotency keys and the state's version. That step is outside the transaction, and cannot
+ * fail.
  *
  * @module
  */
@@ -37,12 +39,18 @@ const thresholds = defineThresholds("idempotency", {
   sweepKeys: { normal: 256, tiny: 1 },
 });
 
-/** Added to the period of a recurring command that was too slow, in milliseconds, because each run causes elections. */
+/**
+ * Extra delay, in milliseconds, before the next run of a recurring command that was refused because it had blocked a
+ * leader for longer than the election timeout. Each such run causes an election, so it must not be repeated soon.
+ */
 const overrunPauseMs = 60_000;
 
 const done: ObjectResult = { kind: "done", value: encodedUndefined };
 
-/** What happens to the value that a function returns: the number of times that it is written to the log. */
+/**
+ * How many times a function's return value is written to the log: never for a timer or a migration, once for a call,
+ * and twice for a call with an idempotency key.
+ */
 const copies = { dropped: 0, returned: 1, remembered: 2 } as const;
 
 /** See {@link Running}. */
@@ -53,12 +61,15 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
   readonly #schedule: Schedule;
   #isInitialized: boolean;
   #isCheckDue: boolean;
-  /** The cluster version for which the copy was prepared, and the outcome of that. */
+  /** The cluster version with which {@link prepare} last ran, and the problem that it returned. */
   #clusterVersion = 0;
   #problem: string | null = null;
   /** See {@link RunContext.refusal}. */
   #refusal: string | undefined;
-  /** The changes of a command must fit into a log entry, together with its result and with those of other commands. */
+  /**
+   * The bytes left for the running command's changes, after its result and the jobs that it schedules. The limit exists
+   * because all of these must fit into a log entry, which other commands share.
+   */
   #remainingBytes = maxResultBytes;
   readonly #recorder = {
     to: new CborWriter(),
@@ -164,7 +175,8 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
     this.#refusal = refusal;
     this.#recordIn(changes);
     if (!this.#isInitialized) {
-      // Another node's initial state may lack fields of this program, which would then count as deleted.
+      // With a system area, use this program's initial state instead of the one in the command. Another node's initial
+      // state may lack fields of this program, and `finish` would record those fields as deleted.
       const problem = this.#initialize(
         command.kind === "initialize" && !this.#hasSystemArea ? command.state : null,
         changes,
@@ -221,7 +233,7 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
     const answer = recall(this.system, key, fingerprint) ?? refusalIfFull(this.system, program.maxResultsBytes);
     if (answer !== null) return answer;
     const result = this.#execute(name, argument, nowMs, copies.remembered);
-    // A later leader may have the command that this one lacks.
+    // Do not store the error for an unknown command, because a retry may reach a later leader that has the command.
     if (program.command(name) !== undefined) {
       remember(this.system, key, fingerprint, result, nowMs + program.retentionMs);
     }
@@ -291,7 +303,7 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
       let value = encodedUndefined;
       this.state.run(
         (state) => {
-          // This function may be called again, and then starts afresh.
+          // `PlainState.run` may undo this function and call it again (see `inherited.ts`), so discard earlier results.
           value = encodedUndefined;
           details = undefined;
           schedule.close();
