@@ -15,6 +15,10 @@
  * | configure, scoped | `[25, configuration]`: new shards start at a time-based sequence number; since cluster version 7 |
  * | countMemory | `[26]`; since cluster version 7 |
  *
+ * A *copy* is the frozen data of a shard that was reassigned. The former owner keeps the copy until the new owner has
+ * fetched it. A copy is *lost* if an operator has *given up* the group that holds it, that is, has declared the group
+ * permanently dead.
+ *
  * An invalid command stops the node.
  *
  * @module
@@ -61,14 +65,15 @@ export interface CopyName {
 export interface CopySource extends ShardCopy {
   /**
    * The number of the configuration that the former owner must have applied before it sends or drops the copy. It
-   * equals `frozenAt` for a regular copy, and is greater for a copy that replaces a lost copy.
+   * equals `frozenAt` for a regular copy. For an older copy that is fetched as the replacement for a lost copy, it is
+   * greater than `frozenAt`.
    */
   readonly since: number;
 }
 
 /**
- * Returns whether the copy replaces a lost copy. Such a replacement may be older than the lost data, or may itself no
- * longer exist.
+ * Returns whether the copy is fetched as the replacement for a lost copy. A replacement may lack the newest writes, and
+ * its holder may already have dropped it.
  */
 export function isReplacement({ since, frozenAt }: CopySource): boolean {
   return since > frozenAt;
@@ -100,13 +105,13 @@ export type GroupCommand =
    * of `store_identity.ts`.
    */
   | { readonly kind: "configure"; readonly configuration: ShardConfiguration; readonly isScoped?: boolean }
-  /** A chunk of a shard that the group is gaining. */
+  /** Adds a chunk to a shard that the group is fetching from the former owner. */
   | { readonly kind: "install"; readonly chunk: CopyChunk }
   /**
    * The new owner has the shard, so this group drops its copy. `since` comes from the new owner's {@link CopySource}.
    */
   | { readonly kind: "drop"; readonly since: number } & CopyName
-  /** The former owner has dropped its copy. */
+  /** The former owner has dropped its copy, so this group can stop asking it to. */
   | { readonly kind: "confirmed"; readonly group: GroupId } & CopyName
   /**
    * The copy to fetch was lost with a group that was given up. The group fetches `source` instead, or starts the shard
@@ -120,8 +125,8 @@ export type GroupCommand =
   /** From now on, the group's quota counts memory; see `kv/state/memory.ts`. */
   | { readonly kind: "countMemory" }
   /**
-   * The controller belongs to another store, or has a different configuration under the group's configuration number.
-   * The group serves nothing until the next "open".
+   * Stops serving, because the controller belongs to another store, or because the controller's configuration with the
+   * group's current number differs from the group's. The group serves nothing until the next "open".
    */
   | { readonly kind: "close" };
 

@@ -6,19 +6,20 @@
  * it was refused. Changes are deterministic: groups and shards are processed in numerical order.
  *
  * After a join, a leave or a rebalance, the groups' shard counts differ by at most one. As few shards as possible are
- * moved: if the shards do not divide evenly, the groups that had the most shards keep one more than the others. A move
- * assigns a single shard, even if the counts become uneven. The next change to the set of groups balances the counts
- * again.
+ * moved: if the shards do not divide evenly, the groups that had the most shards keep one more than the others. A
+ * manual move ({@link move}) assigns a single shard, even if the counts become uneven. The next change to the set of
+ * groups balances the counts again.
  *
  * When the last group leaves, its shards have no owner, but the data stays where it was. Such a configuration remembers the
  * last owners, so that a group that joins later can fetch the shards.
  *
  * Group numbers are never reused. The configuration records the cluster id of every group that has ever joined, and
  * that id is created along with the group's data directories. So a group that has left may rejoin, but a group whose
- * servers start with empty data directories needs a new number. A group that was given up can never rejoin.
+ * servers start with empty data directories needs a new number. An operator can *give up* a group, which declares it
+ * permanently dead. Such a group can never rejoin.
  *
- * The access tokens are part of the configuration too. So all groups have the same tokens, and a group that may have
- * missed a change does not start serving.
+ * The access tokens are part of the configuration too. So all groups have the same tokens. A group starts serving only
+ * after checking that it has the newest configuration, so it cannot start with outdated tokens.
  *
  * @module
  */
@@ -50,7 +51,8 @@ export const noGroup: GroupId = 0;
 export const maxGroupId = 2 ** 31;
 
 /**
- * The group number under which a backup hands its shards to the groups of a new store; see `shards/client/backup.ts`.
+ * During a restore, the backup acts as a group that hands its shards over to the groups of the new store. This is the
+ * number of that group; see `shards/client/backup.ts`.
  */
 export const backupGroup: GroupId = maxGroupId;
 
@@ -130,7 +132,7 @@ export type ShardRefusal =
   | { readonly kind: "noServers"; readonly group: GroupId }
   /** The group's number or its list of servers is invalid, or there would be too many groups. */
   | { readonly kind: "invalidGroup"; readonly group: GroupId; readonly problem: string }
-  /** Another group has used that number. */
+  /** A group with a different cluster id has used that group number. */
   | { readonly kind: "usedNumber"; readonly group: GroupId }
   /** The group was given up. */
   | { readonly kind: "givenUp"; readonly group: GroupId }
@@ -146,7 +148,7 @@ export type ShardRefusal =
   | { readonly kind: "invalidToken"; readonly problem: string };
 
 /**
- * The refusal message for the token commands of ordinary clusters, which the controller and the groups do not accept.
+ * The error message with which the controller and the groups refuse the access token commands of an unsharded cluster.
  */
 export const tokensElsewhere =
   "a sharded store has its tokens in its configuration; use balsa shards token, or ShardTokens";
@@ -195,11 +197,15 @@ export function groupsOf({ groups }: Pick<Placement, "groups">): GroupId[] {
   return Object.keys(groups).map(Number).sort((left, right) => left - right);
 }
 
-/** Returns the copy that the shard's next owner fetches; null if the shard never had an owner. */
+/**
+ * Returns the copy that the new owner must fetch if the configuration after this one reassigns the shard. Returns null
+ * if the shard never had an owner.
+ */
 export function copyAfter({ number, shards, abandoned }: ShardConfiguration, shard: number): ShardCopy | null {
   const owner = shards[shard] ?? noGroup;
   if (owner !== noGroup) return { group: owner, frozenAt: number + 1 };
-  // A configuration without groups can only be followed by one with groups.
+  // When the last group leaves, the only possible next change is a join. So if the shard had an owner, it was this very
+  // configuration that took the shard away.
   const last = abandoned?.[shard] ?? noGroup;
   return last === noGroup ? null : { group: last, frozenAt: number };
 }
@@ -258,8 +264,8 @@ export function leave(configuration: ShardConfiguration, leaving: readonly Group
 }
 
 /**
- * Gives up a lost group, which may already have left: no group waits for it any more, and its data is never used again.
- * Another group must exist to take its shards.
+ * Gives up a group that has failed permanently. The group may already have left. Afterwards no group waits for its
+ * shards, and its data is never used again. At least one other group must exist to take over the shards.
  */
 export function giveUp(configuration: ShardConfiguration, group: GroupId): ShardChange {
   const lost = configuration.known[group];
@@ -288,8 +294,8 @@ export function rebalance(configuration: ShardConfiguration): ShardChange {
 }
 
 /**
- * Changes the tokens. Requires at least one group: in a configuration without groups, the configuration number
- * identifies the last copies of the shards, so it must not change.
+ * Changes the access tokens. Requires at least one group. After the last group has left, {@link copyAfter} identifies
+ * the copies of its shards by the current configuration number, so only a join may advance that number.
  */
 export function changeTokens(configuration: ShardConfiguration, command: TokenCommand): ShardChange {
   if (Object.keys(configuration.groups).length === 0) return { kind: "noGroups" };

@@ -38,8 +38,8 @@ interface Destination {
   /** The group's cluster name; the server must belong to it. */
   readonly clusterName: string;
   /**
-   * The id of the group's cluster. The server must belong to that cluster or to a successor of it. The check is skipped
-   * if the id is empty or omitted.
+   * The id of the group's cluster. The server must belong to that cluster, or to a cluster that was restored or
+   * recovered from it. The check is skipped if the id is empty or omitted.
    */
   readonly clusterId?: string | undefined;
 }
@@ -68,7 +68,8 @@ export class Connections {
     const { address, clusterId: expected = "" } = destination;
     const { clusterId, origin } = connection.client.server;
     if (expected === "" || clusterId === expected || origin?.formerIds.includes(expected)) return connection;
-    // The id comes from the handshake. The server may join the cluster later, so use a new connection next time.
+    // A connection learns the cluster id only in the handshake. The server may join the cluster later, so close this
+    // connection to get a new handshake next time.
     if (clusterId === "") connection.client.close("the server is in no cluster yet");
     const found = clusterId === "" ? "is in no cluster yet" : "belongs to another group with the same number";
     throw new Error(`${address} ${found}`);
@@ -104,7 +105,7 @@ export class Connections {
       const timer: Timer = clock.after(timeoutMs, () => {
         cancel();
         resolve(null);
-        // Close the connection if no message has arrived on it meanwhile.
+        // If no message at all has arrived since the request was sent, the connection is probably dead.
         if (connection.lastHeardMs < sentAtMs) client.close(`no answer for ${timeoutMs} ms`);
       });
       const cancel = client.call(body, (outcome) => {

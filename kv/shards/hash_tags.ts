@@ -4,11 +4,12 @@
  * Invariants:
  * 1. **A key's shard never changes.** Configuration 0 says whether the store has hash tags. Later configurations, a
  *    recovered controller and a store that is restored from a backup all keep that setting.
- * 2. **No earlier release routes a key in such a store.** Its configurations have an extra item, so those releases cannot
- *    decode them. The controller also refuses their clients, in order to tell them why. Every other store keeps its
- *    encoding.
- * 3. **No earlier release serves such a store.** The controller and the groups accept its configurations only in cluster
- *    version {@link hashTagsSince}, and a join checks the group's servers first.
+ * 2. **Releases that predate hash tags never route a key in such a store.** The store's configurations have an extra
+ *    item, so those releases cannot decode them. The controller also refuses clients of those releases, so that they
+ *    get a clear error message. The encoding is unchanged in stores without hash tags.
+ * 3. **Releases that predate hash tags never serve such a store.** The controller and the groups accept the store's
+ *    configurations only from cluster version {@link hashTagsSince} on. Before a group joins, its servers are checked
+ *    for that version.
  * 4. **A group checks the shard of every key** (`server/service.ts`), so a client that hashes wrongly stores nothing.
  *
  * @module

@@ -30,12 +30,12 @@
  *
  * **In a store with hash tags**, each configuration has `true` as a seventh item. If a key has a "{", and there is text
  * between the first "{" and the next "}", then only that text is hashed. The controller of such a store refuses clients
- * whose hello has a version below 7.
+ * that announce a version below 7 in the handshake.
  *
  * **A call** is a request for one shard, sent to the leader of the group that owns the shard. The reply `[1, …]` names
  * the leader, as in any cluster. The reply `[9, number]` means that the group does not serve the shard as of the
- * configuration with that number. The client must then read the newest configuration, and send the same bytes to the
- * shard's owner. If the owner is still fetching the shard, it also replies with code 9.
+ * configuration with that number. The client must then read the newest configuration, and resend the unchanged request
+ * to the shard's owner. If the owner is still fetching the shard, it also replies with code 9.
  *
  * Sessions and leases belong to a shard and move with it. Open a session for each shard that you write to, and keep
  * using that session and its serial numbers when the shard moves. The index in an answer starts at a large number, and
@@ -43,8 +43,8 @@
  * indexes are valid in one store only. See `store_identity.ts` for what a client must do when `store` changes.
  *
  * **A watch** survives the move of its shard. Keep asking the former owner until it replies with code 9, then continue at
- * the new owner with the same index. The order matters because the new owner does not have the earlier changes, and
- * answers `[6, firstIndex]` to a client that has not seen all of them.
+ * the new owner with the same index. The order matters because the new owner does not have the changes from before the
+ * move. If a client asks the new owner for those changes, it gets the answer `[6, firstIndex]` ("compacted").
  *
  * The requests to a group's server:
  *
@@ -71,11 +71,12 @@
  *
  * Clients need only the first two requests. Groups send each other fetch, drop and groupStatus. Backups use view.
  *
- * A server refuses a source that names a group other than its own. The field `since` is the number of the
- * configuration that assigned the shard to the requesting group. The group that holds the copy must have applied that configuration
- * too. A fetch can be answered by any server of that group that has applied the configuration, because a copy never
- * changes. Request the first chunk at offset 0, and each further chunk at the offset where the previous one ended. All
- * servers return the same bytes.
+ * When a shard is reassigned, its former owner keeps the frozen data as a *copy* until the new owner has fetched it. A
+ * server refuses a source that names a group other than its own. The field `since` is the number of the configuration
+ * that the copy's holder must have applied before it sends or drops the copy. It normally equals `frozenAt`. It is
+ * greater if the copy is fetched as the replacement for a newer copy whose holder was declared dead. A copy never
+ * changes, so any server of the holder that has applied that configuration can answer a fetch. Request the first chunk
+ * at offset 0, and each further chunk at the offset where the previous one ended. All servers return the same bytes.
  *
  * @module
  */
@@ -126,7 +127,7 @@ export type GroupRequest =
   | { readonly kind: "drop"; readonly shard: number; readonly source: CopySource }
   /** Requests the group's status. */
   | { readonly kind: "groupStatus" }
-  /** Requests a chunk of a view of the whole group; see `raft/service/views.ts`. */
+  /** Requests a chunk of a view, which is a snapshot of the whole group; see `raft/service/views.ts`. */
   | { readonly kind: "view"; readonly view: number }
   /** Requests the server's status. */
   | { readonly kind: "status" }
@@ -140,8 +141,9 @@ const copyFailures = [
   /** The group is still fetching the shard itself. */
   "coming",
   /**
-   * An operator has declared the requesting group dead (`balsa shards give-up`), or that group has not applied the latest
-   * configuration that declared any group dead.
+   * The copy was meant for a group that an operator has declared dead (`balsa shards give-up`), and the request's
+   * `since` is older than the latest configuration that declared any group dead. So the requesting group may have been
+   * declared dead itself.
    */
   "givenUp",
   /** The copy was dropped, and will never exist again. */
@@ -187,13 +189,13 @@ export interface GroupStatus {
    */
   readonly isServing: boolean;
   /**
-   * Why the group cannot follow the controller, as a message for operators. It is empty if there is no problem, and
-   * always empty on followers.
+   * Why the group cannot apply the controller's configurations or receive its shards, as a message for operators. It is
+   * empty if there is no problem, and always empty on followers.
    */
   readonly problem: string;
   /** The number of the group's configuration. */
   readonly number: number;
-  /** Number of copies that other groups have yet to drop. */
+  /** Number of copies that this group has fetched and that their former owners have yet to drop. */
   readonly obligations: number;
   /** Bytes of the log after the newest snapshot. */
   readonly logBytes: number;

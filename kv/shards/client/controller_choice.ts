@@ -1,10 +1,12 @@
 /**
- * Chooses a controller when a client's addresses lead to the controllers of several stores. See invariant 3 of
- * `shards/store_identity.ts`.
+ * Chooses a controller when a client's addresses lead to the controllers of several sharded stores. That can happen if
+ * a store was restored from a backup while the original is still running. The store that was restored last *supersedes*
+ * the others, and the client must use it. See invariant 3 of `shards/store_identity.ts`.
  *
- * A server lists its cluster's members in the handshake. Usually that list includes all of the client's addresses, and
- * there is nothing to choose. Otherwise the client probes the remaining addresses once, before its first request. It
- * compares the stores again whenever a later connection reaches a cluster that it has not seen before.
+ * A server lists its cluster's members in the handshake. Usually that list includes all of the client's addresses, so
+ * they all lead to one controller and there is nothing to choose. Otherwise the client probes the remaining addresses
+ * once, before its first request. It compares the stores again whenever a later connection reaches a cluster that it
+ * has not seen before.
  *
  * @module
  */
@@ -21,7 +23,7 @@ import { networkWith } from "../../../raft/ports/tls_network.ts";
 import type { Connect, ServerConnection } from "../../../raft/service/client/options.ts";
 import { RpcClient } from "../../../raft/wire/rpc_client.ts";
 
-/** A sharded store that was found at some of the given addresses. */
+/** A sharded store that was found at some of the client's controller addresses. */
 export interface FoundStore {
   /** The id of the store; see `ShardConfiguration.store`. */
   readonly store: string;
@@ -44,7 +46,10 @@ export class ControllerChoice {
   readonly #storeInUse: () => string | undefined;
   #initialProbe: Promise<void> | null = null;
 
-  /** `storeInUse` returns the id of the store that the client has used so far. That store's controller may be gone. */
+  /**
+   * `given` holds the client's controller addresses. `storeInUse` returns the id of the store that the client has used
+   * so far. That store takes part in the comparison even if its controller no longer responds.
+   */
   constructor(given: readonly string[], options: ClerkOptions, storeInUse: () => string | undefined = () => undefined) {
     const { network = realPlatform.network, tls, attemptTimeoutMs = defaultAttemptTimeoutMs } = options;
     this.#given = given;
@@ -137,7 +142,10 @@ export class ControllerChoice {
   }
 }
 
-/** Wraps a connection so that its cluster appears as the successor of `formerIds`, which makes a Clerk switch to it. */
+/**
+ * Wraps a connection so that its cluster appears to have been restored from the clusters with the ids `formerIds`. A
+ * Clerk that has been using one of those clusters then switches to the connection's cluster.
+ */
 function continuing(client: RpcClient, formerIds: readonly string[]): ServerConnection {
   const { server } = client;
   const origin = { isBegun: true, formerIds: [...server.origin?.formerIds ?? [], ...formerIds] };

@@ -14,20 +14,20 @@ const thresholds = defineThresholds("shardPages", {
 
 /**
  * Returns how many entries to request from each shard. Any shard may have the first keys of the range, so all shards
- * are queried. But keys are distributed randomly, so the number of entries that one shard contributes to a page rarely
- * exceeds the mean by more than four standard deviations (of a Poisson distribution). When it does, the page is shorter
- * than the limit, which is allowed.
+ * are queried. But keys are distributed randomly, so each shard is asked only for its mean share of a page plus four
+ * standard deviations (of a Poisson distribution). In the rare case that a shard has more of the page's keys than that,
+ * the merged page is shorter than `limit`, which is allowed.
  */
 export function limitPerShard(limit: number, shardCount: number): number {
-  // The shards reject invalid limits.
+  // Pass an invalid limit on unchanged, so that the shards reject it.
   if (!Number.isInteger(limit) || limit < 1 || limit > maxPageKeys) return limit;
   const share = limit / shardCount;
   return Math.min(limit, Math.ceil(share + 4 * Math.sqrt(share)) + thresholds.extraEntries);
 }
 
 /**
- * Merges the pages and returns the first `limit` entries. Stops early at the point where a shard may have keys that
- * were not read.
+ * Merges the pages and returns the first `limit` entries. A shard may have unread keys after the end of its page. So
+ * the result stops where the first such page ends, because keys could be missing from there on.
  */
 export function mergedPage<Entry extends KeyAndVersion>(
   pages: readonly Page<Entry>[],
@@ -35,7 +35,7 @@ export function mergedPage<Entry extends KeyAndVersion>(
   reverse: boolean,
 ): Page<Entry> {
   const isBefore = (left: string, right: string): boolean => reverse ? left > right : left < right;
-  // A shard may have more keys beyond the end of its page.
+  // Find the earliest cursor. A page has a cursor if its shard may have more keys.
   let end: string | null = null;
   for (const { cursor } of pages) {
     if (cursor !== null && (end === null || isBefore(cursor, end))) end = cursor;

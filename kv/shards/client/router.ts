@@ -1,10 +1,10 @@
 /**
  * Routes calls for a shard to the leader of the group that serves it.
  *
- * The client of a shard connects through the router instead of opening its own connection, so all shards share one
- * connection to each server. If a group does not serve the shard, the client disconnects and reconnects. The router
- * then directs the client to the shard's owner in the newest configuration, and the client retries its calls with the
- * same session and serial numbers.
+ * Each shard has its own client. That client connects through the router instead of opening its own connection, so all
+ * shards share one connection to each server. If a group does not serve the shard, the client disconnects and
+ * reconnects. The router then directs the client to the shard's owner in the newest configuration, and the client
+ * retries its calls with the same session and serial numbers.
  *
  * @module
  */
@@ -47,7 +47,8 @@ export class ShardRouter {
   readonly #options: ShardRouterOptions;
   #configuration: ShardConfiguration | null = null;
   /**
-   * The value is "suspect" if a newer configuration may exist, and "stale" if a newer configuration certainly exists.
+   * Whether the cached configuration is up to date. The value is "suspect" if a newer configuration may exist, and
+   * "stale" if a newer configuration certainly exists.
    */
   #freshness: "fresh" | "suspect" | "stale" = "stale";
   #refreshing: Promise<void> | null = null;
@@ -129,13 +130,14 @@ export class ShardRouter {
       this.#suspect(isNewer ? "stale" : "suspect");
     } else if (reply.kind === "notLeader") {
       if (this.#leaders.get(group) === server) this.#leaders.delete(group);
-      // Servers may reach each other at different addresses than clients use.
+      // Use the leader's address only if the configuration lists it, because servers may reach each other at different
+      // addresses than clients use.
       if (reply.address !== null && servers.includes(reply.address)) this.#leaders.set(group, reply.address);
       else if (reply.leader === null) this.#suspect("suspect");
     } else this.#leaders.set(group, server);
   }
 
-  /** Records that a server is unreachable: it may be down, or its group may have left. */
+  /** Records that a server is unreachable: it may be down, or its group may have left the store. */
   #failed(group: GroupId, server: string): void {
     if (this.#leaders.get(group) === server) this.#leaders.delete(group);
     this.#suspect("suspect");
@@ -180,11 +182,13 @@ export class ShardRouter {
     const found = await configurations.latest(options);
     if (found === null) return null;
     const { number = 0, store = found.store } = this.#configuration ?? {};
-    // The old store's controller may come back at the same addresses.
+    // After a store was replaced by a restored store, its old controller may come back at the same addresses. Ignore
+    // that controller.
     if (supersedes(store, found.store)) return this.#configuration;
     const isOlder = found.store === store && found.number < number;
-    // A restored controller may have an older configuration than this client until its groups have answered. If the
-    // controller is still behind after that, the newer configurations are lost.
+    // A restored controller may have an older configuration than this client, until it has recovered the newer ones
+    // from its groups. Keep the cached configuration during that recovery. If the controller is still behind
+    // afterwards, the newer configurations are gone for good, so adopt the controller's configuration.
     if (!isOlder || !await configurations.isAsking(options)) this.#configuration = found;
     this.#freshness = "fresh";
     if (found.store !== store) {
@@ -267,8 +271,8 @@ class ShardConnection implements ServerConnection {
   }
 
   /**
-   * Closes this logical connection. Also closes the shared connection if nothing has arrived on it while this shard's
-   * calls were waiting.
+   * Closes this logical connection. If nothing has arrived on the shared connection while this shard's calls were
+   * waiting, the server is probably unreachable, so the shared connection is closed too.
    */
   close(reason = "closed by the client"): void {
     if (!this.#isOpen) return;

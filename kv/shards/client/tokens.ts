@@ -12,7 +12,8 @@ import { quote } from "../../../raft/encoding/truncate.ts";
 /**
  * Lists and changes the access tokens of a sharded store, as `TokensClient` does for a cluster. The controller and all
  * groups have the same tokens. A change is in effect when the call resolves, except in a group that is partitioned from
- * the controller. In that case {@link remove} rejects with an error that names the group.
+ * the controller. If there is such a group, {@link remove} rejects with an error that names the group, because the
+ * token may still work there.
  */
 export class ShardTokens implements AsyncDisposable {
   readonly #controllers: readonly string[];

@@ -5,11 +5,13 @@
  * snapshots of all shards, each taken at a different point in time. If one shard has already discarded changes that the
  * watch needs, the watch restarts for all shards, so that a snapshot always contains all watched keys.
  *
- * A shard's history does not move with it. The former owner serves the changes up to the move for as long as it keeps
- * its copy, so the watch continues at the new owner without a gap. A watch that asks for those changes after the copy
- * was dropped gets the reply "compacted".
+ * When a shard moves to another group, its history of changes stays with the former owner. The former owner keeps a
+ * copy of the shard until the new owner has the data, and serves the changes up to the move during that time. The watch
+ * reads those changes first, and then continues at the new owner without a gap. A watch that asks for those changes
+ * after the copy was dropped gets the reply "compacted".
  *
- * The index of the watch is the sum of the shards' indexes, like the index of a page in a range read.
+ * Each shard numbers its commands separately. The index that the watch reports is the sum of the shards' indexes, like
+ * the index of a page in a range read.
  *
  * @module
  */
@@ -21,7 +23,10 @@ import type { KeyChange, WatchPosition, WatchReading } from "../../state/watches
 /** The watch of one shard. */
 interface ShardCursor {
   readonly source: WatchSource;
-  /** The next position to read. Always at an entry boundary, because an entry's changes are returned together. */
+  /**
+   * The next position to read. It is always at the start of a log entry, because the changes of one entry are returned
+   * together.
+   */
   position: WatchPosition;
   /** Whether a request is in flight, or its result was not consumed yet. */
   isBusy: boolean;
@@ -32,7 +37,10 @@ type Received =
   | { readonly kind: "reading"; readonly cursor: ShardCursor; readonly reading: WatchReading }
   | { readonly kind: "failed"; readonly error: unknown };
 
-/** Thrown by a shard's source when the store was replaced. The watch positions are meaningless in the new store. */
+/**
+ * Thrown by a shard's source when the client has switched to another sharded store. The watch positions are meaningless
+ * in the new store.
+ */
 export class StoreReplacedError extends Error {
   override readonly name = "StoreReplacedError";
 }
@@ -58,7 +66,7 @@ export class ShardsWatch implements WatchSource {
       return await this.#ask(from, signal);
     } catch (error) {
       if (!(error instanceof StoreReplacedError)) throw error;
-      // A watch that has not started has missed nothing.
+      // A watch that has not started has missed nothing, so it can simply start in the new store.
       if (this.#cursors.length === 0) return await this.ask(from, waitMs, signal);
       return { kind: "compacted", firstIndex: this.#index + 1 };
     }
@@ -144,7 +152,7 @@ export class ShardsWatch implements WatchSource {
   }
 }
 
-/** Returns the next changes; the changes of one entry are never split. */
+/** Returns the next changes; the changes of one log entry are never split. */
 async function nextOf({ source, position }: ShardCursor, signal: AbortSignal): Promise<WatchReading> {
   const changes: KeyChange[] = [];
   for (let from = position;;) {

@@ -8,8 +8,8 @@
  * | `shards/question` | the id of the controller's cluster; ` done` is appended once the controller has finished querying the groups |
  * | `shards/answer/GROUP` | a group's answer, in CBOR |
  *
- * A restored controller recovers missing configurations from the groups. It asks them by writing `shards/question`; see
- * `state.ts`.
+ * A restored controller recovers missing configurations from the groups. It opens a *question* by writing
+ * `shards/question`, which the groups poll, and each group then writes its *answer*; see `state.ts`.
  *
  * @module
  */
@@ -47,7 +47,10 @@ export const latestKey = `${prefix}latest`;
 /** The key that a restored controller writes to ask the groups for their configurations. */
 export const questionKey = `${prefix}question`;
 
-/** The value that an operator writes to {@link questionKey} to make an empty controller query the store's groups. */
+/**
+ * The value that an operator writes to {@link questionKey} to make a controller that has lost all its data query the
+ * store's groups.
+ */
 export const askText = "ask";
 
 export const answerPrefix = `${prefix}answer/`;
@@ -73,7 +76,10 @@ export function recoveryOf(): Transaction {
   return { compare: [{ key: latestKey, absent: true }], then: [{ kind: "put", key: questionKey, value: askText }] };
 }
 
-/** Returns the id of the cluster that posted the question; null if there is no open question. */
+/**
+ * Takes the value of {@link questionKey}, and returns the id of the controller cluster that is waiting for answers.
+ * Returns null if there is no open question.
+ */
 export function askingIn(question: string): string | null {
   return question === "" || question === askText || question.endsWith(doneText) ? null : question;
 }
@@ -81,8 +87,8 @@ export function askingIn(question: string): string | null {
 export const doneText = " done";
 
 /**
- * A change of a shard's owner for which the next owner has not yet received the data, or has not confirmed receiving
- * it.
+ * A shard move that is in progress: the next owner has not yet received the data, or has not yet confirmed this to the
+ * former owner.
  */
 export interface UnfinishedMove {
   readonly shard: number;
@@ -95,7 +101,7 @@ export interface UnfinishedMove {
 
 /** A group's answer to the controller's question. */
 export interface GroupAnswer {
-  /** The id of the cluster that posted the question. */
+  /** The id of the controller cluster that posted the question. */
   readonly clusterId: string;
   /** The group's configuration, or null if the group has not applied any yet. */
   readonly configuration: ShardConfiguration | null;
@@ -106,7 +112,8 @@ export interface GroupAnswer {
 export function unfinishedMovesOf(group: GroupId, { gaining, lost }: Readonly<GroupState>): UnfinishedMove[] {
   const moves: UnfinishedMove[] = [];
   for (const [shard, { source, later }] of gaining) {
-    // Fetching the replacement for a lost copy does not count as a move from the replacement's holder to this group.
+    // If the former owner was declared dead, this group fetches an older copy from an earlier owner. No configuration
+    // moved the shard from that earlier owner to this group, so there is no move to report.
     if (!isReplacement(source)) moves.push({ shard, at: source.frozenAt, from: source.group, to: group });
     for (const change of later) {
       if (change.kind === "lost") moves.push({ shard, at: change.frozenAt, from: group, to: change.to });

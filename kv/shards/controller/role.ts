@@ -7,8 +7,8 @@ import type { RoleContext, ServerRole } from "../../server/server.ts";
 import { ControllerRecovery, controllerRules, ControllerState } from "./state.ts";
 
 /**
- * Returns the controller's role. The controller stores only configurations, and recovers lost configurations from the
- * groups.
+ * Returns the controller's role. The controller stores only configurations, and after a restore or a disk loss, it
+ * recovers the missing ones from the shard groups.
  */
 export function controllerRole({ store, service }: RoleContext): ServerRole {
   const state = new ControllerState({ store, cluster: () => service()?.cluster ?? { id: "", isContinuation: true } });

@@ -3,21 +3,25 @@
  *
  * **A controller that was restored or recovered may lack the newest configurations**, which groups have already
  * applied. If it accepted a change, two different configurations would have the same number. So it accepts no change
- * until it has queried the groups:
- * 1. The leader writes a "question" key. The leader of each group answers with the group's configuration and its
- *    unfinished moves.
+ * until it has queried the shard groups:
+ * 1. The controller's leader opens a *question* by writing a key that the groups poll. The leader of each group writes
+ *    an *answer*, which contains the group's configuration and its unfinished shard moves.
  * 2. The controller immediately adopts the newest configuration among the answers, so clients can find all shards
  *    again.
- * 3. When all groups have answered, the leader fills in the missing configurations and closes the question. Only
- *    groups that were offline need these configurations. They may differ from the lost originals, but every unfinished
- *    move happens at the configuration number that the groups recorded for it.
+ * 3. When all groups have answered, the controller's leader reconstructs the missing configurations below the newest
+ *    one, and closes the question. Only groups that were offline need these configurations, to catch up. The
+ *    reconstructed configurations may differ from the originals, but every unfinished move happens at the configuration
+ *    number that the groups recorded for it.
  *
- * Groups answer only their own controller. So a controller that no group follows, such as a test copy next to the live
- * store, never accepts a change. For a lost group, the client that gives it up writes an empty answer. That group may
- * in fact be running and only partitioned. It is also possible that a group has joined in a configuration that no other
- * group has seen. In both cases, rules 7 to 9 of `shards/machine/machine.ts` keep the group from doing harm. Those
- * rules do not cover the first groups of a store, because those groups do not fetch their shards from another group. So
- * a controller that knows of no group waits until an answer names at least one group.
+ * A group answers only the controller whose addresses it was started with. So any other controller, such as a test copy
+ * next to the live store, gets no answers and never accepts a change. A dead group cannot answer either. When an
+ * operator *gives up* such a group (declares it permanently dead), the operator's client writes an empty answer for it.
+ *
+ * So the controller can miss a running group in two ways: the group was given up although it was only partitioned, or
+ * it joined in a configuration that no other group has seen. In both cases, rules 7 to 9 of `shards/machine/machine.ts`
+ * keep a shard from getting two owners. Those rules apply when a shard is fetched from another group, so they do not
+ * cover the first groups of a store, whose shards start empty. A controller that knows of no group therefore waits
+ * until an answer names at least one group.
  *
  * @module
  */
@@ -67,10 +71,12 @@ import type { ServiceRules } from "../../../raft/service/server/server.ts";
 import { TokenTable } from "../../../raft/service/tokens.ts";
 
 /**
- * Reconstructs the configurations between `below` and `above`, and returns the first `limit` of them. Unfinished moves
- * are placed at the configuration numbers that the groups have recorded. Any other change of owner is either complete,
- * or has been applied by neither the old nor the new owner. Such a change is placed as early as possible, so that a
- * group that has applied the change is listed as the owner of the shards that it actually has.
+ * Reconstructs the configurations between `below` and `above`, and returns the first `limit` of them. Each of the
+ * unfinished `moves` is placed at the configuration number that the groups have recorded for it.
+ *
+ * For any other change of owner, the original number is unknown. Such a change is either complete, or neither the old
+ * nor the new owner has applied it. It is placed as early as possible. That way, a group that has already applied the
+ * change is listed as the owner of the shards that it actually has, whichever configuration number it is at.
  */
 export function configurationsBetween(
   below: ShardConfiguration,
@@ -176,8 +182,9 @@ export class ControllerState {
   }
 
   /**
-   * Whether any group is known to have joined. The first groups of a store do not fetch their shards from another
-   * group, so no other group has a record that the first groups own those shards.
+   * Whether any group is known to have joined. Until then, recovery must not finish. The first groups of a store do not
+   * fetch their shards from another group, so no other group has a record that they own those shards. If the controller
+   * missed them, it would assign the same shards a second time.
    */
   get #knowsGroups(): boolean {
     return Object.keys(this.latest?.known ?? {}).length > 0;
@@ -204,7 +211,7 @@ export class ControllerState {
       });
     }
     if (latest === null || !this.#knowsGroups || this.#silentGroups(answers).length > 0) return null;
-    // Groups that this controller does not know of may have newer configurations.
+    // Groups that this controller does not know of may have newer configurations, so give them time to answer.
     if (askingMs < minAskingMs) return null;
     const missing = this.#missing(latest, answers);
     const compare = [{ key: latestKey, value: String(latest.number) }];
@@ -238,9 +245,10 @@ export class ControllerState {
     if (latest === null) return [];
     const required = new Set(latest.abandoned ?? groupsOf(latest));
     if (this.#gapUnder(latest.number) !== null) {
-      // Groups that have left may still have shards that others wait for.
+      // A group that has left must answer too if another group is waiting for one of its shards.
       for (const { moves } of answers.values()) for (const { from } of moves) required.add(from);
-      // A group that was offline needs the exact history of moves, and any group may have recorded a part of it.
+      // A group that is behind will apply the reconstructed configurations, so they must contain every unfinished move.
+      // Any group, even one that has left, may have recorded such a move, so all groups must answer.
       const isBehind = (group: GroupId): boolean => {
         const { configuration = null } = answers.get(group) ?? {};
         return configuration !== null && configuration.number < latest.number;
@@ -253,7 +261,7 @@ export class ControllerState {
 
   /**
    * Returns the numbers of the configurations just below and just above the highest gap in the sequence of
-   * configurations. `below` is null if there is no configuration below the gap.
+   * configurations. `below` is null if there is no configuration below the gap. Returns null if there is no gap.
    */
   #gapUnder(latest: number): { readonly below: number | null; readonly above: number } | null {
     const exists = (number: number): boolean => this.#read(keyOf(number)) !== "";
@@ -265,7 +273,7 @@ export class ControllerState {
     return { below: below < 0 ? null : below, above };
   }
 
-  /** Returns the writes for the lowest missing configurations, as many as fit in one transaction. */
+  /** Returns the writes that fill the highest gap from its lower end, as many as fit in one transaction. */
   #missing(latest: ShardConfiguration, answers: ReadonlyMap<GroupId, GroupAnswer>): AnswerWrite[] {
     const gap = this.#gapUnder(latest.number);
     if (gap === null) return [];
@@ -339,7 +347,8 @@ export class ControllerRecovery {
     const step = state.nextStep(nowMs - this.#askingSinceMs);
     if (step === null) return;
     this.#isProposing = true;
-    // Each step is either conditional on the newest configuration number or idempotent.
+    // The outcome does not matter, because the next poll computes the next step from the state. Repeating a step is
+    // safe: each step is either idempotent or conditional on the newest configuration number.
     propose(step, () => {
       this.#isProposing = false;
     });

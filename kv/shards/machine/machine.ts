@@ -1,10 +1,12 @@
 /**
  * The replicated state machine of a shard group. It holds the group's configuration, the shards that the group serves,
- * the shards that it is gaining, and the shards that it has lost to other groups.
+ * the shards that it is *gaining* (fetching from their former owners), and the shards that were reassigned to other
+ * groups (state "lost"). The frozen data of a reassigned shard is called a *copy*.
  *
- * Every change of a shard is a command in the group's log, so all replicas agree on the order of client commands and moves.
- * The state determines what the group must do next, and the leader does it (see `shards/server/mover.ts`). So a new
- * leader needs no information from a leader that has crashed.
+ * Every change of a shard is a command in the group's log, so all replicas agree on the order of client commands and
+ * moves. The state determines the group's next *step*, such as installing a chunk or dropping a copy, and the leader
+ * submits that step as a command (see `shards/server/mover.ts`). So a new leader needs no information from a leader
+ * that has crashed.
  *
  * ```text
  *            configure n: this group owns it,         last chunk installed
@@ -16,24 +18,26 @@
  *                                           drop, when the new owner has it         lost (frozen at n)
  * ```
  *
- * A group knows only its log and the configurations up to its own number. It does not know the progress of other
- * groups, whether an unreachable group is dead or partitioned, or whether there is a newer configuration. Data would be
- * lost or forked if two groups served a shard, if a group continued with an old copy, or if a copy was dropped too
- * soon. Hence these rules:
- * 1. A group applies the configurations one by one, without waiting. If a configuration changes the owner of a shard
- *    that the group is still fetching, only that change is deferred until the shard is complete. So a dead group delays
- *    only the shards that must be fetched from it.
+ * A group knows only its log and the configurations that it has applied. It does not know the progress of other groups,
+ * whether an unreachable group is dead or partitioned, or whether there is a newer configuration. Data would be lost or
+ * forked if two groups served a shard, if a group continued with an old copy, or if a copy was dropped too soon. Hence
+ * these rules:
+ * 1. A group applies the configurations one by one, without waiting for moves to finish. If a configuration changes the
+ *    owner of a shard that the group is still fetching, only that change is deferred until the shard is complete. So a
+ *    dead group delays only the shards that must be fetched from it.
  * 2. A command for a shard is executed only while the group serves the shard. The configuration that takes the shard
  *    away is in the same log, so no command is executed after it.
  * 3. A shard that is reassigned to another group (state "lost") is frozen. The group keeps the copy, identified by the
  *    number of the configuration that took the shard away. The copy is dropped when the new owner confirms, quoting
- *    that number, that it has the shard in its replicated state. Each owner derives from the configurations which copy
- *    it must fetch, and accepts no other copy, because a group may lose a shard, regain it and lose it again.
+ *    that number, that it has the shard in its replicated state. A shard may leave a group, return and leave again, so
+ *    a group may have several copies of it. The new owner therefore derives from the configurations which copy it must
+ *    fetch, and accepts no other copy.
  * 4. A chunk is accepted only if it belongs to the expected copy and starts where the previous chunk ended.
  *
- * A configuration can give up a group that has failed permanently. If a shard was to be fetched from that group, the
- * new owner instead fetches the older copy from which the failed group got the shard. If that older copy no longer
- * exists, the shard starts empty.
+ * A configuration can *give up* a group, which declares that the group has failed permanently. The copies that the
+ * failed group holds are then unavailable. A new owner that was to fetch such a copy instead fetches a *replacement*:
+ * the older copy from which the failed group got the shard. If that older copy no longer exists, the shard starts
+ * empty.
  * 5. Once the holder of the older copy has applied the configuration that gives up the group, it sends or drops the
  *    copy only at the request of groups that have also applied that configuration. So the group that was given up can
  *    no longer fetch the copy, and a reply that the copy is "gone" stays true.
@@ -43,7 +47,8 @@
  *
  * **Configuration numbers may be reused.** Copies are identified by configuration numbers. A controller that was
  * restored from an older backup queries the groups for the configurations that it has missed
- * (`shards/controller/state.ts`), but the only group that has such a configuration may be partitioned:
+ * (`shards/controller/state.ts`). But the only group that has such a configuration may be partitioned, and the
+ * controller then creates a different configuration with the same number. For example:
  *
  * | step | the controller | group A | groups B and C |
  * |---|---|---|---|
@@ -54,9 +59,9 @@
  * These rules prevent a shard from getting two owners:
  * 7. The former owner's log records the next owner, and no other group gets the copy. While a shard has no owner, its
  *    copy is withheld until the next configuration assigns one.
- * 8. The former owner's log does not record which group takes over from a group that was given up. So a group that has
- *    fetched the replacement for a lost copy checks, before it serves the shard, that the controller still has the
- *    same configuration as the group.
+ * 8. Rule 7 cannot protect a replacement, because its holder's log does not record which group takes over from the
+ *    group that was given up. So before a group serves a shard from a replacement, it checks that the controller still
+ *    has the same configuration as the group.
  * 9. When the controller has been restored or recovered, each group compares its configuration with the controller's,
  *    and stops serving if they differ. It also stops if the controller belongs to another store
  *    (`shards/store_identity.ts`).
@@ -138,7 +143,7 @@ const refusals = [
   "behind",
   /** The copy was meant for a group that was given up. */
   "givenUp",
-  /** The term is over. */
+  /** The "open" command was created in an earlier term. */
   "late",
 ] as const;
 
@@ -158,17 +163,17 @@ export type GroupAnswer = readonly KvAnswer[] | null;
 const accepted: GroupResult = { kind: "accepted" };
 
 /**
- * The disk space of dropped copies is freed by the next snapshot. A snapshot is taken immediately once the dropped
- * bytes reach both `minDroppedBytes` and `minDroppedRatio` times the bytes that the group keeps. The ratio is lower
- * once the last copy has been dropped, so that a move ends with one snapshot. With either ratio, the snapshot writes at
- * most 4 bytes per byte freed.
+ * The disk space of dropped copies is freed only by the next snapshot. So a snapshot is taken early if enough bytes
+ * were dropped: at least `minDroppedBytes`, and at least `minDroppedRatio` times the bytes that the group still has.
+ * The ratio is lower once the last copy has been dropped, so that a snapshot usually follows the end of a move. With
+ * either ratio, the snapshot writes at most 4 bytes per byte freed.
  */
 const thresholds = defineThresholds("shardGroup", { minDroppedBytes: { normal: 4096, tiny: 1 } });
 const minDroppedRatio = { afterLastCopy: 1 / 4, whileCopiesRemain: 1 };
 
 /**
  * Arriving shards may fill a group to this multiple of its quota, so that full groups can still exchange shards. Beyond
- * it, moves wait, because all servers of the group would run out of memory together.
+ * that limit, the group stops fetching, because otherwise all its servers would run out of memory together.
  */
 const moveAllowance = 1.25;
 
@@ -187,7 +192,10 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   #state: GroupState = emptyGroupState();
   /** The configuration of the state that {@link discard} has released. */
   #discardedConfiguration: ShardConfiguration | null = null;
-  /** Bytes of all keys and values, including those of reassigned shards and, if memory counts, of arriving ones. */
+  /**
+   * Bytes of all keys and values, including those of reassigned shards. If the quota counts memory, the shards that are
+   * still arriving are included too.
+   */
   #storeBytes = 0;
   /** See `StateMachine.shrunkAt`. Not part of the replicated state. */
   shrunkAt = 0;
@@ -195,7 +203,7 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   #droppedBytes = 0;
   /** The version of the group's cluster as of the last applied entry. */
   #clusterVersion = 0;
-  /** Number of checks for memory errors so far; not part of the replicated state. */
+  /** Number of checks for memory corruption so far. It selects the next shard to check, and is not replicated. */
   #scrubTurn = 0;
 
   /** `onChanged` is called when the leader may have a new step to do. Only tests pass `options`. */
@@ -210,7 +218,10 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     return this.#state;
   }
 
-  /** The last configuration applied. Unlike that of {@link state}, it stays during a restore, so its tokens still apply. */
+  /**
+   * The last configuration applied. While a snapshot is being restored, {@link state} has no configuration, but this
+   * getter still returns the last one, so that its access tokens stay in effect.
+   */
   get lastConfiguration(): ShardConfiguration | null {
     return this.#state.configuration ?? this.#discardedConfiguration;
   }
@@ -222,13 +233,16 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   }
 
   /**
-   * Returns whether the group may fetch the next chunk of a shard. Above its quota, it completes the shard of each source
-   * that is furthest along. Otherwise parts of many shards could use up the allowance, and none could be passed on.
+   * Returns whether the group may fetch the next chunk of a shard. Above its quota, the group continues only one shard
+   * from each former owner: the shard of which the most bytes have arrived. Otherwise many incomplete shards could fill
+   * the group up to {@link moveAllowance}, and the group would be stuck, because only a complete shard can move on to
+   * another group.
    */
   mayFetch(shard: number, { source, bytes }: GainingShard): boolean {
     const { countsMemory, quotaBytes, gaining } = this.#state;
     if (!countsMemory || quotaBytes === 0 || this.#storeBytes <= quotaBytes) return true;
-    // A shard without data is never ahead, because its source may not have the copy yet.
+    // A shard of which nothing has arrived never has priority. Its former owner may not have the copy yet, so it could
+    // block the other shards.
     const isAhead = ([number, other]: [number, GainingShard]): boolean =>
       other.source.group === source.group && other.bytes > 0 && (other.bytes - bytes || shard - number) > 0;
     return !this.isOverfull && ![...gaining].some(isAhead);
@@ -240,7 +254,8 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   }
 
   /**
-   * The argument for the "versions" command; null if the group does not need that command. See `Store.versionToKeep`.
+   * The argument for the "versions" command, which enables monotonic key versions; null if the group does not need that
+   * command. See `Store.versionToKeep`.
    */
   get versionToKeep(): number | null {
     const { serving, keepsVersions } = this.#state;
@@ -288,8 +303,10 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     }
     const bytesBefore = this.#storeBytes;
     const { clusterTimeMs } = context;
-    // Groups have different clocks. So a shard leaves with its leases counted up to now, and the time from then until
-    // it arrives is a step.
+    // Groups have different clocks, so the time that a shard spends between two groups must not count against its
+    // leases. The first call of `timeStepped` advances the served shards' clocks to now, in case the command freezes
+    // one of them. The second call matters for a shard that has just arrived: it treats the time since the shard was
+    // frozen as a clock jump, which postpones the shard's expiry times by that amount.
     this.timeStepped(clusterTimeMs, clusterTimeMs);
     const result = this.#step(command, context);
     this.timeStepped(0, clusterTimeMs);
@@ -319,7 +336,10 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     this.#clusterVersion = clusterVersion;
   }
 
-  /** Returns the cluster time before which no lease, lock or key of a served shard expires; Infinity if there is none. */
+  /**
+   * Returns a lower bound on the cluster time at which the next lease, lock or key of a served shard expires. Returns
+   * Infinity if nothing can expire.
+   */
   nextExpiryMs(nowMs: number): number {
     let firstMs = Infinity;
     for (const { store } of this.#state.serving.values()) firstMs = Math.min(firstMs, store.nextExpiryMs(nowMs));
@@ -328,8 +348,8 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
 
   /**
    * Returns a digest of the group's shards, including the sequence numbers and contents of the shards that it serves.
-   * Each call also checks some values of one shard for memory errors, taking the shards in turn, and throws if it finds
-   * an error.
+   * Each call also checks some values of one shard for memory corruption, taking the shards in turn, and throws if it
+   * finds any.
    */
   digest(): number {
     const { serving, lost, gaining, obligations } = this.#state;
@@ -347,8 +367,8 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   }
 
   /**
-   * Returns a digest of the version floors for new keys, and of what the quota counts. Returns 0 until monotonic key
-   * versions are enabled in the group.
+   * See `StateMachine.newerDigest`. The digest covers whether the quota counts memory and, for each served shard, the
+   * key version above which new keys start. Returns 0 until monotonic key versions are enabled in the group.
    */
   newerDigest(): number {
     if (!this.#state.keepsVersions) return 0;
@@ -482,8 +502,8 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
 
   /**
    * Records the next owners of the shards that have had no owner since configuration `frozenAt` (rule 7). Members
-   * running the first release (commit 88bbc65) do not record this, but a group with monotonic key versions has no such
-   * members.
+   * running the first release (commit 88bbc65) do not record this, so their state would diverge. This method is
+   * therefore called only if the group uses monotonic key versions, which proves that it has no such members.
    */
   #nameNextOwners(frozenAt: number, { shards }: ShardConfiguration): void {
     const { lost, gaining } = this.#state;
@@ -520,7 +540,8 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
       this.#state.gaining.set(shard, new GainingShard(source, [], this.#options));
       return;
     }
-    // The shard had no owner in between, so no other group can have fetched and dropped the copy.
+    // This group was also the shard's last owner. The shard had no owner in between, so no other group can have fetched
+    // the copy and asked for it to be dropped.
     const hosted = this.#restoreLost(shard, source);
     if (hosted === null) throw new Error(`the copy of shard ${shard} frozen at ${source.frozenAt} is missing`);
     this.#arrived(shard, hosted, []);
@@ -561,7 +582,8 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
         return { kind: "refused", reason: "damaged" };
       case "complete": {
         const { source, later } = incoming;
-        // Members that run an older release do not see the queues. The waiters notice, and fall back to polling.
+        // Members that run an older release ignore the lock queues in the copy, so all members must discard the queues
+        // to stay identical. The clients that were waiting for a lock notice this, and fall back to polling.
         if (this.#clusterVersion < lockQueuesSince) outcome.hosted.store.state.locks.forgetQueues();
         if (isReplacement(source)) outcome.hosted.skipNumbers(clusterTimeMs);
         if (configuration === null || !isGivenUp(configuration, source.group)) {
@@ -591,9 +613,10 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   }
 
   /**
-   * Returns whether the copy must be withheld. That is the case if the copy was meant for a group that was given up,
-   * and the requester has not applied the latest configuration that gave up a group. Such a requester may have been
-   * given up too, because any later owner of the shard may have started to fetch this copy before being given up.
+   * Returns whether the copy must be withheld from a requester that has applied configuration `since` (rule 5). This
+   * concerns only a copy that was meant for a group that was given up. A later owner of the shard may have started to
+   * fetch the copy as a replacement, and may then have been given up too. To exclude such a requester, `since` must be
+   * at least the number of the latest configuration that gave up a group.
    */
   #isWithheld({ to }: LostShard, since: number): boolean {
     const { configuration } = this.#state;

@@ -9,13 +9,16 @@
  * | if the quota counts memory | `[7]`. It is not in the header, so that older clients can still merge backups |
  * | a served shard | `[1, shard]`; its content follows |
  * | a reassigned shard | `[2, shard, frozenAt, to]`; its content follows |
- * | a gained shard | `[3, shard, source, [change, …]]`; the chunks that have arrived follow |
+ * | a shard that is still being fetched | `[3, shard, source, [change, …]]`; the chunks that have arrived follow |
  * | content, in any number of frames (omitted if the shard has executed no command and does not use monotonic key versions) | `[4, bytes]`: a part of the shard's own snapshot (`raft/service/server/sessions.ts`) |
- * | a copy that another group has yet to drop | `[5, shard, source]` |
+ * | a fetched shard whose former owner has yet to drop its copy | `[5, shard, source]` |
  * | last, exactly one | `[6, number of frames before it]` |
  *
- * `shards/commands.ts` defines the encoding of a source. A change is `[source]` if the group gained the shard, and
- * `[frozenAt, to]` if the shard was reassigned. The frames of each kind are ordered by shard, then by `frozenAt`.
+ * `frozenAt` is the number of the configuration that took a shard from its owner, and `to` is the next owner. A
+ * `source` identifies the former owner's copy of a shard; `shards/commands.ts` defines its encoding. A `change` is a
+ * change of owner that is deferred until the shard has been fetched. It is `[source]` if this group gains the shard
+ * again, and `[frozenAt, to]` if the shard is reassigned. The frames of each kind are ordered by shard, then by
+ * `frozenAt`.
  *
  * @module
  */
@@ -271,8 +274,8 @@ export class GroupSnapshotReader {
 }
 
 // A backup contains the snapshot of an imaginary group that serves all shards. That snapshot is merged from the
-// snapshots of the real groups. Its shards are read one at a time, because they may not all fit in one machine's
-// memory.
+// snapshots of the real groups. When the backup is restored, its shards are read one at a time, because they may not
+// all fit in one machine's memory.
 
 /** Merges the served shards of several groups into one group snapshot, in which each shard appears once. */
 export class MergedSnapshot {

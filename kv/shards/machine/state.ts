@@ -1,6 +1,7 @@
 /**
- * The replicated state of a group: the shards that it serves, the shards that it is gaining, and the shards that it has
- * lost. "Lost" means reassigned to another group; the group keeps it until the new owner has the data.
+ * The replicated state of a group: the shards that it serves, the shards that it is gaining (fetching from their former
+ * owners), and the shards that it has lost. A "lost" shard was reassigned to another group. This group keeps the
+ * shard's frozen data, called a *copy*, until the new owner has fetched it.
  *
  * Each shard is a complete key/value store, with keys, versions, locks and client sessions. It has its own command
  * sequence numbers, which move with it. So its fencing tokens keep increasing after a move, and a call that is retried
@@ -22,8 +23,9 @@ import type { SessionCommand, SessionResult } from "../../../raft/service/protoc
 import { Sessions } from "../../../raft/service/server/sessions.ts";
 
 /**
- * Sequence numbers reserved per millisecond of cluster time. After losing data, a shard advances its sequence number to
- * this value times the cluster time. The shard cannot have executed that many commands, so no lost number is reused.
+ * Sequence numbers reserved per millisecond of cluster time. When a shard's newest commands are lost in a failure, the
+ * shard advances its sequence number to this value times the cluster time. The shard cannot have executed that many
+ * commands, so it never reuses the number of a lost command.
  */
 const numbersPerMs = 16;
 
@@ -66,14 +68,17 @@ export class HostedShard extends Sessions<Operation, Outcome, KvQuery, KvAnswer>
     return result;
   }
 
-  /** Call this if newer data of the shard was lost. Skips the lost sequence numbers, and forces watches to restart. */
+  /**
+   * Call this if the shard's newest commands were lost in a failure. Skips the sequence numbers that they may have
+   * used, and forces watches to restart.
+   */
   skipNumbers(clusterTimeMs: number): void {
     this.resumeAt(numbersPerMs * Math.max(this.clusterTimeMs, clusterTimeMs));
   }
 
   /**
-   * Sets the first sequence number of a new shard. No change is skipped, so a watch from index 1 still gets every
-   * change.
+   * Sets the first sequence number of a new shard. Unlike {@link resumeAt}, this does not mark the earlier numbers as
+   * compacted, so a watch from index 1 still gets every change.
    */
   startAt(sequence: number): void {
     this.skipTo(sequence);
@@ -159,8 +164,9 @@ export class GainingShard {
   }
 
   /**
-   * Adds the next chunk. Keeps its bytes without copying them. Unless the group's cluster version `allowsTtls`, a key with
-   * a TTL counts as damage, as it does on members that run an older release.
+   * Adds the next chunk. Keeps its bytes without copying them. `allowsTtls` is whether the group's cluster version
+   * supports keys with a TTL. If it does not, a copy with such a key counts as damaged, because members that run an
+   * older release treat it that way and all replicas must agree.
    */
   take({ offset, bytes, isLast }: CopyChunk, allowsTtls: boolean): ChunkOutcome {
     // Two successive leaders may install the same chunk. If the chunk were added twice, the snapshot's checks would
@@ -195,7 +201,7 @@ export class GainingShard {
   }
 }
 
-/** A copy that its former owner has yet to drop. */
+/** A copy that this group has fetched. The group must keep asking the former owner to drop the copy. */
 export interface Obligation extends CopySource {
   /** The shard. */
   readonly shard: number;
@@ -218,8 +224,9 @@ export interface GroupState {
   /** Whether the quota counts memory; see `kv/state/memory.ts`. */
   countsMemory: boolean;
   /**
-   * Whether the served shards use monotonic key versions; see `Store.keepVersions`. The group's log decides this. The
-   * setting in an arriving copy is ignored, because members running older releases would not see it.
+   * Whether the served shards use monotonic key versions; see `Store.keepVersions`. The group's log decides this. An
+   * arriving copy has its own setting, but that setting is ignored: members running older releases would not see it,
+   * and the replicas would diverge.
    */
   keepsVersions: boolean;
   /** Shards that the group serves. */
@@ -228,7 +235,7 @@ export interface GroupState {
   readonly gaining: Map<number, GainingShard>;
   /** Copies of shards that the group has lost, by {@link copyKey}. */
   readonly lost: Map<string, LostShard>;
-  /** Copies that their former owners have yet to drop, by {@link copyKey}. */
+  /** Copies that this group has fetched and that their former owners have yet to drop, by {@link copyKey}. */
   readonly obligations: Map<string, Obligation>;
 }
 
@@ -381,9 +388,10 @@ export async function gainOf(shard: number, { group, frozenAt }: ShardCopy, at: 
 }
 
 /**
- * Returns the replacement for a lost copy, which is the copy that the lost group itself was supposed to fetch. If that
- * copy is lost too, the search continues with earlier owners. Returns null if there is no replacement. `newest`
- * determines which groups were given up.
+ * Returns the copy to fetch instead of `lost`, whose holder was given up (declared permanently dead). The replacement
+ * is the older copy that the dead group itself was supposed to fetch. If the holder of that copy was given up too, the
+ * search continues with earlier owners. Returns null if there is no replacement. The configuration `newest` determines
+ * which groups were given up.
  */
 export async function replacementFor(
   shard: number,

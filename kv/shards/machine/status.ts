@@ -65,7 +65,7 @@ export async function reportsOf(
   timeoutMs: number,
 ): Promise<GroupReport[]> {
   const reports = new Map<GroupId, GroupReport>();
-  // In a configuration without groups, the last owners either have the data or are still waiting for it.
+  // If all groups have left, query the shards' last owners: they either have the data or are still fetching it.
   const { abandoned } = configuration;
   let groups = abandoned === null
     ? groupsOf(configuration)
@@ -194,14 +194,15 @@ function rank(status: GroupStatus | null): number {
   return 4 * status.number + (status.isServing ? 2 : 0) + (gainingOf(status).length === 0 ? 1 : 0);
 }
 
-// The code below determines which data is lost when a group is given up. Some shards lose all their data, and other
-// shards lose only the writes since that group gained them.
+// The code below determines which data is lost when an operator gives up a group, that is, declares it permanently
+// dead. That group is called the lost group. Some shards lose all their data, and other shards lose only the writes
+// made since the lost group became their owner.
 //
-// The configurations list the successive owners of a shard, and each owner may still be waiting for its predecessor. So
-// the owners are queried from the last one backwards, until an owner has the data. If that owner comes after the lost
-// group, the shard loses nothing.
+// The configurations list the successive owners of a shard, and each owner may still be waiting to fetch the shard from
+// its predecessor. So the owners are queried from the last one backwards, until an owner has the data. If that owner
+// comes after the lost group, the shard loses nothing.
 
-/** A shard whose newest data is lost with a group. */
+/** A shard that loses its newest data if a group is given up. */
 export interface ShardLoss {
   /** The shard. */
   readonly shard: number;
@@ -224,11 +225,14 @@ interface LossContext {
   readonly statusOf: (group: GroupId) => Promise<GroupStatus | null>;
 }
 
-/** The state of a copy that a group has made or will make. */
+/**
+ * Whether a current or former owner of a shard has the shard's data. A former owner keeps the data as a frozen *copy*
+ * until the next owner has fetched it.
+ */
 type CopyState =
   /** The group has the shard, or the copy. */
   | "here"
-  /** The group is still waiting for the shard itself. */
+  /** The group has not yet received the shard from the previous owner. */
   | "coming"
   /** The next owner has fetched the copy. */
   | "gone"
@@ -276,7 +280,8 @@ function stateOf(
   if (number < gainedAt) return "coming";
   const [current] = rows.filter(({ state }) => state !== "lost");
   if (current?.state === "serving" && number < frozenAt) return "here";
-  // The group may still be waiting for an earlier copy of the shard, and will fetch `source` only afterwards.
+  // The group may have owned the shard more than once. If it is still fetching the shard for an earlier period of
+  // ownership, it will fetch `source` only afterwards, so that also counts as "coming".
   return current?.state === "gaining" && source !== null && current.frozenAt <= source.frozenAt ? "coming" : "gone";
 }
 

@@ -1,11 +1,14 @@
 /**
- * Runs on a group's leader, and updates the group's addresses in the configuration when members are added, removed or
- * moved.
+ * Runs on a group's leader, and updates the group's addresses in the sharded store's configuration when members are
+ * added or removed, or move to another address. In this file, "the configuration" never means the Raft membership.
  *
- * The group's log has the addresses that the members use. The configuration has the addresses that clients and other
- * groups use. If such an address was never in the log, it is a *separate* address, and only a probe can show to which
- * member it leads. **An unanswered probe proves nothing**: the network may lose it, and a server may be unable to reach
- * the clients' addresses at all. So every change needs evidence: a change in the log, or an answer.
+ * The group's log has the addresses at which the members reach each other. The configuration has the addresses that
+ * clients and other groups use. An address in the configuration that was never in the log, such as a proxy's, is called
+ * a *separate* address. Only a probe (a status request to that address) can show to which member it leads.
+ *
+ * **An unanswered probe proves nothing**: the network may lose it, and a server may be unable to reach the clients'
+ * addresses at all. So the configuration is changed only on evidence: a membership change in the log, or an answer to a
+ * probe.
  *
  * @module
  */
@@ -24,28 +27,32 @@ export interface GroupMember {
   readonly address: string;
   /** Whether the leader is connected to this member. */
   readonly isHeard: boolean;
-  /** Whether it was added or has moved since the addresses were last known to be right. */
+  /** Whether it was added or has moved since the configuration's addresses were last verified. */
   readonly isNew: boolean;
 }
 
 /** What a group's leader knows about the group's addresses. */
 export interface AddressEvidence {
   readonly members: readonly GroupMember[];
-  /** Addresses that members have left, according to the group's log. */
+  /** Addresses that members no longer use, according to the group's log. */
   readonly former: readonly string[];
-  /** Whether a member was added, removed or moved since the addresses were last known to be right. */
+  /** Whether a member was added, removed or moved since the configuration's addresses were last verified. */
   readonly hasChanged: boolean;
-  /** Maps each address in the configuration to the name of the server that answered there, or to null. */
+  /**
+   * Maps each address in the configuration to the name of the server that answered a probe there. The value is null if
+   * the address did not answer, or was not probed because it is a member's address in the log.
+   */
   readonly found: ReadonlyMap<string, string | null>;
 }
 
 /**
  * Returns the addresses that the configuration should have, and whether they lead to all members.
  *
- * - A member's address in the log is added unless the member answers at a separate address. While a separate address is
- *   silent, it may be that member's, so only new members are added.
- * - Addresses are removed only if the others lead to all members. A silent separate address is removed only after a
- *   change of the membership.
+ * - A member's address in the log is added, unless the member answers at a separate address. If some separate address
+ *   does not answer, it could belong to any member that seems to be missing. In that case, a member's address is added
+ *   only if the member is new and connected to the leader.
+ * - An address is removed only if the remaining addresses lead to all members. A separate address that does not answer
+ *   is removed only after a membership change.
  */
 export function addressesOf(
   { members, former, hasChanged, found }: AddressEvidence,
@@ -69,7 +76,10 @@ export function addressesOf(
 /** Interval between two checks of the members, in milliseconds. */
 const addressPollMs = 1_000;
 
-/** Number of probes that an address may leave unanswered before a change of the membership is applied to it. */
+/**
+ * After a membership change, the number of probes that an address may leave unanswered before it can be removed from
+ * the configuration.
+ */
 const maxProbes = 5;
 
 /** Keeps a group's addresses in the configuration up to date as its members change and move. */
@@ -77,8 +87,9 @@ export class AddressWatch {
   readonly #options: WatchOptions;
   readonly #pause: Pause;
   /**
-   * The members' names and addresses when the configuration was last known to be right. Null until the group has joined.
-   * Followers record this too, because they may become the leader in the middle of a change.
+   * The members' names and addresses when the configuration's addresses were last verified. Membership changes are
+   * detected by comparing with this set. It is null until the group has joined the store. Followers record this too,
+   * because they may become the leader in the middle of a change.
    */
   #baseline: ReadonlySet<string> | null = null;
   /** The addresses in the configuration that were found to be right for {@link #baseline}, joined by commas. */
@@ -94,7 +105,8 @@ export class AddressWatch {
   wake(): void {
     const { machine, leader } = this.#options;
     if (leader.stopped.aborted) this.#pause.wake();
-    // A change of the members may follow the join before the next poll.
+    // Record the baseline as soon as the group has joined the store, because its members may change before the next
+    // poll.
     else if (machine.state.configuration?.known[machine.group] !== undefined) this.#baseline ??= this.#firstBaseline();
   }
 
@@ -112,8 +124,9 @@ export class AddressWatch {
   }
 
   /**
-   * Returns the members with which this server started. A server that has just joined its group has not seen the
-   * membership without it, so it counts itself as new.
+   * Returns the members with which this server started. A server that was just added to a running group has never seen
+   * the membership from before it was added. So it leaves itself out of the result, which makes it count as a new
+   * member.
    */
   #firstBaseline(): ReadonlySet<string> {
     const { id, members: { options: { peers, stored } } } = this.#options;
@@ -176,7 +189,10 @@ export class AddressWatch {
   }
 }
 
-/** A member keeps its key when it replaces its disk. */
+/**
+ * Identifies a member by name and address. The member id is not used, because it changes when the member's disk is
+ * replaced.
+ */
 function keyOf({ name, address }: Pick<GroupMember, "name" | "address">): string {
   return `${name} ${address}`;
 }

@@ -1,7 +1,7 @@
 /**
- * The addresses of a group's servers in the configuration. When a group joins, the servers at those addresses must
- * identify themselves, because shards assigned to a wrong address would be unavailable. Afterwards
- * `address_watch.ts` keeps the addresses in sync with the group's membership.
+ * The addresses of a group's servers in the configuration. Before a group joins, the servers at those addresses are
+ * asked which group and store they belong to, because shards assigned to a wrong address would be unavailable.
+ * Afterwards `address_watch.ts` keeps the addresses in sync with the group's membership.
  *
  * @module
  */
@@ -19,7 +19,7 @@ import { type GroupStatus, groupStatusFromReply, groupStatusRequest } from "../p
 import { ShapeError } from "../../../raft/encoding/fields.ts";
 import { RpcConnectError } from "../../../raft/wire/rpc_client.ts";
 
-/** The identity of a server, or why it is unknown. */
+/** A server's answer to the query for its identity, or the reason why there is no answer. */
 export interface Introduction {
   /** The server's address. */
   readonly address: string;
@@ -66,9 +66,10 @@ export async function introductionsOf(
 }
 
 /**
- * Returns the id of the group's cluster if a majority of the servers belong to that cluster and the group follows this
- * sharded store's controller. Otherwise returns why the group cannot join, or cannot join yet ("silentGroup"). `store`
- * is null if the sharded store has not been created yet.
+ * Checks whether a group can join. It can if a majority of its servers have answered, they all belong to one cluster,
+ * and the group gets its configurations from this store's controller. In that case, returns the id of the cluster.
+ * Otherwise returns a refusal, which is "silentGroup" if a later attempt may succeed. `store` is the id of this sharded
+ * store, or null if the store has not been created yet.
  */
 export function identityFrom(
   group: GroupId,
@@ -102,9 +103,9 @@ export function identityFrom(
 }
 
 /**
- * Changes the addresses of a group's servers, provided that they still equal `before`. The group's shards are
- * unaffected. The configuration must have at least one group, because the number of a configuration without groups
- * identifies the last copies of the shards and must not change.
+ * Changes the addresses of a group's servers, provided that the configuration still lists the addresses `before`. The
+ * group's shards are unaffected. The configuration must have at least one group. After the last group has left, the
+ * current configuration number identifies the frozen copies of its shards, so only a join may advance that number.
  */
 export function relocate(
   configuration: ShardConfiguration,

@@ -1,6 +1,9 @@
 /**
  * Runs on a group's leader, and copies the controller's configurations into the group's log.
  *
+ * A controller that was restored or recovered may lack the newest configurations. It then writes a *question* key, and
+ * each group *answers* with its own configuration and its unfinished shard moves; see `shards/controller/state.ts`.
+ *
  * @module
  */
 import { Clerk } from "../../client/clerk.ts";
@@ -51,8 +54,9 @@ interface ControllerPoll {
   /** The value of {@link questionKey}; empty if there is none. */
   readonly question: string;
   /**
-   * Number of connections opened so far. A new connection may reach a different controller that happens to have the
-   * same `newest` and `question`.
+   * Number of connections to the controller opened so far. When it changes, the group compares its configuration with
+   * the controller's again, because a new connection may reach a different controller that happens to have the same
+   * `newest` and `question`.
    */
   readonly connects: number;
 }
@@ -162,7 +166,10 @@ export class ConfigurationWatch {
   #problem = "";
   /** The cluster id in the last question that was answered, and the number of the configuration in that answer. */
   #answered = "";
-  /** The term, question and connection count when the controller last confirmed the group's configuration. */
+  /**
+   * The term, question and connection count at the last check that found the group's configuration to agree with the
+   * controller's. The check is repeated when any of them changes.
+   */
   #confirmed = "";
 
   /** Creates the task. Call {@link run} to start it. */
@@ -296,7 +303,8 @@ export class ConfigurationWatch {
   /** Reports the group's configuration and unfinished moves to the controller, unless it has already done so. */
   async #answer(clusterId: string): Promise<void> {
     const { machine, leader, controller, askTimeoutMs } = this.#options;
-    // A new leader may not have applied all entries that were committed before its term.
+    // A new leader may not have applied all entries that were committed before its term, so it could report an outdated
+    // state.
     if (!await leader.isCurrent()) return;
     const { configuration } = machine.state;
     const answered = `${clusterId} ${configuration?.number}`;
