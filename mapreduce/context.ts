@@ -14,8 +14,8 @@ export class StoppedError extends Error {
 }
 
 /**
- * A task's progress, in memory that two threads share. The thread that executes the job's code counts its steps; the
- * worker's thread monitors them, and can ask the task to stop.
+ * A task's progress, in memory that two threads share. The thread that executes the job's code counts the task's steps.
+ * The worker's main thread monitors that count, and can ask the task to stop.
  */
 export class Progress {
   /** The memory to pass to the other thread. */

@@ -2,10 +2,11 @@
  * The coordinator: a Raft-replicated state machine that holds jobs, tasks, leases and workers. The leader serves
  * requests; if it fails, another node takes over with the same state.
  *
- * Leases are measured in cluster time, which is attached to each command and never decreases. So all replicas agree on
- * which leases have expired. While there is no leader, leases cannot be renewed, but they do not expire either, because
- * no commands are applied. After an election, however, the first claim may expire the leases of workers that could not
- * reach a leader. The tasks of those workers are executed again.
+ * A worker holds a lease on the task that it runs. Leases are measured in cluster time, which is attached to each
+ * command and never decreases. So all replicas agree on which leases have expired. While there is no leader, leases
+ * cannot be renewed, but they do not expire either, because no commands are applied. After an election, however, the
+ * first `claim` command (a worker's request for a task) may expire the leases of workers that could not reach a leader.
+ * The tasks of those workers are executed again.
  *
  * @module
  */
@@ -152,10 +153,10 @@ export class CoordinatorMachine implements ServedMachine<Command, CommandResult,
   #claim(worker: string, name: string | null): CommandResult {
     this.#seen(worker);
     for (const job of this.#jobs.values()) job.expire(this.#nowMs);
-    // A worker that serves a single job may start before the job is submitted.
+    // A worker that serves a single job may start before the job is submitted, so it must wait rather than exit.
     if (name !== null && !this.#jobs.has(name)) return { kind: "wait" };
     const open = [...this.#jobs.values()].filter((job) => !job.isOver && (name === null || job.spec.job === name));
-    // Check whether the worker already holds a task of any job, because a worker runs one task at a time.
+    // A worker runs one task at a time. If it already holds a task of any of these jobs, give it that task again.
     for (const job of open) {
       const grant = job.held(worker, this.#nowMs);
       if (grant !== null) return { kind: "task", grant };
@@ -211,8 +212,8 @@ function noted(isWanted: boolean): CommandResult {
 export type CoordinatorServer = Service<Command, CommandResult, CoordinatorQuery, MapReduceStatus>;
 
 /**
- * Rejects a job that is too large for a snapshot. The check runs before the command is proposed rather than when it is
- * applied, because the effect of existing log entries must not change.
+ * Rejects a job that is too large for a snapshot. The check runs before the command is proposed. If it ran when the
+ * command is applied, a node that replays an older log could reject a job that other replicas have accepted.
  */
 function validate(request: ServiceRequest<Command, CoordinatorQuery>): string | null {
   if (request.kind !== "execute" || (request.command.kind !== "batch" && request.command.kind !== "plain")) return null;

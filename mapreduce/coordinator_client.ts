@@ -29,7 +29,7 @@ export interface CoordinatorClientOptions extends Partial<Omit<ServiceClientOpti
   readonly onWaiting?: (problem: string) => void;
 }
 
-/** The kinds of {@link CoordinatorClientOptions}. */
+/** The expected type of each of the {@link CoordinatorClientOptions}, for validation at run time. */
 export const coordinatorClientKinds: Kinds<CoordinatorClientOptions> = { ...serviceClientKinds, signal: "signal" };
 
 const clientCheck = new OptionsCheck<CoordinatorClientOptions>(invalidArgument, coordinatorClientKinds, {
@@ -102,7 +102,8 @@ export class CoordinatorClient implements AsyncDisposable {
     } catch (error) {
       signal?.throwIfAborted();
       if (!(error instanceof CallError)) throw error;
-      // The command may have been executed, but it is idempotent.
+      // The client's session has expired. The command may have been executed, but it is idempotent, so retrying is
+      // safe.
       if (error.reason === "expired") return await this.#call(ask);
       if (error.reason === "invalid" || error.reason === "forbidden") throw new JobError(error.message);
       throw new CoordinatorUnreachableError(

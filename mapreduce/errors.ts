@@ -58,7 +58,7 @@ export function errorText(error: unknown): string {
   if (error instanceof JobError) return message;
   const lines = accessHint(stack).split("\n");
   const isOwn = (line: string): boolean => line.includes(ownModules) && !line.includes(sampleJobs);
-  // Modules of the runtime ("ext:deno_fs") have no URL.
+  // Find the last frame of the job's code. Frames of the runtime ("ext:deno_fs") contain no "://", so they are skipped.
   const last = lines.findLastIndex((line) => /^ +at .*:\/\//.test(line) && !isOwn(line));
   return lines.slice(0, last < 0 ? undefined : last + 1).join("\n");
 }

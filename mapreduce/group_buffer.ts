@@ -3,8 +3,8 @@
  * index in several parallel arrays.
  *
  * Consecutive equal values are run-length encoded. With a combine function, a key's values are combined into one
- * whenever many have accumulated, so a common key takes no more memory than a rare one. At the end, keys are assigned
- * to reduce tasks.
+ * whenever many have accumulated, so a common key takes no more memory than a rare one. Keys are assigned to reduce
+ * tasks only when the buffer is drained.
  *
  * @module
  */
@@ -13,13 +13,16 @@ import type { CombineFunction, JobContext, PartitionFunction } from "./job.ts";
 import type { Group } from "./run_file.ts";
 import { truncate } from "../raft/encoding/truncate.ts";
 
-/** Maximum length of a string that can be packed into a slot. Each of its characters must have a code from 1 to 255. */
+/**
+ * Maximum length of a string that can be packed into a slot of {@link KeyTable}. Each of its characters must have a
+ * code from 1 to 255.
+ */
 const maxPackedLength = 12;
 /** Size of a slot, in 32-bit integers. */
 const slotLength = 4;
 /**
- * Minimum length at which V8 represents a slice as a reference that keeps the whole original string in memory. Shorter
- * slices are copied.
+ * V8 represents a substring of at least this length as a reference into the original string, which keeps the whole
+ * original in memory. Shorter substrings are copied.
  */
 const shortestSlice = 13;
 /**
@@ -33,8 +36,8 @@ const initialSlots = 4096;
  *
  * A task with many keys spends most of its time on cache misses. A `Map` lookup reads four or five distant memory
  * locations, including the string itself. This table stores a short string inline, packed into twelve bytes next to its
- * number, so a lookup reads one location. With 200,000 words this makes word count twice as fast. All other strings go
- * into a `Map`.
+ * number, so a lookup reads one location. With 200,000 words this makes word count twice as fast. Strings that cannot
+ * be packed go into a `Map`.
  *
  * ```text
  * slot = characters 1 to 4 u32, 5 to 8 u32, 9 to 12 u32, number u32       a free slot is all zero
@@ -124,12 +127,12 @@ function findCell(cells: Int32Array, first: number, second: number, third: numbe
   }
 }
 
-/** Returns a copy of a string that does not keep a longer string in memory. */
+/** Returns a copy of a string. If `text` is a substring, the copy does not keep the original string in memory. */
 function detachedCopy(text: string): string {
   return text.length < shortestSlice ? text : ` ${text}`.slice(1);
 }
 
-/** A key's values are combined when this many different values have accumulated. */
+/** A key's values are combined when this many have accumulated. A run of equal values counts as one. */
 const combineAt = 64;
 /** Maximum number of values in one call of a combine function. */
 const maxCombinedValues = 4096;

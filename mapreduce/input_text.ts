@@ -56,9 +56,9 @@ function reasonOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
-// A gzip file (RFC 1952) is a sequence of members, each with a header, deflated bytes, and an eight-byte trailer with
-// checksum and length. Like `gzip -d`, this code ignores trailing bytes that do not start a member. `createGunzip`
-// would fail on them and lose the preceding text.
+// A gzip file (RFC 1952) is a sequence of *members*. Each member has a header, deflated bytes, and an eight-byte
+// trailer with a checksum and the length. Like `gzip -d`, this code ignores trailing bytes that do not start a member.
+// `createGunzip` would fail on them and lose the preceding text.
 
 async function* gunzipped(first: Uint8Array, rest: Iterator<Uint8Array>): AsyncGenerator<Uint8Array> {
   const source = new CompressedBytes(first, rest);
@@ -79,7 +79,10 @@ class CompressedBytes {
     this.#rest = rest;
   }
 
-  /** Takes the bytes of the current block; returns an empty array at the end of the file. */
+  /**
+   * Consumes the rest of the current block, or the next block if nothing is left. Returns an empty array at the end of
+   * the file.
+   */
   some(): Uint8Array {
     const block = this.#block.length > 0 ? this.#block : this.#rest.next().value ?? this.#block;
     this.#block = empty;
@@ -91,7 +94,7 @@ class CompressedBytes {
     this.#block = taken.subarray(taken.length - count);
   }
 
-  /** Takes `count` bytes. */
+  /** Consumes and returns `count` bytes. */
   take(count: number): Uint8Array {
     return Uint8Array.from({ length: count }, () => {
       const block = this.some();
@@ -102,8 +105,8 @@ class CompressedBytes {
   }
 
   /**
-   * Takes the two magic bytes of a member. Returns false at the end of the file, or if the next bytes are not the magic
-   * bytes.
+   * Consumes the two magic bytes of a member. Returns false at the end of the file, or if the next bytes are not the
+   * magic bytes.
    */
   beginsMember(): boolean {
     for (const expected of [0x1f, 0x8b]) {

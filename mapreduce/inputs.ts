@@ -9,11 +9,13 @@
  * <output>/mr-out-<r>                      the `result` directory under its final name
  * ```
  *
- * Each attempt has its own directory, and the coordinator publishes the attempt's number only once the attempt is
- * complete. So no worker reads a file that is being written, a late duplicate is harmless, and all output comes from
- * complete attempts. The output directory appears atomically, by one rename.
+ * A task may be executed several times. Each such *attempt* has its own directory, and the first attempt to complete
+ * wins. The coordinator passes an attempt's number to other workers only once the attempt is complete. So no worker
+ * reads a file that is being written, a slower attempt at the same task overwrites nothing, and all output comes from
+ * complete attempts. The job's last task, the *publish task*, creates the output directory atomically, by one rename.
  *
- * The work directory and the output directory must be on the same file system, which all workers share.
+ * The work directory and the output directory must be on the same file system, and all workers must share that file
+ * system.
  *
  * @module
  */
@@ -59,7 +61,7 @@ export function syncDirectory(path: string): void {
 
 /** An input file. */
 export interface InputFile {
-  /** The file's path, exactly as it was given. The job's code receives the path in this form. */
+  /** The file's path, exactly as the user specified it. The job's code receives the path in this form. */
   readonly path: string;
   /** The uncompressed size in bytes. For gzip files this is modulo 4 GiB, because the format stores only 32 bits. */
   readonly textBytes: number;
@@ -84,7 +86,7 @@ export function examineInput(path: string): InputFile {
 
 /**
  * Groups adjacent files into map tasks, so that a job may have any number of files. Creates a few tasks per worker, all
- * of similar size. Creates more tasks if each task would otherwise be large.
+ * of similar size. Creates more tasks if the average task would otherwise exceed `usualMapBytes`.
  */
 export function groupInputs(files: readonly InputFile[], workers: number): string[][] {
   argumentsCheck.assertArguments("groupInputs()", { files: [files, "array"], workers: [workers, "number"] });

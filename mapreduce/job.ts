@@ -37,13 +37,13 @@ export type KeyValues = Iterable<KeyValue> | AsyncIterable<KeyValue>;
 export interface JobContext {
   /** The values of `--parameter NAME=VALUE`. */
   readonly parameters: Readonly<Record<string, string>>;
-  /** The input file that is being mapped, as it was given; "" in `reduce`. */
+  /** The path of the input file that is being mapped, exactly as the user specified it; "" in `reduce`. */
   readonly file: string;
   /** The 1-based number of the line that `mapLine` was called with; 0 elsewhere. */
   readonly line: number;
   /**
    * Adds `by` (default 1) to a counter, as in `context.count("lines without a date")`. The totals are shown while the
-   * job runs. Each task is counted once, however many attempts it took.
+   * job runs. If a task is executed several times, only the counts of one attempt are included.
    */
   count(name: string, by?: number): void;
 }
@@ -120,7 +120,7 @@ export function jobFromModule(module: Readonly<Record<string, unknown>>, where: 
 }
 
 /**
- * Imports the module at `url`. This is the only import whose specifier is not known in advance. Rejects with
+ * Imports the module at `url`. This is Balsa's only import whose specifier is not known in advance. Rejects with
  * {@link JobError} if the module cannot be loaded, is not a job, or does not match `hash`. A mismatch means that the
  * module was edited after the job was submitted, so some tasks may have used the old code.
  */

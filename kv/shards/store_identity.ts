@@ -1,27 +1,30 @@
 /**
- * The identity of a sharded store, and the scope of the numbers that it issues.
+ * The identity of a sharded store, and how the numbers that it issues are kept distinct from those of other stores.
  *
  * One store can be mistaken for another if it is rebuilt at the other's addresses, or is restored while the original is
- * still running. Group numbers, configuration numbers, the names of copies, sessions, fencing tokens, lease ids and
- * watch positions are meaningful in one store only. A store *continues* another if it was restored from that store's
- * backup. These invariants hold:
+ * still running. Group numbers, configuration numbers, the names of shard copies, sessions, fencing tokens, lease ids
+ * and watch positions are meaningful in one store only. A store *continues* another if it was restored from that
+ * store's backup. These invariants hold:
  *
- * 1. **A group follows one store.** If its controller's addresses lead to another store, it stops serving and reports
- *    why. It resumes when its own controller is back. A controller that is merely unreachable, empty or restored does
- *    not count as another store (`shards/server/configuration_watch.ts`).
+ * 1. **A group follows one store.** If the controller of another store answers at the controller's addresses, the group
+ *    stops serving and reports why. The group resumes when its own controller is back. A controller that is merely
+ *    unreachable, empty or restored does not count as another store (`shards/server/configuration_watch.ts`).
  * 2. **A group is identified by its cluster id**, not by its number and address. Clients and other groups send nothing
- *    to a server whose cluster differs from the one in the configuration (`connections.ts`).
+ *    to a server whose cluster id differs from the one in the configuration (`connections.ts`).
  * 3. **A restored store names the stores that it continues.** A client that reaches several related stores uses the one
- *    that was restored last, and never goes back (`shards/client/controller_choice.ts`).
- * 4. **Two stores do not issue the same number.** A new or restored shard starts at a sequence number that grows with
- *    the wall clock. This protects clients that do not compare stores. It assumes that the clock has not gone
- *    backwards, and that the earlier shard averaged fewer commands than {@link numbersPerMs} allows. Even if these
- *    assumptions fail, a collision requires two clients with exactly the same number.
+ *    that was restored last, and never switches back to an earlier one (`shards/client/controller_choice.ts`).
+ * 4. **Two stores do not issue the same number.** Fencing tokens, lease ids and watch positions are sequence numbers of
+ *    a shard's commands. A new or restored shard starts at a sequence number that grows with the wall clock, and thus
+ *    above the numbers of an earlier store. This protects clients that do not check the store's id. It assumes that the
+ *    clock has not gone backwards, and that the earlier store's shard averaged fewer than {@link numbersPerMs} commands
+ *    per millisecond. Even if these assumptions fail, a collision requires that a client of each store holds exactly
+ *    the same number.
  * 5. **A client keeps its state only when it switches to a store that continues its previous store**, because the
  *    sessions, locks and leases of the backup exist there. With any other store, the client discards its state
  *    (`shards/client/clerk.ts`).
  *
- * Earlier releases treat a store's id as an opaque string, so the lineage is encoded in the id:
+ * A store's *lineage* is the list of stores that it continues. The lineage is encoded in the store's id, which earlier
+ * releases treat as an opaque string:
  *
  * ```text
  * store = name *("<" name)       its own name, then those of the stores that it continues, newest first
@@ -99,9 +102,12 @@ const agePeriodMs = 2 ** 37;
 const minRestoreSkip = 2 ** 38;
 
 /**
- * Returns how many sequence numbers a shard gets for each millisecond. The index of a page of keys is the sum of all
- * shards' sequence numbers and must stay below 2^53, so all shards together get 4096 numbers per millisecond. The cap
- * of 16 ensures that `HostedShard.skipNumbers` skips past every number that the shard has issued.
+ * Returns how many sequence numbers a shard gets for each millisecond. When a client lists keys, the `index` of each
+ * page is the sum of all shards' sequence numbers. That sum must stay below 2^53, so all shards together get 4096
+ * numbers per millisecond.
+ *
+ * One shard gets at most 16. After a loss of data, `HostedShard.skipNumbers` jumps to 16 times the cluster time, and
+ * that must exceed every number that the shard has issued.
  */
 function numbersPerMs(shardCount: number): number {
   return Math.max(1, Math.min(16, Math.floor(4096 / shardCount)));
@@ -118,8 +124,10 @@ export function firstShardSequence(shardCount: number, clusterTimeMs: number): n
 
 /**
  * Returns the sequence number at which a shard resumes when a backup taken at `backupTimeMs` is restored into `store`.
- * The result is also greater than the first sequence number of a new shard. It depends on the store's id rather than
- * the current time, because an interrupted restore must serve the same bytes again.
+ * The result is also greater than the first sequence number of a new shard.
+ *
+ * The result is part of the shard's data, which must be byte for byte the same when an interrupted restore is resumed.
+ * So the formula uses the creation time in the store's id rather than the current time.
  */
 export function restoredSequence(store: string, shardCount: number, sequence: number, backupTimeMs: number): number {
   const startMs = startTimeOf(store) ?? backupTimeMs;

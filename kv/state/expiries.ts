@@ -3,16 +3,18 @@
  *
  * Invariants:
  * 1. **Only the log deletes a key.** A key stays readable and writable until an `expireKeys` command deletes it, so
- *    reads, transactions and watches agree on when it ended. A TTL is therefore a minimum.
- * 2. **No key is deleted early.** A command deletes only keys whose expiry time has been reached in cluster time. A step
- *    of cluster time postpones all keys, as it does leases.
- * 3. **A listed key exists, and has no lease.** Whatever deletes a key or replaces its value also replaces its expiry
- *    time (`kv/operations/lifetime.ts`). So an old TTL never deletes a new value. `append` and `increment` keep the TTL.
- * 4. **The order of deletion depends only on replicated content**: by expiry time, then by key. It is the same after a
- *    restore, although {@link ExpiryTable} then has another offset.
- * 5. **No step takes time in proportion to the table.** A write is O(log n), postponing and freezing are O(1), and a
- *    command states how many keys it may delete.
- * 6. **Every listed key is charged** to the quota (`memory.ts`).
+ *    reads, transactions and watches agree on when it was deleted. A key may therefore outlive its TTL.
+ * 2. **No key is deleted early.** A command deletes only keys whose expiry time has been reached in cluster time. When
+ *    cluster time jumps forward, all expiry times are postponed by the size of the jump, as those of leases are.
+ * 3. **A key in this table exists, and has no lease.** Every operation that deletes a key or replaces its value also
+ *    removes or replaces its expiry time (`kv/operations/lifetime.ts`). So an old TTL never deletes a new value.
+ *    `append` and `increment` keep the TTL.
+ * 4. **The order of deletion depends only on replicated content**: by expiry time, then by key. The order is the same
+ *    after a restore from a snapshot, although {@link ExpiryTable} then stores the times relative to a different
+ *    offset.
+ * 5. **No operation takes time in proportion to the table's size.** A write is O(log n), `postpone` and `freeze` are
+ *    O(1), and each `expireKeys` command carries a limit on the number of keys that it deletes.
+ * 6. **Every key in this table is charged** to the quota (`memory.ts`).
  *
  * @module
  */
@@ -27,7 +29,10 @@ export interface FrozenExpiries {
   expiryOf(key: string): number;
 }
 
-/** Length of the time at the start of a queue entry. Each character holds one byte, so the string stays narrow. */
+/**
+ * Number of characters that encode the time at the start of a {@link queueEntry}. Each holds a value below 256, so that
+ * V8 can store the string with one byte per character.
+ */
 const timeLength = 7;
 
 /** Returns a string that sorts by time, then by key. */
@@ -47,13 +52,13 @@ function queueEntry(storedMs: number, key: string): string {
 
 /** The keys that have a TTL. */
 export class ExpiryTable {
-  /** Maps each key to its stored time. */
+  /** Maps each key to its *stored time*, which is its expiry time minus `#offsetMs`. */
   readonly #byKey = new OrderedMap<number>();
   /** Maps the {@link queueEntry} of each key to its stored time. */
   readonly #queue = new OrderedMap<number>();
   /**
-   * A key expires at its stored time plus this offset. The offset is a sum of steps of cluster time, so it never exceeds
-   * cluster time, and stored times are positive.
+   * A key expires at its stored time plus this offset. The offset is the sum of the jumps passed to {@link postpone},
+   * so it never exceeds cluster time. Stored times are therefore positive.
    */
   #offsetMs = 0;
   /** A lower bound on the earliest stored time. */
@@ -101,7 +106,10 @@ export class ExpiryTable {
     return keys;
   }
 
-  /** Returns a lower bound on the next expiry time, which is exact if it is at most `nowMs`; Infinity if there is none. */
+  /**
+   * Returns a lower bound on the next expiry time. Infinity means that no key has a TTL. A result of `nowMs` or earlier
+   * is the exact time.
+   */
   nextExpiryMs(nowMs: number): number {
     if (nowMs >= this.#firstStoredMs + this.#offsetMs) {
       const [first] = this.#queue.range();
@@ -128,7 +136,10 @@ export class ExpiryTable {
   }
 }
 
-/** Returns the time until an expiry, in milliseconds. It is at least 1, because an overdue key still exists. */
+/**
+ * Returns the time until an expiry, in milliseconds. It is at least 1, because a key that is past its expiry time still
+ * exists until a command deletes it.
+ */
 export function remainingMsOf(expiresAtMs: number, nowMs: number): number {
   return Math.max(1, expiresAtMs - nowMs);
 }

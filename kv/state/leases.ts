@@ -2,9 +2,10 @@
  * Leases that keys can be attached to. When a lease expires or is revoked, its keys are deleted.
  *
  * The table is a deterministic function of the log. A lease's id is the sequence number of the command that granted it.
- * A lease expires in cluster time and cannot be renewed afterwards. The leader then proposes `expireLeases` to delete
- * its keys (see `kv/server/leader_tasks.ts`). One command deletes at most `maxDeletedKeys` keys. A lease cannot have
- * more keys than that, so all its keys are deleted atomically.
+ * Expiry is measured in cluster time, the timestamp that log entries carry. Once a lease has expired, it cannot be
+ * renewed, and the leader proposes `expireLeases` to delete its keys (see `kv/server/leader_tasks.ts`). One command
+ * deletes at most `maxDeletedKeys` keys. A lease cannot have more keys than that, so all its keys are deleted
+ * atomically.
  *
  * A key is attached to at most one lease. Deleting the key detaches it from its lease, and so does a `put` or
  * `putIfVersion` without a lease. `append` and `increment` leave the key attached.
@@ -18,8 +19,8 @@ import { defineThresholds } from "../../raft/ports/thresholds.ts";
 
 const thresholds = defineThresholds("kvLeases", {
   /**
-   * Maximum number of leases and keys, counted together, that one command expires. A single lease with its keys may
-   * exceed this limit. This threshold affects replicated state.
+   * Maximum number of leases and keys, counted together, that one command expires. The first expired lease is always
+   * removed with all its keys, even if that exceeds the limit. This threshold affects replicated state.
    */
   expiryBatch: { normal: maxDeletedKeys, tiny: 1 },
 });
@@ -96,7 +97,7 @@ export class LeaseTable {
     return this.#byKey.size;
   }
 
-  /** The memory of the attachments, which counts towards the store's quota. */
+  /** The memory used to record which keys are attached to which lease. It counts towards the store's quota. */
   get memoryBytes(): number {
     return this.#memoryBytes;
   }
@@ -154,7 +155,8 @@ export class LeaseTable {
     if (before === id) return;
     if (before !== 0) {
       this.#leases.get(before)?.keys.delete(key);
-      // Also when the key moves to another lease, so that both indexes share one copy of the key.
+      // Remove the entry even if the key only moves to another lease. Overwriting it would keep the old key string in
+      // `#byKey`, while `lease.keys` would hold a second copy.
       this.#unlist(key);
     }
     const lease = this.#leases.get(id);

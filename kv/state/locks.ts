@@ -2,19 +2,22 @@
  * The lock table: the holder of each lock, and the queue of its waiters. It is a deterministic function of the log.
  *
  * Invariants:
- * 1. **One holder.** A lock has at most one holder. A holder whose lease has expired in cluster time holds nothing.
+ * 1. **One holder.** A lock has at most one holder. A holder whose lease has expired in cluster time no longer holds
+ *    the lock.
  * 2. **Fresh tokens.** A lock is held under a fencing token: the sequence number of the command that granted it. A
  *    command grants at most one lock, so tokens increase across all locks of a table. A resource that remembers the
  *    largest token it has seen can reject all former holders.
  * 3. **First come, first served.** A waiter's ticket is the sequence number of the command that enqueued it. While a
  *    live waiter exists, the lock is granted only to the live waiter with the lowest ticket. Clients that poll with
  *    `acquire` find the lock held until the queue is empty.
- * 4. **Waiters have leases.** An expired waiter is skipped, and cannot be renewed. A grant does not extend the waiter's
- *    lease, so a dead waiter delays the others by at most the rest of its lease.
+ * 4. **Waiters have leases.** An expired waiter is skipped, and cannot be renewed. Being granted the lock does not
+ *    extend the waiter's lease, so a dead waiter delays the others by at most the rest of its lease.
  * 5. **No idle lock.** A release grants the lock to the next waiter in the same command. When a holder expires, the
- *    leader proposes the grant (see `kv/server/leader_tasks.ts`). That command is harmless if it is early or repeated.
+ *    leader proposes a command that grants the lock (see `kv/server/leader_tasks.ts`). That command is harmless if it
+ *    is early or repeated.
  * 6. **Expired entries are invisible.** They stay in the table until a sweep removes them, and replicas may sweep at
- *    different times. So no result or snapshot depends on them, except on an expired holder that has live waiters.
+ *    different times. So results and snapshots must not depend on expired entries. The exception is an expired holder
+ *    that has live waiters: no sweep removes it, and snapshots include it.
  *
  * @module
  */
@@ -29,7 +32,10 @@ const thresholds = defineThresholds("kvLocks", {
    * number after the last sweep.
    */
   sweepSlack: { normal: 64, tiny: 1 },
-  /** Each this many locks add a millisecond to the minimum pause between two scans for expired holders. */
+  /**
+   * The minimum pause between two scans for expired holders, in milliseconds, is the number of locks divided by this
+   * value.
+   */
   locksPerPauseMs: { normal: 1_000, tiny: 1 },
 });
 
@@ -136,7 +142,10 @@ export class LockTable {
     return ticket;
   }
 
-  /** Renews a waiter's lease, before or after its grant. Returns its token, or 0 if it is still waiting. */
+  /**
+   * Renews a waiter's lease, whether it is still waiting or has been granted the lock. Returns its fencing token, or 0
+   * if it is still waiting.
+   */
   renewWaiter(name: string, ticket: number, sequence: number, nowMs: number): NumericOutcome {
     const waiter = this.#liveWaiter(name, ticket, nowMs);
     if (waiter !== null) {
@@ -170,8 +179,12 @@ export class LockTable {
   }
 
   /**
-   * Returns when to check next whether a holder has expired; Infinity if there are no holders. A result up to `nowMs`
-   * means that an expiry needs a command: the last command, at `appliedMs`, came before it, or a grant is missing.
+   * Returns when to check next whether a holder has expired; Infinity if there are no holders. `appliedMs` is the
+   * cluster time of the last applied command.
+   *
+   * A result of `nowMs` or earlier means that a holder has expired and the leader must propose a command. Either the
+   * holder expired after `appliedMs`, so the replicated state does not show the expiry yet, or the lock has a waiter to
+   * which it must be granted.
    */
   nextExpiryMs(nowMs: number, appliedMs: number): number {
     if (nowMs < this.#nextCheckMs) return this.#nextCheckMs;
@@ -196,7 +209,10 @@ export class LockTable {
     this.#nextCheckMs += byMs;
   }
 
-  /** Discards all waiters and tickets, as a release without queues does when it reads a snapshot. */
+  /**
+   * Discards all waiters and tickets. Older Balsa versions, which have no lock queues, do the same when they read a
+   * snapshot, so this keeps the replicas of a mixed cluster identical.
+   */
   forgetQueues(): void {
     this.#queues.clear();
     this.#waiterCount = 0;
@@ -284,7 +300,10 @@ export class LockTable {
     if (queue?.size === 0) this.#queues.delete(name);
   }
 
-  /** Removes expired entries. At a limit it always does, so that only live entries count towards the limit. */
+  /**
+   * Removes expired entries if the table has grown to `#sweepAt`. It also does so if the limit on locks or waiters is
+   * reached (`isAtLimit`), so that only live entries count towards that limit.
+   */
   #sweepIfDue(isAtLimit: boolean, nowMs: number): void {
     if (nowMs < this.#firstExpiryMs || !(isAtLimit || this.#locks.size + this.#waiterCount >= this.#sweepAt)) return;
     this.#firstExpiryMs = Infinity;

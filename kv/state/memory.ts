@@ -1,21 +1,23 @@
 /**
- * How much memory the quota charges for each kind of data. All charges are replicated: changing one requires a new
- * cluster version.
+ * The *charge* for each kind of data: the number of bytes of memory that it counts for in the store's quota. Charges
+ * decide which writes fail, so all replicas must agree on them. Changing one requires a new cluster version.
  *
  * These invariants make the quota a bound on real memory:
  *
- * 1. **A charge depends only on replicated content**, never on how a replica happens to hold it. A replica that applied
- *    appends and one that restored a snapshot therefore refuse the same writes.
- * 2. **Real memory exceeds the charge by at most an eighth.** So what the content does not show must be kept small:
- *    the nodes of a rope, and the spare capacity behind bytes (see `Store.append`).
- * 3. **A charge is at least the encoded size.** So the quota also bounds the snapshot, and the log, which is bounded by
- *    the size of the snapshot.
- * 4. **Everything that grows with the number of keys is charged**, and checked before it grows. A new table of that
- *    kind adds its size to `Store.otherBytes`. Leases, locks and sessions are limited in number instead, so that a full
- *    store can still coordinate the clients that clean it up.
- * 5. **A write that adds no memory never fails for lack of it.** So a store above its quota accepts deletes.
- * 6. **A node holds one state.** It discards its state before it restores a snapshot (`StateMachine.discard`), and a
- *    snapshot that is being written releases the entries that it has passed (`OrderedMap.singlePass`).
+ * 1. **A charge depends only on replicated content**, never on how a replica represents it in memory. A replica that
+ *    built a value by appends and one that read the value from a snapshot therefore refuse the same writes.
+ * 2. **Real memory exceeds the charge by at most an eighth.** So overhead that is not charged must be kept small: the
+ *    nodes of the rope that V8 builds when a string is appended to, and the spare capacity in the buffer of a byte
+ *    value (see `Store.append`).
+ * 3. **A charge is at least the encoded size.** So the quota also bounds the size of the snapshot. That in turn bounds
+ *    the size of the log.
+ * 4. **Everything that grows with the number of keys is charged**, and the quota is checked before it grows. Any new
+ *    table that grows in this way must add its size to `Store.otherBytes`. Leases, locks and sessions are limited in
+ *    number instead, so that clients can still use them to coordinate the cleanup of a full store.
+ * 5. **A write that adds no memory never fails for lack of memory.** So a store above its quota accepts deletes.
+ * 6. **A node holds only one copy of the state.** It discards its state before it restores a snapshot
+ *    (`StateMachine.discard`). While it writes a snapshot, the writer releases each entry once it has written it
+ *    (`OrderedMap.singlePass`).
  *
  * `tests/kv/state/memory_long_test.ts` compares the charges with the memory that V8 really uses.
  *
@@ -25,12 +27,16 @@ import { binaryOverheadBytes, indexOverheadBytes, keyOverheadBytes } from "../li
 import type { Value } from "../values.ts";
 import { utf8Bytes } from "../../raft/encoding/fields.ts";
 
-/** The first cluster version in which the quota counts memory. Before, it counts UTF-8 and ignores all but the keys. */
+/**
+ * The first cluster version in which the quota counts memory. In earlier versions, it counts the encoded size of keys
+ * and values, and ignores the other tables.
+ */
 export const countMemorySince = 7;
 
 /**
- * Returns the charge for a string of `bytes` UTF-8 bytes. If a string has a single character beyond Latin-1, V8 stores
- * all of its characters in two bytes each. Latin-1 is charged like that too, since not every decoder narrows it.
+ * Returns the charge for a string of `bytes` UTF-8 bytes. If a string has even one character beyond Latin-1, V8 stores
+ * all of its characters in two bytes each. A Latin-1 string that is not pure ASCII is also charged two bytes per
+ * character, because some decoders produce the two-byte form for it.
  */
 export function stringMemory(text: string, bytes: number = utf8Bytes(text)): number {
   return bytes === text.length ? bytes : Math.max(bytes, 2 * text.length);
@@ -51,7 +57,7 @@ export function indexMemory(key: string): number {
   return stringMemory(key) + indexOverheadBytes;
 }
 
-/** Returns the charge for the TTL of a key, which is listed by key and by expiry time. */
+/** Returns the charge for the TTL of a key. The key is in two indexes: one by key, and one by expiry time. */
 export function expiryMemory(key: string): number {
   return 2 * indexMemory(key);
 }

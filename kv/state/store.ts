@@ -6,14 +6,16 @@
  *
  * **Key versions are monotonic**: no key has the same version twice. Otherwise a conditional write could overwrite a
  * key that was deleted and recreated after the client read it (the ABA problem). The version of a new key starts above
- * the highest version of any deleted key. The store therefore needs one number instead of a tombstone per key, and
- * versions start at 1 until something is deleted. Before cluster version 6, every new key starts at version 1.
- * {@link Store.keepVersions} switches to the new rule at the same log entry on all replicas.
+ * the highest version of any deleted key. The store therefore remembers only that one number, instead of a tombstone
+ * per key. Until the first deletion, new keys start at version 1. Before cluster version 6, key versions are not
+ * monotonic: every new key starts at version 1. {@link Store.keepVersions} enables monotonic versions at the same log
+ * entry on all replicas.
  *
- * The amortized cost of an append depends on the length of the suffix, not on the length of the value. For strings, this
- * relies on the JavaScript engine's rope representation. The UTF-8 length and the hash are updated incrementally. A byte value
- * grows in a buffer with spare capacity, and an entry holds a subarray from the start of that buffer. The next entry
- * can hold a longer subarray of the same buffer, because bytes never change once they are written.
+ * The amortized cost of an append depends on the length of the suffix, not on the length of the value. For strings,
+ * this relies on the JavaScript engine's rope representation. The UTF-8 length and the hash are updated incrementally.
+ * A byte value grows in a buffer with spare capacity, and an entry holds a subarray from the start of that buffer.
+ * After an append, the key's new entry holds a longer subarray of the same buffer. The old entry stays valid, because
+ * bytes never change once they are written.
  *
  * @module
  */
@@ -65,7 +67,7 @@ export type OperationFailure =
   | { readonly kind: "noKey" }
   /** The lock is already held. Unless it is renewed, it expires after `remainingMs` (at least 1) of cluster time. */
   | { readonly kind: "lockHeld"; readonly remainingMs: number }
-  /** The lock is not held under this token, or the waiter is no longer in its queue. */
+  /** The lock is not held under this fencing token, or the waiter is no longer in its queue. */
   | { readonly kind: "lockNotHeld" }
   /** A check of an atomic write for `Deno.openKv` did not hold. */
   | { readonly kind: "checkFailed" }
@@ -85,8 +87,9 @@ export interface ValueResult extends ReadResult {
 export type Outcome = NumericOutcome | ValueResult;
 
 /**
- * Returns a value and its version as an outcome, without any other properties. Replicas compare digests of outcomes, so
- * an outcome must equal the copy that is decoded from a snapshot.
+ * Returns a value and its version as an outcome, without any other properties. Replicas compare digests of the outcomes
+ * cached in sessions. Extra properties would be missing on a replica that decoded the outcome from a snapshot, and the
+ * digests would differ.
  */
 export function valueResult({ value, version }: ReadResult): ValueResult {
   return { kind: "value", value, version };
@@ -146,15 +149,17 @@ const thresholds = defineThresholds("kvStore", {
 });
 
 /**
- * Returns after how many appends a string of this length is flattened: a power of two, and at most one per 1,024
- * characters. An append adds about 64 bytes to a rope, so the rope stays within a sixteenth of the string's size.
+ * Returns the number of appends after which a string of this length is flattened. The number is `length / 1024`,
+ * rounded down to a power of two, and kept between 1 and `ropeAppends`. An append adds about 64 bytes to a rope, so the
+ * rope's overhead stays within a sixteenth of the string's size.
  */
 function appendsPerFlattening(length: number): number {
   return Math.min(thresholds.ropeAppends, 1 << (31 - Math.clz32((length >>> 10) | 1)));
 }
 
 /**
- * Stores the character that is read to flatten a rope. If the result were unused, the optimizer would remove the read.
+ * Reading a character makes V8 flatten a rope, and this object stores that character. If the character were unused, the
+ * optimizer would remove the read.
  */
 const lastRead = { codeUnit: 0 };
 
@@ -168,7 +173,7 @@ export interface StoreOptions {
 export class Store {
   readonly #entries = new OrderedMap<StoreEntry>();
   #encodedBytes = 0;
-  /** The charges for all keys and values; see `memory.ts`. */
+  /** The memory that all keys and values count for in the quota; see `memory.ts`. */
   #memoryBytes = 0;
   /** The two halves of {@link hash}. Each is a sum over all entries, modulo 2^32. */
   #hashLow = 0;
@@ -187,7 +192,7 @@ export class Store {
   /** Whether the quota limits {@link memoryBytes} instead of {@link encodedBytes}. Replicated; see `memory.ts`. */
   countsMemory = false;
 
-  /** Returns the charges for the other tables that share the quota. */
+  /** Returns the memory of the other tables that share the quota, such as the keys' TTLs. */
   otherBytes: () => number = () => 0;
 
   /** Receives every change, except those made by {@link load}. */
@@ -199,7 +204,7 @@ export class Store {
    */
   deletedVersion = 0;
   #keepsVersions = false;
-  /** The local value of {@link deletedVersion} just before it became replicated. */
+  /** This replica's {@link deletedVersion} just before monotonic key versions were enabled. */
   #formerDeletedVersion = 0;
 
   constructor(options: StoreOptions = {}) {
@@ -226,7 +231,7 @@ export class Store {
     return this.#memoryBytes + this.otherBytes();
   }
 
-  /** Returns whether the quota allows this much more memory. Always true until the quota {@link countsMemory}. */
+  /** Returns whether the quota allows this much more memory. Always true while {@link countsMemory} is false. */
   fits(addedBytes: number): boolean {
     return addedBytes <= 0 || !this.countsMemory || this.memoryBytes + addedBytes <= this.quotaBytes;
   }
@@ -243,7 +248,8 @@ export class Store {
   keepVersions(above: number): void {
     if (this.#keepsVersions) this.deletedVersion = Math.max(this.deletedVersion, above);
     else {
-      // Other replicas may have seen more or fewer deletions. Only `above` is the same on all of them.
+      // The local `deletedVersion` may differ between replicas, because they may have seen more or fewer deletions. So
+      // replace it with `above`, which is the same on all of them.
       this.#formerDeletedVersion = this.deletedVersion;
       this.deletedVersion = above;
       this.#keepsVersions = true;
@@ -255,7 +261,11 @@ export class Store {
     this.#keepsVersions = false;
   }
 
-  /** The argument for {@link keepVersions} that a leader should propose; null if no proposal is needed. */
+  /**
+   * The argument for {@link keepVersions} that a leader should propose; null if no proposal is needed. A proposal is
+   * needed until monotonic key versions are enabled, and again if this replica had seen a deleted version above the
+   * replicated {@link deletedVersion}.
+   */
   get versionToKeep(): number | null {
     const known = Math.max(this.deletedVersion, this.#formerDeletedVersion);
     return this.#keepsVersions && known === this.deletedVersion ? null : known;
@@ -566,7 +576,7 @@ export const outcomeShape: Shape<Outcome> = {
     else tagged.write(to, outcome);
   },
   read: (from) => from.isAtArray() ? tagged.read(from) : from.integer(),
-  // This size limits replies and the session table. Replicas use it to decide which sessions to expire, so the formula
-  // must never change.
+  // This size limits replies and the session table. Replicas use it to decide which sessions to expire, so changing the
+  // formula would make replicas of different releases diverge.
   bytesOf: (outcome) => typeof outcome === "object" && outcome.kind === "value" ? outcome.value.length : 0,
 };

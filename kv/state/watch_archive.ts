@@ -1,15 +1,18 @@
 /**
- * What a node remembers about the changes that no longer fit into its history.
+ * The archive of the key changes that no longer fit into a node's watch history (the ring buffer in `watches.ts`).
  *
- * A watch that fails over resumes from a position that is a few seconds old. At a high write rate, the history is
- * shorter than that. But the watch needs only the changes of its own keys, so busy keys must not displace those.
+ * A watch that fails over resumes from a position that is a few seconds old. At a high write rate, the history does not
+ * reach that far back. But the watch needs only the changes of its own keys, so frequent writes to other keys must not
+ * push those changes out.
  *
  * The archive therefore keeps the changes that the history drops. When it is full, it divides its capacity fairly among
- * the key prefixes. Where a prefix exceeds its share, its changes are replaced with a *gap*: a range of keys, and the
- * index of the last change in that range. A gap absorbs all further changes of its keys at no cost in memory. Only a
- * watch that overlaps a gap, and starts at or before the gap's index, has missed something.
+ * the key prefixes. If a prefix exceeds its share, its changes are replaced with a *gap*: a range of keys, and the
+ * index of the last change in that range. (A change's index is the sequence number of its command.) Further changes of
+ * keys in a gap are not stored; they only raise the gap's index. A watch has missed changes only if its keys overlap a
+ * gap and it resumes at or before the gap's index.
  *
- * Gaps only grow, so the archive starts a new generation every minute, and keeps two generations.
+ * Gaps never shrink, so they would eventually cover all keys. The archive therefore starts a new, empty *generation* of
+ * changes and gaps every minute, and keeps the latest two.
  *
  * @module
  */
@@ -31,7 +34,7 @@ export interface WatchPosition {
   readonly offset: number;
 }
 
-/** A change, and the position from which a read starts with it. */
+/** A change and its position. A read from that position starts with this change. */
 export interface ArchivedChange extends WatchPosition {
   readonly key: string;
   /** Undefined if the key was deleted. */
@@ -50,7 +53,10 @@ type Item = ArchivedChange | Gap;
 /** The duration of a generation, in milliseconds of cluster time. It is much longer than a failover. */
 export const generationMs = 60_000;
 
-/** The minimum weight of an item, in bytes. It limits the number of items, and so the time that sorting takes. */
+/**
+ * The minimum weight of an item. An item's *weight* is the number of bytes that it counts for in a generation's
+ * capacity. The minimum limits the number of items, and so the time that sorting takes.
+ */
 const minItemBytes = 1024;
 
 /** The smallest share that a prefix gets. It is enough for a gap between two keys of the maximum size. */
@@ -63,7 +69,7 @@ export function selects({ isPrefix, key }: WatchSelection, other: string): boole
 
 /** The changes that a history has dropped during the last minute or more. */
 export class WatchArchive {
-  /** The archive accounts for all dropped changes of the commands after this index. */
+  /** For the commands after this index, every change that the history dropped is either stored or covered by a gap. */
   #floor: number;
   #previous = new Generation(-Infinity);
   #current = new Generation(-Infinity);
@@ -159,9 +165,12 @@ class Generation {
 }
 
 /**
- * Reduces items, which are sorted by key, to a weight of `maxBytes`, or else to a single gap. Groups them by the first
- * character in which their keys differ. Each group is entitled to an equal share, and what the light groups leave goes
- * to the heavy ones.
+ * Reduces the total weight of `items` to at most `maxBytes`, by replacing changes with gaps. `items` must be sorted by
+ * key.
+ *
+ * The items are grouped by the first character in which their keys differ, and each group is shrunk recursively. Each
+ * group gets an equal share of `maxBytes`, and what the light groups do not use goes to the heavy ones. If there is
+ * only one group, or the shares would be too small, all items become a single gap.
  */
 function shrink(items: readonly Item[], maxBytes: number): readonly Item[] {
   const [first, last] = [items[0], items.at(-1)];

@@ -7,7 +7,10 @@ import { maxWaitingWatches } from "../limits.ts";
 import type { WatchHistory, WatchListener, WatchPosition, WatchReading, WatchSelection } from "./watches.ts";
 import type { Clock, Timer } from "../../raft/ports/clock.ts";
 
-/** Maximum rate of progress reports, per millisecond. Each report makes a client send a new request. */
+/**
+ * Maximum number of progress reports (see {@link WatchRegistry}) per millisecond. The rate is limited because each
+ * report makes a client send a new request.
+ */
 const reportsPerMs = 10;
 
 /** A watch that waits for changes. */
@@ -43,12 +46,14 @@ interface Waiter {
 /**
  * Holds watches on a server until one of their keys changes, they time out, or the server stops.
  *
- * A change costs nothing for watches of other keys. The registry looks up watches by the changed key, and by one prefix
- * of that key for each prefix length that is being watched. All changes from one turn of the event loop are sent
- * together. A waiting watch costs a timer and a few hundred bytes, so the number of watches is limited.
+ * A change costs nothing for watches of other keys. The registry looks up the watches of the changed key itself. Then,
+ * for each length that a watched prefix has, it looks up the watches of the key's prefix of that length. All changes
+ * from one turn of the event loop are sent together. A waiting watch costs a timer and a few hundred bytes, so the
+ * number of watches is limited.
  *
  * While other keys change, the registry reports progress: it answers without changes, but with the current position.
- * The client thus always holds a position that the other nodes still have in their history, in case this node dies.
+ * This keeps the client's position recent. If this node dies, the client can resume at another node, whose history
+ * still includes that position.
  */
 export class WatchRegistry implements WatchListener {
   readonly #history: WatchHistory;
@@ -119,7 +124,7 @@ export class WatchRegistry implements WatchListener {
 
   /**
    * Answers all waiting watches when the server stops. Each answer contains the current position, so the client can
-   * resume without a gap even on a server whose history starts at that position.
+   * resume on another server without missing a change, even if that server's history starts only there.
    */
   close(): void {
     this.#answerAll();

@@ -3,14 +3,14 @@
  *
  * The history is not part of the replicated state. Each node keeps as much as its limits allow, and where the histories
  * of two nodes overlap, they are identical. Snapshots do not contain the history, so a node that restores a snapshot
- * has no earlier changes. Changes that no longer fit go to the archive (`watch_archive.ts`). A request for changes that
- * neither of them has is answered with "compacted".
+ * has no changes from before that snapshot. Changes that no longer fit go to the archive (`watch_archive.ts`). If a
+ * watch asks for changes that are neither in the history nor in the archive, the answer is "compacted".
  *
  * A transaction reports at most one change per key, even if it writes the key several times. Every write adds a change,
  * whether or not its key is watched, so recording must be cheap. A change takes one slot in a ring buffer, and refers
  * to a key and an entry that already exist. Keeping old values still costs memory and garbage collection time. A node
- * keeps them even if it serves no watch, because it must be able to take over the watches of a node that dies.
- * Until its first watch, however, it keeps only a few large values.
+ * keeps them even if it serves no watch, because it must be able to take over the watches of a node that dies. Until a
+ * watch first reads the history, however, the node keeps only a few large values (see `unreadLargeBytes`).
  *
  * @module
  */
@@ -38,7 +38,10 @@ const thresholds = defineThresholds("kvWatches", {
   answerChanges: { normal: maxAnswerChanges, tiny: 1 },
 });
 
-/** The shards of a group share this many times `historyBytes`. */
+/**
+ * Each shard has its own history. Together, the histories of a shard group get the memory of this many full-size
+ * histories.
+ */
 export const historiesPerGroup = 2;
 
 /** A change of at least this many bytes is large. */
@@ -47,10 +50,13 @@ const largeChangeBytes = 256 * 1024;
 /** Maximum bytes of large changes in a history that has never been read. */
 const unreadLargeBytes = 2 * 1024 * 1024;
 
-/** A history that shares memory gets at least this part of its normal size. */
+/** The history of a shard gets at least this fraction of the full size, however many shards the group serves. */
 const minHistoryShare = 1 / 32;
 
-/** Waiting watches get their new position whenever this part of the history has been replaced. */
+/**
+ * Waiting watches are sent the current position whenever new changes have filled this fraction of the history. This
+ * keeps their positions from dropping out of the history.
+ */
 const progressShare = 1 / 4;
 
 /** The state of a key after a command changed it. */
@@ -90,7 +96,7 @@ export interface WatchHistoryOptions {
   readonly maxHistoryBytes?: number;
   /** Maximum bytes of one generation of the archive. */
   readonly maxArchiveBytes?: number;
-  /** The number of bytes of keys and values that fit into memory. A history takes at most an eighth of that. */
+  /** How many bytes of keys and values the node's memory can hold. A history takes at most an eighth of that. */
   readonly fitBytes?: number;
   /** Returns the number of shards that this process serves. Their histories share memory. */
   readonly shardCount?: () => number;
@@ -104,15 +110,15 @@ export class WatchHistory implements StoreChanges {
   /** Notified after each command; null while no watch waits. */
   listener: WatchListener | null = null;
   /**
-   * Positions up to this index were issued by other clusters. Index 1 is an exception, because it means "from the
-   * beginning" in any cluster.
+   * Positions up to this index can only have been issued by other clusters, so a read from them is answered with
+   * "compacted". Index 1 is an exception, because it means "from the beginning" in any cluster.
    */
   foreignUpTo = 0;
   readonly #maxEvents: number;
   readonly #maxBytes: number;
   readonly #maxArchiveBytes: number;
   readonly #shardCount: (() => number) | undefined;
-  /** The part of `#maxBytes` and `#maxArchiveBytes` that this history may use; at most 1. */
+  /** The fraction of `#maxBytes` and `#maxArchiveBytes` that this history may use; at most 1. */
   #share = 1;
   #archive = new WatchArchive(0);
   /**
@@ -266,7 +272,10 @@ export class WatchHistory implements StoreChanges {
     return { kind: "changes", changes, index: Math.max(from.index, this.#index + 1), offset: 0, isAll: true };
   }
 
-  /** Returns the number of the first change whose command is `index` or later. `index` is at least `#floor`. */
+  /**
+   * Returns the number of the first change made by the command `index` or a later one. `index` must be at least
+   * `#floor`.
+   */
   #markOf(index: number): number {
     if (index === this.#floor) return this.#floorMark;
     let low = this.#first;
@@ -284,7 +293,8 @@ export class WatchHistory implements StoreChanges {
     const isFromCurrentCommand = this.#first >= this.#mark;
     const at = this.#first++;
     const slot = at & (this.#capacity - 1);
-    // A command may make more changes than the history holds. `end` will not see this key, so notify its watches now.
+    // A command may make more changes than the history holds. `end` notifies watches only of the changes that are still
+    // in the buffer, so notify the watches of this key now.
     if (isFromCurrentCommand) this.listener?.changed(this.#keys[slot] ?? "", this.#index);
     const index = this.#indexes[slot] ?? 0;
     if (index !== this.#floor) this.#floorMark = at;
@@ -321,8 +331,8 @@ export class WatchHistory implements StoreChanges {
 }
 
 /**
- * Returns the size that is counted for a change. The key is measured in UTF-16 code units, so that it need not be
- * scanned.
+ * Returns the size that is counted for a change. The key is measured in UTF-16 code units, because computing its UTF-8
+ * size would require a scan.
  */
 function changeBytes(key: string, entry: StoreEntry | undefined): number {
   const valueBytes = typeof entry?.value === "string" ? stringMemory(entry.value, entry.bytes) : entry?.bytes ?? 0;

@@ -1,10 +1,13 @@
 /**
  * Moves shards. The mover runs on a group's leader, where it fetches the shards that the group gains, and asks their
- * former owners to drop their copies. It also finds replacements for copies that were lost when a group was given up.
+ * former owners to drop their copies. A *copy* is the frozen data that a group keeps of a shard that it no longer owns.
+ *
+ * A configuration can *give up* a group, that is, declare that it has failed permanently. The copies that the failed
+ * group held are then lost. For each of them, the mover finds a *replacement*: an older copy at an earlier owner.
  *
  * The mover is stateless: the group's replicated state determines what to do. Each step ends with a command in the
- * group's log, and the command is refused if it is not valid in that state. So two concurrent leaders, or a leader that
- * resumes after a pause, do no harm.
+ * group's log, and the command is refused if it is not valid in that state. So neither two concurrent leaders nor a
+ * leader that resumes after a pause can corrupt a move.
  *
  * @module
  */
@@ -79,7 +82,7 @@ export class Mover {
     this.#pause = new Pause(options.clock);
   }
 
-  /** Why shards cannot arrive, or an empty string if they can. */
+  /** Why the group cannot fetch the shards that it is gaining, or an empty string if it can. */
   get problem(): string {
     const { machine } = this.#options;
     if ([...machine.state.gaining.values()].some((incoming) => this.#awaitsUpgrade(incoming))) {
@@ -115,8 +118,8 @@ export class Mover {
     const { machine, leader } = this.#options;
     const { configuration, gaining, obligations, lost } = machine.state;
     if (configuration === null || isGivenUp(configuration, machine.group)) return;
-    // A group whose configuration may differ from the controller's must not take a copy that is meant for another
-    // group.
+    // Wait until this term's leader has checked the group's configuration against the controller's. If the two differ,
+    // the group might fetch a copy that is meant for another group.
     if (!machine.isOpenIn(leader.term)) return;
     for (const [shard, incoming] of gaining) {
       const { group } = incoming.source;
@@ -155,7 +158,8 @@ export class Mover {
       const answer = await this.#askAll(source.group, (version) => fetchToCbor(wanted, version), (reply) => {
         const found = chunkFromReply(shard, reply);
         if (typeof found !== "string") return found;
-        // A regular copy exists or will exist, so keep retrying. Only a replacement can be gone for good.
+        // The server has refused. A regular copy exists or will exist, so keep retrying. Only a replacement may have
+        // been dropped already ("gone"), or may need a new request ("givenUp"); see `#stepAfter`.
         return isReplacement(source) && (found === "gone" || found === "givenUp") ? found : null;
       });
       if (answer === "later" || answer === "silent") return answer;
@@ -186,13 +190,14 @@ export class Mover {
     if (typeof answer !== "string") return { kind: "install", chunk: answer };
     const { frozenAt } = source;
     if (answer === "gone") return { kind: "replace", shard, frozenAt, source: null };
-    // Another group was given up in the meantime. Raise `since` to show the holder of the copy that this group has
-    // applied that configuration.
+    // A newer configuration has given up another group, and the holder now sends the copy only to groups that have
+    // applied that configuration. So ask again, with `since` set to this group's current configuration number.
     return { kind: "replace", shard, frozenAt, source: { ...source, since: this.#options.machine.number } };
   }
 
   /**
-   * Returns whether the controller still has the same configuration as the group. See rule 8 of
+   * Returns whether the controller still agrees with this group's configuration, and has not given up this group. A
+   * group checks this before it serves a replacement, so that the shard cannot get two owners. See rule 8 of
    * `shards/machine/machine.ts`.
    */
   async #isConfirmed(): Promise<boolean> {
@@ -210,7 +215,7 @@ export class Mover {
     }
   }
 
-  /** Finds the replacement for a lost copy. */
+  /** Finds the replacement for a copy whose holder was given up, and records it as the copy to fetch. */
   async #replace(shard: number, { source }: GainingShard, newest: ShardConfiguration): Promise<StepOutcome> {
     const { leader, configurations, askTimeoutMs } = this.#options;
     const at = async (number: number): Promise<ShardConfiguration> => {
@@ -245,8 +250,8 @@ export class Mover {
   }
 
   /**
-   * Drops a copy whose intended recipient was given up. The copy is kept until the shard's current owner serves the
-   * shard, because after that no group can need the copy.
+   * Drops one of this group's copies whose intended recipient was given up. The shard's current owner may need the copy
+   * as a replacement, so the copy is kept until that owner serves the shard.
    */
   async #release({ shard, frozenAt }: LostShard, owner: GroupId, newest: ShardConfiguration): Promise<StepOutcome> {
     const { machine, leader } = this.#options;

@@ -68,9 +68,9 @@ const defaultPollMs = 100;
 const defaultAskTimeoutMs = 1_000;
 
 /**
- * A running server of a shard group. `peers` names the group's members, as for a `KvServer`. The server serves no shard
- * until its group has joined the store. To make the group join, call `ShardController.join` with the addresses of its
- * servers.
+ * A running server of a shard group. The option `peers` names the group's members, as for a `KvServer`. The server
+ * serves no shard until its group has joined the store. To make the group join, call `ShardController.join` with the
+ * addresses of its servers.
  *
  * @example A controller, two groups of one server each, and a client
  * ```ts
@@ -189,7 +189,8 @@ export class ShardServer implements AsyncDisposable {
     const { group } = options;
     let machine: ShardGroupMachine;
     let wake = (): void => {};
-    // This sizes the watch histories, so that all of them together take no more than that of an unsharded store.
+    // Each shard has its own watch history, sized from `fitBytes`. The division ensures that all of them together take
+    // no more memory than the single history of an unsharded store.
     const fitBytes = quotaFor(options.platform) / historiesPerGroup;
     const { server } = await ServingNode.start({ ...options, clusterName: clusterNameOf(group) }, {
       readRequest: readGroupRequest,
@@ -225,7 +226,7 @@ export class ShardServer implements AsyncDisposable {
     return this.#service.groupStatus();
   }
 
-  /** Makes the group's leader check immediately for pending steps. */
+  /** Makes the background tasks check for work immediately, such as a new configuration or a shard to move. */
   wake(): void {
     this.#versions.check();
     this.#accounting.check();
@@ -275,14 +276,17 @@ function startLeaseExpirer(machine: ShardGroupMachine, replica: GroupReplica, cl
   const submit = (command: GroupCommand, onSettled: () => void): void =>
     replica.submitDecoded(command, machine.commandCodec.encode(command), onSettled);
   const propose = (nowMs: number, onSettled: () => void): void => {
-    // The group would not execute the command until it is open in this term.
+    // In each term, the group executes no commands for shards until its leader has checked for a newer configuration.
+    // Until then, propose nothing.
     const isOpen = machine.isOpenIn(replica.node.readableState.currentTerm);
     const serving = isOpen ? [...machine.state.serving] : [];
-    // The most overdue shard comes first, so that no shard starves when the budget runs out.
+    // The shards share a budget of keys to expire at a time. The shard with the earliest expiry comes first, so that no
+    // shard starves when the budget runs out.
     const expired = serving.filter(([, { store }]) => store.nextExpiryMs(nowMs) <= nowMs)
       .sort(([, left], [, right]) => left.store.nextExpiryMs(0) - right.store.nextExpiryMs(0));
     const budget = new ExpiryBudget();
-    // If nothing has expired, the expirer only wants to record the time, and any shard will do.
+    // If nothing has expired, the expirer only needs a log entry that records the current time. A command for any shard
+    // will do.
     const due = expired.length > 0 ? expired : serving.slice(0, 1);
     const commands = due.flatMap(([shard, { store }]) =>
       store.expiryOperations(nowMs, budget).map((operation): GroupCommand => (

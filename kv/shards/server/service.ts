@@ -58,7 +58,7 @@ export class GroupService {
   readonly #options: GroupServiceOptions;
   readonly #copies: CopyReaders;
   readonly #views: Views<KvQuery>;
-  /** The access tokens of the group's configuration. */
+  /** The access tokens of the group's configuration, cached with the number of that configuration. */
   #tokens = { number: -1, table: new TokenTable() };
 
   constructor(options: GroupServiceOptions) {
@@ -171,9 +171,9 @@ export class GroupService {
   }
 
   /**
-   * Returns the changes that a watch has not seen yet in a shard that has moved to another group. This group must serve
-   * these changes, because the new owner does not have them. Returns null if there are no such changes, or if this
-   * group has dropped its copy of the shard.
+   * For a shard that has moved to another group, returns the changes from before the move that a watch has not seen
+   * yet. This group must serve these changes, because the watch history does not move with the shard. Returns null if
+   * there are no such changes, or if this group has dropped its copy of the shard.
    */
   #remainingChanges(shard: number, query: KvQuery): KvAnswer | null {
     if (query.kind !== "watch" || query.index === 0) return null;
@@ -194,12 +194,12 @@ export class GroupService {
     return {
       machine: { protocol: kvProtocol, waiting: hosted && this.#waitingAt(shard, hosted) },
       submit: (command, entry, callback) => {
-        // As a shortcut, the leader may refuse a command before proposing it. Whether a proposed command is executed is
-        // decided when its log entry is applied.
+        // If the group cannot serve the shard now, the leader refuses the command without proposing it. This is only a
+        // shortcut: the same check is made again when a log entry is applied.
         if (replica.leader === replica.id && !(this.#isOpen && machine.state.serving.has(shard))) {
           return callback({ kind: "done", result: this.#elsewhere });
         }
-        // A command for a shard never returns the result of an internal group command.
+        // The cast is safe, because a command for a shard never returns the result of an internal group command.
         const onDone = callback as (outcome: SubmitOutcome<GroupResult>) => void;
         replica.submitDecoded({ kind: "shard", shard, command }, encodeForShard(shard, entry), onDone);
       },
@@ -219,8 +219,8 @@ export class GroupService {
   }
 
   /**
-   * An adapter that serves views (snapshots) of the whole group. A view exposes the served shards, so, like a query, it
-   * requires that the group may serve in the current term.
+   * An adapter that serves views (snapshots) of the whole group. A view exposes the data of the shards, so, like a
+   * query, it is refused unless `#isOpen` is true.
    */
   get #wholeGroup(): Served<Operation, Outcome, KvQuery, KvAnswer> {
     const { replica } = this.#options.node;
@@ -238,7 +238,7 @@ export class GroupService {
     return { kind: "elsewhere", number: this.#options.machine.number };
   }
 
-  /** Whether the group may serve in the current term. */
+  /** Whether the group may serve. In each term, its leader must first check that there is no newer configuration. */
   get #isOpen(): boolean {
     const { machine, node: { replica } } = this.#options;
     return machine.isOpenIn(replica.node.readableState.currentTerm);
@@ -277,8 +277,8 @@ export class GroupService {
 }
 
 /**
- * Returns an error message if a request has keys of another shard or changes access tokens. Returns null if the request
- * is valid for this shard.
+ * Returns an error message if a request has keys of another shard, or changes access tokens (which are part of the
+ * controller's configuration). Returns null if the request is valid for this shard.
  */
 function misplacedIn(
   shard: number,

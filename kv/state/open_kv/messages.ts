@@ -1,10 +1,10 @@
 /**
  * The messages of KV Connect version 3, with the field numbers of `datapath.proto` in denoland/denokv. Also defines the
- * queries and answers of the table, which reuse these types.
+ * queries and answers of the replicated table that stores the keys (`table.ts`), which reuse these types.
  *
  * A key is represented as a string with one character per byte. Such a string takes no more memory than the bytes, and
- * sorts in the same order. A version is a positive integer. On the wire, it is a 10-byte versionstamp whose first 8
- * bytes hold the version in big-endian order.
+ * sorts in the same order. The version of a key is a positive integer. On the wire, it is a 10-byte versionstamp whose
+ * first 8 bytes hold the version in big-endian order.
  *
  * @module
  */
@@ -29,7 +29,7 @@ export interface Check {
   readonly key: string;
   /**
    * The expected version. 0 means that the key must be missing. -1 stands for a versionstamp that Balsa never
-   * generates.
+   * generates, so the check always fails.
    */
   readonly version: number;
 }
@@ -167,8 +167,8 @@ export interface WriteResult extends AtomicWriteOutput {
 /** Reads ranges of the table. */
 export interface TableQuery extends SnapshotRead {
   /**
-   * The versions that a watch has already seen. If the list is not empty and no key has changed, the answer has no
-   * ranges.
+   * The key versions that a watch has already seen. If the list is not empty and all these keys still have these
+   * versions, the answer has no ranges.
    */
   readonly unless: readonly Check[];
 }

@@ -15,7 +15,8 @@ export interface Field<Value> {
   /** Returns the default value, used if the field is absent. */
   initial(): Value;
   /**
-   * Decodes one occurrence of the field and returns the new value. `before` is the value after the earlier occurrences.
+   * Decodes one occurrence of the field and returns the new value. A field may occur several times in a message;
+   * `before` is the value decoded so far.
    */
   take(before: Value, content: number | Uint8Array): Value;
   /** Writes the field with its number; writes nothing for the default value. */
@@ -24,7 +25,10 @@ export interface Field<Value> {
 
 const empty = new Uint8Array(0);
 
-/** An integer of 32 or 64 bits, or an enum; exact up to 2^53. Negative integers can be read, but not written. */
+/**
+ * An integer of 32 or 64 bits, or an enum. Values above 2^53 lose precision. Negative integers can be read, but not
+ * written.
+ */
 export function integer(number: number): Field<number> {
   return {
     number,

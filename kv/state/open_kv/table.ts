@@ -61,8 +61,8 @@ const thresholds = defineThresholds("connectTable", {
 });
 
 /**
- * Maximum number of keys per watch. An answer always has space for at least this many values, so a watch needs only one
- * query.
+ * Maximum number of keys per watch. An answer always has space for at least this many values, so one query can return
+ * all values of a watch.
  */
 export const maxWatchedKeys = 10;
 
@@ -72,7 +72,7 @@ export const maxWatchedKeys = 10;
  */
 export const maxQueryEntries = 1000;
 
-/** Bytes that a versionstamp adds to a key. */
+/** Number of bytes that a `setVersionstampedKey` mutation appends to its key. */
 export const keySuffixBytes = 22;
 
 /**
@@ -122,7 +122,10 @@ export class ConnectTable {
     return Number(timed.slice(0, timeDigits));
   }
 
-  /** Applies the mutations atomically. `fits` returns whether {@link memoryBytes} may grow by that much. */
+  /**
+   * Applies the mutations atomically. `fits` returns whether the quota allows {@link memoryBytes} to grow by
+   * `addedBytes`.
+   */
   write(
     { checks, mutations }: Pick<AtomicWrite, "checks" | "mutations">,
     { sequence, clusterTimeMs }: CommandContext,
@@ -225,8 +228,9 @@ function entryOf({ data, encoding }: KvValue, version: number, expiresAtMs: numb
 }
 
 /**
- * Returns the charge for an entry; see `kv/state/memory.ts`. A key has one byte per character. The expiry index may
- * hold two copies of the key: one behind the time, and one as the value.
+ * Returns the memory that an entry counts for in the quota; see `kv/state/memory.ts`. A key has one byte per character.
+ * The expiry index may hold two copies of the key: one in the index key, after the timestamp, and one as the index
+ * value.
  */
 function memoryOf(key: string, entry: TableEntry | null): number {
   if (entry === null) return 0;
@@ -252,8 +256,8 @@ function digestOf(key: string, entry: TableEntry | null): number {
 }
 
 /**
- * Returns the entries whose values fit into one answer, preferring the most recently written. The remaining values
- * probably change less often, so the client can fetch them afterwards.
+ * Returns the entries whose values fit into one answer, preferring the most recently written. The client must fetch the
+ * remaining values with further queries. They are the older ones, and so the least likely to change in between.
  */
 function newestThatFit(entries: readonly KvEntry[]): ReadonlySet<KvEntry> {
   const fitting = new Set<KvEntry>();
