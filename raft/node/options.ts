@@ -28,7 +28,8 @@ export type RaftLimits = Pick<
 >;
 
 /**
- * The default limits. They ensure that every AppendEntries fits into a 4 MiB peer frame, even with a 1.5 MiB command.
+ * The default limits. They ensure that every AppendEntries message fits into a 4 MiB peer frame, even with a 1.5 MiB
+ * command.
  */
 export const defaultLimits: RaftLimits = {
   maxAppendBytes: 1024 * 1024,
@@ -43,10 +44,11 @@ export const defaultLimits: RaftLimits = {
 export interface LogQuota {
   /**
    * Returns how many bytes of commands a leader may append now; the last command may exceed the quota. If the result is
-   * 0 or less, commands wait. `unwrittenBytes` is the size of the entries that have not been passed to a write yet.
+   * 0 or less, commands wait. `unwrittenBytes` is the size of the entries that are in the log in memory, but whose disk
+   * write has not started yet.
    */
   bytes(unwrittenBytes: number): number;
-  /** Records that a leader has appended `bytes` of commands. */
+  /** Charges `bytes` of commands that a leader has appended to the quota. */
   fill(bytes: number): void;
   /** Whether a follower must reject entries for now. */
   readonly isExceeded: boolean;
@@ -62,7 +64,10 @@ export interface Applier {
   restore(snapshot: SnapshotMeta, chunks: AsyncIterable<Uint8Array>): Promise<void>;
 }
 
-/** The ports and settings of a node, excluding those of its state machine. */
+/**
+ * A node's ports (its interfaces to disk, network, time and randomness) and settings. The options of its state machine
+ * are separate.
+ */
 export interface NodePorts {
   /** This node's member id. */
   readonly id: NodeId;
@@ -82,7 +87,10 @@ export interface NodePorts {
    * The highest cluster version that the node supports. Defaults to the version of this release. See `core/version.ts`.
    */
   readonly version?: number | undefined;
-  /** Decides when the node starts participating; by default it does so immediately. */
+  /**
+   * The membership logic, which decides when the node starts participating in Raft. Without it, the node participates
+   * immediately.
+   */
   readonly members?: MembersPort | undefined;
   /** Receives events for operators. */
   readonly tell?: Tell | undefined;
@@ -95,8 +103,8 @@ export interface RaftNodeOptions extends NodePorts {
   /** Applies committed entries. */
   readonly applier: Applier;
   /**
-   * Tracks the commands of the state machine that uses this node. By default, only commands passed to
-   * {@link RaftNode.propose} are tracked.
+   * Tracks the state machine's commands from their submission until their outcome is known. By default, only commands
+   * passed to {@link RaftNode.propose} are tracked.
    *
    * @internal
    */
@@ -114,19 +122,21 @@ export interface RaftNodeOptions extends NodePorts {
 
 /** The options of a replicated state machine, excluding the options of its node. */
 export interface MachineOptions<Command, Result, Query = never, Answer = never> {
-  /** The machine, in its initial state. The log and snapshots restore its last state. */
+  /**
+   * The machine, in its initial state. At startup, the node restores the machine's state from the snapshot and the log.
+   */
   readonly machine: StateMachine<Command, Result, Query, Answer>;
   /**
    * Snapshot threshold, in bytes. A snapshot is taken when the log on disk exceeds this size, counting only entries
-   * after the newest snapshot. The default is 32 MiB, and -1 disables snapshots. The leader applies backpressure to
-   * keep the log below four times this size, or below the size of the state if that is larger (see `snapshots.ts`). The
-   * data directory also holds the two newest snapshots, the log entries between them, and a fixed overhead of 20 to 28
-   * KiB.
+   * after the newest snapshot. The default is 32 MiB, and -1 disables snapshots. The leader throttles commands to keep
+   * these entries below a bound: four times the threshold or the size of the state, whichever is larger (see
+   * `snapshots.ts`). Besides these entries, the data directory holds the two newest snapshots, the log entries between
+   * them, and a fixed overhead of 20 to 28 KiB.
    */
   readonly maxRaftState?: number | undefined;
   /**
-   * Maximum size of an encoded command, in bytes. The default is 1.5 MiB. The limit is 3 MiB, so that a command fits
-   * into a peer frame.
+   * Maximum size of an encoded command, in bytes. The default is 1.5 MiB. The highest allowed value is 3 MiB, so that a
+   * command fits into a peer frame.
    */
   readonly maxCommandBytes?: number | undefined;
   /** Default timeout of submits and reads, in milliseconds; 10,000 by default. */

@@ -1,10 +1,13 @@
 /**
- * The driver's part of linearizable reads, which need no log entry (thesis section 6.4). Reads that arrive in one turn
- * share a round. An unanswered round is retried. A read is served once the state machine has applied the entry at the
- * read's index.
+ * Batches and retries linearizable reads, which need no log entry (ReadIndex, thesis section 6.4). A *round* is one
+ * request to the Raft core for a read index. Reads share a round if they arrive before the same *turn*, which is the
+ * microtask in which the node passes its queued work to the core. An unanswered round is retried. A read is served once
+ * the state machine has applied the entry at the read index.
  *
- * A retry gets a *new* context. The reply to the old round may have been in transit while this process was paused and
- * other clients wrote. Mistaking that reply for the reply to the new round would allow a stale read.
+ * Each round is identified by a number, its *context*, which the reply repeats. A retry gets a new context, because
+ * newer reads may join the retried round. The reply to the old round may have been in transit while this process was
+ * paused and other clients wrote. If that reply were accepted for the new round, the newer reads would miss those
+ * writes.
  *
  * @module
  */
@@ -42,7 +45,10 @@ interface Confirmed {
   readonly readers: readonly Reader[];
 }
 
-/** Reads in all stages: waiting for the next turn, for confirmation, or for the state machine to apply their index. */
+/**
+ * Tracks unfinished reads. A read first waits for the next turn, then for the answer to its round, and finally for the
+ * state machine to apply the read index.
+ */
 export class Reads {
   readonly #retryMs: number;
   readonly #onServed: (requestedMs: readonly number[]) => void;
@@ -54,7 +60,8 @@ export class Reads {
 
   /**
    * `retryMs` is how long to wait for a reply. `onServed` receives the times at which the served reads were requested.
-   * Contexts start at a random number, so that this process does not accept a reply meant for an earlier process.
+   * Contexts start at a random number, so that a restarted node does not accept a reply to a round from before the
+   * restart.
    */
   constructor(random: Random, retryMs: number, onServed: (requestedMs: readonly number[]) => void = () => {}) {
     this.#retryMs = retryMs;
@@ -100,7 +107,10 @@ export class Reads {
     }
   }
 
-  /** Times out expired reads, and moves the reads of unanswered rounds to the next round. */
+  /**
+   * Times out expired reads, and retries each round that has been unanswered for `retryMs` by moving its reads to the
+   * next round.
+   */
   expire(nowMs: number): void {
     const late: Reader[] = [];
     const inTime = (reader: Reader): boolean => {

@@ -1,8 +1,9 @@
 /**
  * Compares the replicas' state digests at the same log index, to find out whether a replica has diverged.
  *
- * At each checkpoint a node sends the digest of its state to all other members. Each node evaluates the digests that it
- * has received for an index against the configuration active at that index:
+ * A *checkpoint* is a log index at which the replicas compare their states, normally every {@link checkpointEntries}
+ * entries. At each checkpoint a node sends the digest of its state to all other members. Each node compares the digests
+ * that it has received for an index with its own, and counts majorities in the Raft configuration active at that index:
  *
  * - If a majority has a different digest, this node has diverged and stops.
  * - If a majority agrees with this node, any member with a different digest has diverged and will detect that itself.
@@ -10,8 +11,8 @@
  *   a two-node cluster differ, or when all nodes of a three-node cluster differ from each other.
  * - If the digests differ and the result depends on digests that are still missing, this node requests the missing
  *   digests at each election timeout. It stops if the result is still undecided after {@link maxUndecidedTimeouts}
- *   timeouts. Agreement with the majority at a later index also decides the result, because diverged states stay
- *   different.
+ *   timeouts. Agreeing with the majority at a later index also decides the result: this node was then correct at the
+ *   earlier index too, because a diverged digest never matches again.
  *
  * A node that receives a digest that differs from its own replies once with its own digest. In this way, a node that
  * was offline during the comparison learns the result later. Lost messages are harmless, because the next checkpoint
@@ -38,25 +39,27 @@ const kindWords: Readonly<Record<Entry["kind"], number>> = { command: 1, noop: 2
  * result of each command. If the state machine has a `digest()` method, it also covers the state at every checkpoint.
  *
  * Replicas that have applied the same entries have the same digest. Once a replica has diverged, its digest stays
- * different, because mixing equal words into different digests leaves them different. If a comparison is missed, the
- * next comparison therefore still finds the difference. Every snapshot contains the digest (see `state_machine.ts`), so
- * the computation continues from that value after a restore.
+ * different, because two different digests remain different when the same value is mixed into both. If a comparison is
+ * missed, the next comparison therefore still finds the difference. Every snapshot contains the digest (see
+ * `state_machine.ts`), so the computation continues from that value after a restore.
  *
  * The following faults are detected:
  *
  * - A command that had a different result on one node, or was repeated or skipped there, is always detected.
  * - A diverged state is detected at the next checkpoint if the machine's `digest()` covers the difference. Otherwise it
  *   is detected as soon as it affects a result.
- * - Different commands are detected by their effects. If the machine has no `digest()`, the commands' bytes are also hashed.
+ * - If replicas apply different commands at the same index, that is detected once their results or states differ. If
+ *   the machine has no `digest()`, the commands' bytes are also hashed.
  * - If the machine has `digest()`, a node immediately detects a snapshot that does not restore to the original state.
  *
  * A comparison does not detect a bug that affects all replicas equally, or wrong answers to queries. It also misses
- * memory corruption if the machine updates its digest incrementally instead of computing it from the state. For that
- * reason, `KvStateMachine.digest` verifies some keys on each call. Detection is delayed by up to
- * {@link checkpointEntries} entries plus one message delay.
+ * memory corruption if the machine updates its digest incrementally, because such a digest never rereads the stored
+ * data. For that reason, each call of `KvStateMachine.digest` checks some values against their stored hashes.
  *
- * The digest costs a few multiplications per entry and a few more per result. It never recomputes a hash that the
- * machine stores.
+ * Detection of a divergence is delayed by up to {@link checkpointEntries} entries plus one message delay.
+ *
+ * The digest costs a few multiplications per entry and a few more per result. This class never hashes the state itself;
+ * it only mixes in the digest that the machine reports.
  */
 export class ReplicaDigest {
   /** The digest, as a signed 32-bit integer. */
@@ -95,8 +98,8 @@ export type DivergenceVerdict =
   | "noMajority";
 
 /**
- * Replicas that have applied the same commands have different states, and this replica may be the wrong one. It has
- * stopped to avoid serving wrong data. See `replica_check.ts`.
+ * Reports that the replicas' states differ although they have applied the same commands. This replica may be the wrong
+ * one, so it has stopped to avoid serving wrong data. See `replica_check.ts`.
  */
 export class DivergenceError extends Error {
   /** The class name, for logs. */
@@ -127,7 +130,7 @@ const digestVersion = 1;
 
 /**
  * Number of checkpoints for which this node keeps its own and the other members' digests. A node that lags further
- * behind needs a snapshot.
+ * behind normally catches up from a snapshot, and so skips the older checkpoints.
  */
 const maxCheckpoints = 1024;
 
@@ -148,7 +151,10 @@ export class ReplicaCheck {
   readonly #ownDigests = new Map<LogIndex, OwnDigest>();
   /** The other members' digests by log index. The indexes are in the order in which their first digest arrived. */
   readonly #received = new Map<LogIndex, Map<NodeId, number>>();
-  /** For each undecided index, the number of election timeouts for which it has been undecided. */
+  /**
+   * The indexes at which digests differ and no digest has a majority yet. The value is the number of election timeouts
+   * for which that has lasted.
+   */
   readonly #undecided = new Map<LogIndex, number>();
   /** Members for which a `stateDiffers` event has already been emitted. */
   readonly #reported = new Set<NodeId>();
@@ -163,7 +169,10 @@ export class ReplicaCheck {
     return this.#agreedIndex;
   }
 
-  /** Records that this node's state has `digest` at `index`. Indexes ascend, except after a restart. */
+  /**
+   * Records that this node's state has `digest` at `index`. Indexes ascend, but a restarted node replays its log and so
+   * reports earlier indexes again.
+   */
   reached(index: LogIndex, digest: number): void {
     const configuration = this.#node.raft.log.configurationAt(index);
     this.#ownDigests.set(index, { digest, configuration, answered: new Set() });
@@ -192,8 +201,8 @@ export class ReplicaCheck {
   }
 
   /**
-   * Requests the other members' digests at `index`. Members with a matching digest have sent it only once, and this
-   * node may have missed that message.
+   * Requests the other members' digests at `index`. A member whose digest matches this node's sends it only once unless
+   * it is asked, and this node may have missed that message.
    */
   ask(index: LogIndex): void {
     const own = this.#ownDigests.get(index);

@@ -27,7 +27,10 @@ export interface SnapshotView {
 interface SnapshottedState {
   /** Takes a consistent view of the current state. */
   view(): SnapshotView;
-  /** Index of the last entry that must not be replayed after a restart, or 0 if there is no such entry. */
+  /**
+   * Index of the last entry that must not be replayed after a restart, or 0 if there is no such entry. A snapshot is
+   * due until one covers this entry.
+   */
   readonly snapshotDue: LogIndex;
   /** Index of the last entry that shrank the state substantially, or 0 if there is no such entry. */
   readonly shrunkAt: LogIndex;
@@ -36,12 +39,13 @@ interface SnapshottedState {
 /** Minimum expected duration of a snapshot, in milliseconds. */
 const minExpectedMs = 100;
 /**
- * Delay, in milliseconds, before a snapshot that failed on a full disk is retried. The delay doubles with each retry,
- * unless the log is so long that its size alone makes a snapshot due.
+ * Delay, in milliseconds, before a snapshot that failed on a full disk is retried. The delay doubles with each retry.
+ * It does not double while the log is long enough to make a snapshot due, because commands may then be waiting for the
+ * snapshot.
  */
 const retryMs = 1000;
 const maxRetryMs = 10 * 60 * 1000;
-/** The pause after a snapshot lasts this many times as long as the snapshot took. */
+/** After a snapshot, the next one waits this many times as long as the finished one took. */
 const pauseFactor = 2;
 /** Maximum time, in milliseconds, for which streaming may block the event loop. */
 const sliceMs = 5;
@@ -50,13 +54,17 @@ const sliceMs = 5;
  * Takes the snapshots of one node, one at a time, and streams them to storage without blocking the event loop.
  *
  * A snapshot is due when the log on disk exceeds the limit `maxRaftStateBytes`. Two rules prevent back-to-back
- * snapshots when the state is large or the limit is tiny. First, each snapshot must free at least half the limit.
- * Second, each snapshot is followed by a pause of twice its duration, unless the log has reached half its bound (see
- * {@link LogPace}). The bound is at least the size of the state, so even without pauses, at most two bytes of snapshot
- * are written for each byte of log. A snapshot that becomes due during the pause is taken when the pause ends.
+ * snapshots when the state is large or the limit is tiny. First, a snapshot is taken only if the applied entries that
+ * it replaces amount to at least half the limit. Second, each snapshot is followed by a pause of twice its duration. A
+ * snapshot that becomes due during the pause is taken when the pause ends.
  *
- * When the state has shrunk substantially, two snapshots are taken, because storage keeps the newest two. The first is
- * taken immediately, and the second when the log reaches an eighth of the limit.
+ * The pause is skipped once the log has reached half the *log bound*, the maximum log size that {@link LogPace} allows.
+ * That bound is at least the size of the state, so such a snapshot replaces a log of at least half the state's size.
+ * Even without pauses, at most two bytes of snapshot are therefore written for each byte of log.
+ *
+ * When the state has shrunk substantially, two snapshots are taken, because storage keeps the newest two and both still
+ * have the old size. The first is taken immediately, and the second when the log reaches an eighth of
+ * `maxRaftStateBytes`.
  */
 export class Snapshotter {
   readonly #machine: MachineContext;
@@ -210,7 +218,8 @@ interface Stream {
   /** The chunk that the core last requested. */
   readonly requested: SnapshotSend | null;
   /**
-   * The chunk that was sent ahead of the core's request, if any, and its successor (null at the end of the snapshot).
+   * Null unless a chunk was sent before the core requested it. `sent` is that chunk, and `next` is the chunk after it
+   * (null at the end of the snapshot).
    */
   readonly pipelined: { readonly sent: SnapshotSend; readonly next: SnapshotSend | null } | null;
 }
@@ -218,8 +227,8 @@ interface Stream {
 const newStream: Stream = { requested: null, pipelined: null };
 
 /**
- * Sends and receives snapshots in chunks. The core decides which chunk to send or to store, but never sees the bytes.
- * Received chunks are stored one at a time. For each follower, one chunk is read at a time.
+ * Sends and receives snapshots in chunks. The Raft core decides which chunk to send or to store, but never sees the
+ * bytes. Received chunks are stored one at a time. For each follower, one chunk is read at a time.
  *
  * Chunks are pipelined: while a follower stores one chunk, the next is already being sent, so that both disks and the
  * network work concurrently. If the pipelined chunk is lost, the core requests it again, and it is resent without
@@ -232,7 +241,8 @@ export class SnapshotExchange {
   #storing: Promise<void> | null = null;
   #paused = false;
   /**
-   * The followers to which a chunk is being sent. The value is the follower's next request, or null if none is queued.
+   * The followers to which a chunk is being sent. The value is the core's next request for that follower, or null if
+   * none is queued.
    */
   readonly #sends = new Map<NodeId, SnapshotSend | null>();
   /** The chunks last sent to each follower. */
@@ -274,9 +284,9 @@ export class SnapshotExchange {
   }
 
   /**
-   * Pauses or resumes the storing of chunks. Pausing is needed because a snapshot that is being restored must remain
-   * the newest stored snapshot. Storing also pauses automatically after the last chunk of a snapshot, until the node
-   * has processed that snapshot.
+   * Pauses or resumes the storing of chunks. The node pauses it while restoring a snapshot, because that snapshot must
+   * remain the newest stored one until the restore has finished. Storing also pauses automatically after the last chunk
+   * of a snapshot, until the node has processed that snapshot.
    */
   setPaused(paused: boolean): void {
     this.#paused = paused;
@@ -381,7 +391,7 @@ function isSameChunk(one: SnapshotSend | null | undefined, other: SnapshotSend):
 
 /** The log bound is at least this many times `maxRaftState`, however small the state is. */
 const boundFactor = 4;
-/** Minimum log bound. It exceeds the space needed for the hard state and any configuration. */
+/** Minimum log bound. It exceeds the space that the log needs for the hard state and any Raft configuration. */
 const minBoundBytes = 4096;
 /** A follower's log may grow to this many times the log bound. */
 const followerFactor = 2;
@@ -397,7 +407,8 @@ export function urgentLogBytes(maxRaftStateBytes: number, snapshotBytes: number)
 }
 
 /**
- * The maximum fraction of the remaining headroom that a burst of commands may use, however long the leader was idle.
+ * The maximum fraction of the headroom (the log bound minus the log size) that a burst of commands may use, however
+ * long the leader was idle.
  */
 const burstShare = 1 / 8;
 
@@ -412,9 +423,9 @@ interface SnapshotPace {
 /**
  * Applies backpressure to the log: bounds its size, and limits its growth rate while a snapshot is being written.
  *
- * A snapshot of a large state takes a long time, during which the log grows on disk and in memory. The log may become
- * as large as the state, but no larger. This amortizes the cost of snapshots (thesis section 5.1.2). Let L be
- * `maxRaftState`, and S the size of the newest snapshot:
+ * A snapshot of a large state takes a long time, during which the log grows on disk and in memory. For a large state,
+ * the log may grow to the size of the state. A larger state is thus snapshotted less often, which amortizes the cost
+ * (thesis section 5.1.2). Let L be `maxRaftState`, and S the size of the newest snapshot:
  *
  *     bound  = max(4 L, S, 4 KiB)         urgent = bound / 2
  *
@@ -427,22 +438,27 @@ interface SnapshotPace {
  *
  *     d log / dt = (bound - log) / duration of the snapshot
  *
- * If a snapshot takes as long as the previous one, a third of the headroom (bound - log) is still unused when it ends.
- * If it takes longer, commands are throttled progressively, but never stopped abruptly. Excess commands are queued in
- * order. Accepted commands are still replicated, written and applied, and reads and heartbeats continue. Throttling
- * also gives the snapshot time to finish.
+ * The headroom (bound - log) thus shrinks exponentially. The duration is estimated from the previous snapshot. If the
+ * estimate is right, about a third of the headroom is still unused when the snapshot ends. If the snapshot takes
+ * longer, commands are throttled progressively, but never stopped abruptly. Excess commands are queued in order.
+ * Accepted commands are still replicated, written and applied, and reads and heartbeats continue. Throttling also gives
+ * the snapshot time to finish.
  *
  * A follower normally accepts all entries that its leader has accepted. If the follower's snapshots take far longer
  * than the leader's, the follower's log reaches twice the bound. The follower then drops entries as if they were lost
  * in transit. It later receives either those entries again or a snapshot.
  *
- * A log beyond `urgent` always shrinks eventually: each entry is either applied or waiting for a quorum, and the
- * applied entries exceed half of L, so a snapshot is due.
+ * Throttling cannot deadlock, because a log beyond `urgent` shrinks without further commands. Each of its entries is
+ * either applied already, or will be once a quorum has stored it. The applied entries then exceed half of L, which
+ * makes a snapshot due (see {@link Snapshotter}).
  */
 export class LogPace implements LogQuota {
   readonly #machine: MachineContext;
   readonly #snapshots: SnapshotPace;
-  /** Bytes that may be appended beyond `urgent`. Negative after a command that exceeded the credit. */
+  /**
+   * The token bucket for throttling: the bytes that may be appended now, while the log is beyond `urgent`. Negative
+   * after a command that was larger than the credit.
+   */
   #creditBytes = 0;
   /** Whether the log was beyond `urgent` at the last call of {@link bytes}. #lastMs is the time of that call. */
   #isPaced = false;

@@ -11,6 +11,9 @@
  *           30   u32   the machine's digest, 0 if it is not known
  *           34         the machine's bytes
  *
+ * The machine's digest covers its current state. The replica's digest covers all entries applied so far and their
+ * results.
+ *
  * Format version 1 can still be read. It has no digests, so the machine's bytes begin at offset 25.
  *
  * Integers up to 2^53 are exact in a big-endian float64. The index and term duplicate those in the snapshot's metadata,
@@ -22,7 +25,7 @@ import type { EntryId, LogIndex, Term } from "../core/types.ts";
 import { type CborValue, decodeCbor, encodeCbor } from "../encoding/cbor.ts";
 import type { StateFigures } from "../monitoring/state_metrics.ts";
 
-// The layers above a node compare these with the cluster version that it reports.
+// Re-exported for the code that uses a node, which compares these constants with the node's cluster version.
 export { currentVersion, timeStepsVersion } from "../core/version.ts";
 
 /** The log position and cluster time of a command. They are the same on every node. */
@@ -86,25 +89,26 @@ export interface StateMachine<Command, Result, Query = never, Answer = never> {
    */
   apply(command: Command, context: ApplyContext): Result;
   /**
-   * Called on every node at the point in the log where the cluster was recovered. Commands that the old cluster
-   * executed after this point are lost. Clients may have seen their results, so do not reuse the ids or versions that
-   * those commands issued. `recoveredAtMs` is the wall-clock time of the recovery, so it differs between recoveries. It
-   * is undefined before cluster version 7.
+   * Called on every node at the point in the log from which a disaster recovery created this cluster. Commands that the
+   * old cluster executed after this point are lost. Clients may have seen their results, so do not reuse the ids or
+   * versions that those commands issued. `recoveredAtMs` is the wall-clock time of the recovery, so it differs between
+   * recoveries. It is undefined before cluster version 7.
    */
   recovered?(clusterTimeMs: number, recoveredAtMs?: number): void;
   /**
    * Called on every node before the first command of a new cluster with cluster version 7 or later. Clients may still
-   * hold ids or versions from another cluster that had the same addresses.
+   * hold ids or versions from an earlier cluster at the same addresses, so avoid issuing the same ones.
    */
   bootstrapped?(clusterTimeMs: number): void;
   /**
-   * Called on every node before an entry at which cluster time jumps from `fromMs` to `toMs`, although that time may not
-   * have passed: a clock was set, the leader changed, or the cluster was down. A machine that measures durations in
+   * Called on every node before an entry at which cluster time jumps from `fromMs` to `toMs`, although less real time
+   * may have passed: a clock was set, the leader changed, or the cluster was down. A machine that measures durations in
    * cluster time should postpone its deadlines by the difference. Never called before cluster version 7.
    */
   timeStepped?(fromMs: number, toMs: number): void;
   /**
-   * Called with the cluster version of the following commands, after each configuration entry and each restore.
+   * Called after each configuration entry and each restore, with the cluster version that applies to the commands that
+   * follow.
    *
    * @internal
    */
@@ -116,26 +120,30 @@ export interface StateMachine<Command, Result, Query = never, Answer = never> {
    * called every 256 entries and at each snapshot, so update the digest incrementally to keep the call cheap. The
    * digest lets replicas detect promptly that their states differ. Without it, they notice a difference only when a
    * command returns different results. A restored state must have the same digest as when the snapshot was taken, even
-   * on a node that runs another version of the machine.
+   * on a node that runs another release of the machine's code.
    */
   digest?(): number;
   /**
-   * Returns a digest of the parts of the state that earlier versions of the machine do not have, or 0 while those parts
-   * are empty. Replicas compare it along with {@link digest}. It is not stored in snapshots, so that earlier versions
-   * can open new backups.
+   * Returns a digest of the parts of the state that earlier releases of the machine do not have, or 0 while those parts
+   * are empty. Replicas compare it along with {@link digest}. It is separate because `digest` is stored in snapshots
+   * and checked after a restore. If `digest` covered the new parts, an earlier release would fail that check and could
+   * not open new backups.
    */
   newerDigest?(): number;
   /**
-   * Index of the last entry that must not be replayed after a restart, or 0 if there is no such entry. A snapshot that
-   * covers this entry is taken immediately.
+   * Index of the last entry that must not be replayed after a restart, or 0 if there is no such entry. (For example, a
+   * newer program might execute the entry differently.) A snapshot that covers this entry is taken immediately.
    */
   readonly snapshotDue?: LogIndex;
   /**
-   * Index of the last entry that shrank the state substantially, or 0 if there is no such entry. Both snapshots on disk
-   * are then replaced soon, because they are still as large as the old state.
+   * Index of the last entry that shrank the state substantially, or 0 if there is no such entry. The node keeps two
+   * snapshots on disk, which are still as large as the old state, so it replaces both soon.
    */
   readonly shrunkAt?: LogIndex;
-  /** Index of the last entry after which the replicas must compare their states, or 0 if there is no such entry. */
+  /**
+   * Set this to the index of the entry being applied to make the replicas compare their digests right after that entry,
+   * in addition to the regular comparisons. It is 0 until then.
+   */
   readonly compareAt?: LogIndex;
   /** Returns the size of the state, for metrics. */
   figures?(): StateFigures;
@@ -147,8 +155,9 @@ export interface StateMachine<Command, Result, Query = never, Answer = never> {
   /** Takes a consistent view of the whole current state. */
   snapshot(): SnapshotSource;
   /**
-   * Releases the state, so that it is not in memory together with the state that replaces it. The node calls this just
-   * before {@link restore}. It does not query the machine until the restore has finished, and stops if the restore fails.
+   * Frees the current state, so that the old and the restored state are not in memory at the same time. The node calls
+   * this just before {@link restore}. The node does not query the machine until the restore has finished, and stops if
+   * the restore fails.
    */
   discard?(): void;
   /**

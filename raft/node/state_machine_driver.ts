@@ -1,6 +1,6 @@
 /**
- * Connects the log to a state machine: decodes and applies commands, tracks cluster time, answers waiting callers, and takes
- * and restores snapshots.
+ * Connects the log to a state machine: decodes and applies commands, tracks cluster time, passes each result to the
+ * caller that submitted the command, and takes and restores snapshots.
  *
  * @module
  */
@@ -42,10 +42,13 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
   readonly #snapshotter: Snapshotter;
   /** The latest timestamp of any applied entry. */
   #clusterTimeMs = 0;
-  /** The version of the last configuration applied. */
+  /** The cluster version in the last applied configuration entry. */
   #clusterVersion = 0;
   #appliedIndex: LogIndex = 0;
-  /** The replica's digest. It is null after restoring a snapshot that has no digest. */
+  /**
+   * The running digest of everything applied, which replicas compare to detect divergence. It is null after restoring a
+   * snapshot that has no digest.
+   */
   #digest: ReplicaDigest | null;
   #isRestoring = false;
   #waitingReads: (() => void)[] = [];
@@ -109,8 +112,8 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
   }
 
   /**
-   * Replaces the machine's state with a stored snapshot. If the snapshot covers the entry of a waiting caller, that
-   * caller's outcome is unknown.
+   * Replaces the machine's state with a stored snapshot. A caller may still be waiting for an entry that the snapshot
+   * covers. That entry is never applied here, so the caller is notified that the outcome is unknown.
    */
   async restore(snapshot: SnapshotMeta, chunks: AsyncIterable<Uint8Array>): Promise<void> {
     this.#isRestoring = true;
@@ -174,7 +177,8 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
   }
 
   #advanceTime({ clusterTimeMs, elapsedMs = Infinity }: Entry): void {
-    // The bootstrap configuration has no timestamp, but every command does.
+    // The bootstrap configuration entry has no timestamp, but every command has one. So the first timestamp marks a new
+    // cluster, and `bootstrapped` is called before the first command.
     const isFirst = this.#clusterTimeMs === 0;
     const measuredMs = this.#clusterTimeMs + elapsedMs;
     if (!isFirst && measuredMs < clusterTimeMs) this.#options.machine.timeStepped?.(measuredMs, clusterTimeMs);

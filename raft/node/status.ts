@@ -14,7 +14,7 @@ import type { StorageStatus } from "../storage/storage.ts";
  */
 export type NodeState = "running" | "stopped" | "failed" | "diverged";
 
-/** The status of the core, the driver and the storage. */
+/** The status of a node: that of its Raft core, plus its lifecycle state and the status of its storage. */
 export interface NodeStatus extends RaftStatus {
   /** The node's lifecycle state. */
   readonly state: NodeState;

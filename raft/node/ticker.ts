@@ -1,12 +1,13 @@
 /**
  * Derives regular ticks from imprecise timers.
  *
- * Ticks are counted lazily, when the node has work to do. A timer wakes the node only for a tick that can have an
- * effect, because wake-ups dominate the CPU cost of an idle node.
+ * There is no timer per tick. Instead, whenever the node has work to do, it first runs the ticks that have become due.
+ * A timer wakes the node only for a tick that can have an effect, such as sending a heartbeat, because wake-ups
+ * dominate the CPU cost of an idle node.
  *
  * A process may be paused for a minute (SIGSTOP, a suspended machine, a long garbage collection). It must not replay
  * that minute of ticks in a burst, or it would campaign before reading the heartbeats queued in its sockets. So when
- * the timer is more than a tick late, the excess time is dropped. This can only delay an election.
+ * the timer is more than a tick late, the ticks for the excess time are skipped. At worst, this delays an election.
  *
  * @module
  */
@@ -47,13 +48,16 @@ export class Ticker {
 
   /**
    * Whether the timer is late by more than half a tick. If so, the event loop has not had a chance to run its timers,
-   * and more microtasks would delay them further.
+   * so the caller should yield to the event loop instead of queueing another microtask.
    */
   isOverdue(): boolean {
     return this.#timer !== null && this.#clock.monotonicMs() > this.#wakeMs + this.#tickMs / 2;
   }
 
-  /** Runs the ticks that are due, but at most one tick beyond the tick that the timer was set for. */
+  /**
+   * Runs the ticks that are due. If the timer is late, runs at most one tick more than the timer was set for, and skips
+   * the rest.
+   */
   catchUp(): void {
     // A timer may fire slightly early. Count its tick anyway.
     const nowMs = Math.max(this.#clock.monotonicMs(), this.#timer === null ? this.#wakeMs : -Infinity);

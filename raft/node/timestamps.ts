@@ -1,20 +1,26 @@
 /**
- * Timestamps for new entries, and how leases stay correct when wall clocks step.
+ * Timestamps for new entries, and how the state machine's leases stay correct when wall clocks jump.
  *
- * Cluster time follows the wall clocks (`members/clocks.ts`), so it can jump: when a clock is set, or when a node with
- * a different clock becomes the leader. A lease must not count such a jump. So whenever the leader cannot vouch for the
- * difference between two consecutive timestamps, it adds `elapsedMs` to the entry: the time since it received or
- * appended the previous timestamp, measured with its monotonic clock. The rest of the difference is a *step*. Every
- * replica reports the step to its state machine (`StateMachine.timeStepped`), which postpones its leases by as much.
+ * *Cluster time* is the latest timestamp of any applied entry. It follows the wall clocks (`members/clocks.ts`), so it
+ * can jump: when a clock is set, or when a node with a different clock becomes the leader. Such a jump must not shorten
+ * a lease.
+ *
+ * So whenever a jump may lie between two consecutive timestamps, the leader adds the field `elapsedMs` to the new
+ * entry. It is the time since the leader received or appended the previous timestamp, measured with its monotonic
+ * clock. The rest of the difference between the timestamps is a *step*. For example, if they are 60 s apart and
+ * `elapsedMs` is 1 s, the step is 59 s. Every replica reports the step to its state machine
+ * (`StateMachine.timeStepped`), which postpones the expiry of its leases by the length of the step.
  *
  * Invariants, from cluster version 7 on:
  *
  * 1. **No lease ends early.** Between any two entries, cluster time minus the steps advances by no more than the real
  *    time that has passed, apart from {@link roundingMs} and the rate error of monotonic clocks.
- * 2. **Leases end.** A change of leader costs only the time that the last entry took to reach the new leader. A restart
- *    costs the time since the last entry, because downtime cannot be told from a step.
+ * 2. **Leases end.** A change of leader extends them only by the time that the last entry took to reach the new leader.
+ *    If that leader has restarted since, they are extended by the time from the last entry to the restart, because
+ *    downtime cannot be distinguished from a step.
  * 3. **Replicas agree.** Cluster time and its steps are functions of the log. Entries without `elapsedMs` have no step.
- * 4. **Cluster time stays a wall-clock time.** Steps are marked, not suppressed.
+ * 4. **Cluster time stays a wall-clock time.** It still jumps with the clocks; `elapsedMs` only marks the jump as a
+ *    step.
  *
  * @module
  */
@@ -23,7 +29,10 @@ import type { Term } from "../core/types.ts";
 import { timeStepsVersion } from "../core/version.ts";
 import type { Clock } from "../ports/clock.ts";
 
-/** Wall clocks count whole milliseconds, so the offset between the two clocks varies by less than this. */
+/**
+ * Tolerance for rounding, in milliseconds. The wall clock counts whole milliseconds, so its offset from the monotonic
+ * clock varies even without a step, but by less than this.
+ */
 const roundingMs = 2;
 
 /** The time fields of a new entry; see `EntryHeader`. */
@@ -35,11 +44,17 @@ export interface Timestamp {
 /** Creates the timestamps of one node's entries. */
 export class Timestamps {
   readonly #clock: Clock;
-  /** A monotonic time at which all timestamps in this node's log had already been created. */
+  /**
+   * The monotonic time from which `elapsedMs` is measured: when this node last received or appended a timestamp, or
+   * else when it started. No timestamp in its log was created later.
+   */
   #previousMs: number;
   /** The term in which this node appended its last timestamp; 0 if it has appended none. */
   #term = 0;
-  /** The minimum of wall time minus monotonic time over this node's entries since its last `elapsedMs`. */
+  /**
+   * The baseline for detecting a forward step: the smallest offset (wall time minus monotonic time) at which this node
+   * has appended an entry, counting from its last entry with `elapsedMs`.
+   */
   #offsetMs = 0;
   /** The clock readings of the last {@link next}. */
   #monotonicMs = 0;
@@ -50,7 +65,7 @@ export class Timestamps {
     this.#previousMs = clock.monotonicMs();
   }
 
-  /** Call it with each event of the core, to note the arrival of other leaders' timestamps. */
+  /** Records when timestamps from another leader arrive. Call it with each event that is passed to the Raft core. */
   observe(event: RaftEvent): void {
     const hasTimestamps = event.type === "message" && event.message.type === "AppendEntries"
       ? event.message.entries.some((entry) => entry.clusterTimeMs > 0)
@@ -60,14 +75,15 @@ export class Timestamps {
 
   /** Returns the timestamp for the next entry. If that entry is appended, call {@link appended}. */
   next(term: Term, clusterVersion: number): Timestamp {
-    // In this order, a pause between the two readings looks like a step, which is harmless.
+    // Read the monotonic clock first. A pause between the two readings then looks like a forward step, which can only
+    // extend leases.
     this.#monotonicMs = this.#clock.monotonicMs();
     const clusterTimeMs = this.#wallMs = this.#clock.wallMs();
     if (clusterVersion < timeStepsVersion || this.#isContinuous(term)) return { clusterTimeMs, elapsedMs: undefined };
     return { clusterTimeMs, elapsedMs: Math.max(0, Math.floor(this.#monotonicMs - this.#previousMs) - roundingMs) };
   }
 
-  /** Records that an entry with the last timestamp was appended in `term`. */
+  /** Records that an entry was appended in `term`, with the timestamp that {@link next} last returned. */
   appended(term: Term): void {
     const offsetMs = this.#wallMs - this.#monotonicMs;
     this.#offsetMs = this.#isContinuous(term) ? Math.min(this.#offsetMs, offsetMs) : offsetMs;

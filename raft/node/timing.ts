@@ -27,7 +27,7 @@ export interface Timing {
 
 /**
  * The default timing, suitable for nodes in one data centre. The heartbeat interval is 50 ms, and the election timeout
- * is 300 to 600 ms. Clock rates may differ by a factor of two, which gives a lease of 112 ms.
+ * is 300 to 600 ms. Clock rates may differ by a factor of two, which gives a leader lease of 112 ms.
  */
 export const defaultTiming: Timing = {
   tickMs: 25,
@@ -43,7 +43,7 @@ export function electionTimeoutMs(timing: Timing): number {
 
 /**
  * Minimum assumed transfer rate (0.4 Mbit/s) for a large request on its way from the client through the leader to a
- * follower. Timeouts are extended by the transfer time at this rate. Otherwise, retries of a request that is still in
- * transit would saturate a slow link.
+ * follower. Timeouts are extended by the transfer time at this rate. Otherwise, a request would time out while it is
+ * still in transit, and its retries would saturate a slow link.
  */
 export const slowestBytesPerMs = 50;

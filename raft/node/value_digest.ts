@@ -1,6 +1,6 @@
 /**
- * Computes a digest of an arbitrary state machine result. Equal values have equal digests on every node. Different
- * values have different digests, except with a probability of about 2^-32.
+ * Computes a digest of an arbitrary state machine result. Equal values have equal digests on every node. Values that
+ * differ in a part that the digest covers have different digests, except with a probability of about 2^-32.
  *
  * The digest covers numbers, strings, booleans, bigints, null and undefined, bytes, dates, arrays, maps, sets and the
  * enumerable properties of other objects. It ignores the order of properties and of the items in maps and sets. It does
@@ -96,12 +96,13 @@ function digestOfArray(items: readonly unknown[], depth: number): number {
 }
 
 /**
- * Sums the items' digests, so that the result does not depend on their order. Each digest is finalized first, so that
- * swapping values between items changes the sum.
+ * Sums the items' digests, so that the sum does not depend on their order. Each digest is first scrambled with
+ * `finishMix`, so that swapping the values of two map keys changes the sum.
  */
 function digestOfItems(items: ReadonlyMap<unknown, unknown> | ReadonlySet<unknown>, depth: number): number {
   let sum = mixWord(seeds.object, items.size);
-  // Which items come first depends on the insertion order, so only the size of a large collection is hashed.
+  // Hash only the size of a large collection. Hashing its first items would make the digest depend on the insertion
+  // order.
   if (items.size > maxItems) return sum;
   for (const item of items) sum = (sum + finishMix(digestOf(item, depth))) | 0;
   return sum;

@@ -1,6 +1,7 @@
 /**
- * The ports for time and randomness. Timeouts and cluster time depend on the clock. Safety does not depend on it,
- * except when leader leases are used (see `core/lease.ts`).
+ * The interfaces for time and randomness, which tests can simulate. Timeouts and cluster time (the timestamps in the
+ * log) depend on the clock. Raft's safety does not depend on the clock, except when leader leases are used (see
+ * `core/lease.ts`).
  *
  * @module
  */
@@ -20,8 +21,8 @@ export interface Clock {
   /** Wall-clock time in whole milliseconds since the Unix epoch. It may jump forwards or backwards. */
   wallMs(): number;
   /**
-   * Called with the cluster time of the replicated state. A clock that implements this method uses that value as the
-   * base for its wall-clock time.
+   * Called with the cluster time, which is the latest timestamp of any applied entry. A clock that implements this
+   * method advances its wall-clock time if it has fallen behind that value (see `members/clocks.ts`).
    */
   follow?(wallMs: number): void;
   /** Calls `callback` once, `delayMs` from now or later. */
@@ -72,9 +73,9 @@ function unref(handle: unknown): void {
 }
 
 /**
- * A single timer shared by all periodic checks that have the same period. Sharing matters because wake-ups dominate the
- * CPU cost of an idle connection. Even with a thousand busy clients, separate timers would account for a sixth of the
- * CPU time.
+ * A single timer shared by all periodic checks that have the same period. Sharing matters because timer wake-ups
+ * dominate the CPU cost of an idle connection. It also helps under load: with a thousand busy clients, one timer per
+ * connection would account for a sixth of the CPU time.
  */
 export class SharedTimer {
   static readonly #all = new WeakMap<Clock, Map<string, SharedTimer>>();

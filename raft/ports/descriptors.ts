@@ -1,8 +1,9 @@
 /**
  * Finds out how many more file descriptors this process may open (`ulimit -n`). Sockets and files both use them.
  *
- * No runtime has a call for this. Linux reports the limit in `/proc`, which Deno can read only with all permissions.
- * Otherwise the descriptors are counted by opening them, once per process.
+ * No runtime has a call for this. Linux reports the limit in `/proc`, which Deno can read only with all permissions. If
+ * `/proc` cannot be read, this module counts the free descriptors by opening a directory repeatedly, and caches the
+ * count.
  *
  * @module
  */
@@ -12,12 +13,12 @@ import process from "node:process";
 /** Maximum number of descriptors that are opened to count them. A process that can open more counts as unlimited. */
 const maxProbed = 131_072;
 
-/** The result of the last count. `isAll` is false if the count stopped before it reached the limit. */
+/** The result of the last count. `isAll` is false if counting stopped before the descriptors ran out. */
 let probed = { count: 0, isAll: false };
 
 /**
- * Returns the number of free descriptors, or Infinity if it is unknown. If at least `enough` are free, the result may
- * be too low, but is at least `enough`. `directory` is any directory that the process may read.
+ * Returns the number of free descriptors, or Infinity if it is unknown. Counting may stop at `enough`, so a result of
+ * `enough` or more is only a lower bound. `directory` is any directory that the process may read.
  */
 export function freeDescriptors(directory: string, enough: number): number {
   // Windows has no such limit for files and sockets.
@@ -39,7 +40,10 @@ function reportedByLinux(): number | null {
   }
 }
 
-/** Synchronous, so that no other JavaScript runs while the descriptors are taken. */
+/**
+ * Counts free descriptors by opening up to `enough` of them. It is synchronous, because other code that ran meanwhile
+ * might find no free descriptor.
+ */
 function probe(directory: string, enough: number): typeof probed {
   const opened: number[] = [];
   try {

@@ -1,6 +1,6 @@
 /**
- * The file system port and its errors. The interface is small enough to simulate a disk that loses, tears and corrupts
- * data. `real_file_system.ts` implements it for a real machine.
+ * The file system interface and its errors. The interface is small enough to simulate a disk that loses, tears and
+ * corrupts data. `real_file_system.ts` implements it for a real machine.
  *
  * @module
  */
@@ -23,8 +23,9 @@ export interface StorageFile {
    */
   identity(): Promise<string>;
   /**
-   * Returns the fallback {@link identity}, which is used if the file's creation time is unavailable. A node may have
-   * recorded the fallback identity before an upgrade made the creation time available.
+   * Returns the identity based on the inode number. {@link identity} normally uses the file's creation time, and falls
+   * back to the inode number if that time is unavailable. A node may have recorded the fallback before an upgrade made
+   * the creation time available. Accepting both identities keeps the file from being mistaken for a copy.
    */
   formerIdentity?(): Promise<string>;
   /** Releases the file. */
@@ -91,7 +92,9 @@ export type StorageErrorCode =
   | "foreign"
   /** Durable data is damaged or missing. */
   | "corrupt"
-  /** The last batch is torn, and the node may have acknowledged it. */
+  /**
+   * The last write to the log is torn, and the node may have acknowledged its entries, so dropping it may be unsafe.
+   */
   | "uncertain"
   /** The directory is a copy, so it may lack votes and acknowledged entries that were later written to the original. */
   | "copied"

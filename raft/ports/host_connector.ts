@@ -1,9 +1,12 @@
 /**
  * Connects to a host by name: resolves the name, and tries its IP addresses.
  *
- * With `--allow-net=NAME`, Deno permits a connection to the name but not to its IP addresses. The runtime must then make
- * a lookup of its own for each connection, and aborting the attempt does not end that lookup. So unless DNS has just
- * answered promptly, the dials to one address share a single attempt, which outlives their timeouts.
+ * With `--allow-net=NAME`, Deno permits a connection to the name but not to its IP addresses. The connection must then
+ * be opened by name, so the runtime makes its own DNS lookup each time. That lookup occupies a thread, and aborting the
+ * connection attempt does not end it. If DNS is slow, repeated dials would use up the thread pool.
+ *
+ * So unless DNS has just answered promptly, all dials by name to one `HOST:PORT` wait for a single *shared attempt*.
+ * That attempt continues when a dial times out, so a later dial can still get its socket.
  *
  * @module
  */
@@ -21,7 +24,10 @@ import {
 import { addressStaggerMs, discardSocket, race, socketOrError } from "./race.ts";
 import { describeLookupError, type Resolver } from "./resolver.ts";
 
-/** Timeout of a shared attempt, in milliseconds. It is enough for a lookup that passes two dead name servers. */
+/**
+ * Timeout of a shared attempt, in milliseconds. It lets a lookup time out on two dead name servers and still get an
+ * answer from a third.
+ */
 const sharedTimeoutMs = 15_000;
 
 /** Options of a {@link HostConnector}. */
@@ -59,7 +65,8 @@ export class HostConnector {
       throw connectError(address, error);
     });
     const permitted = ips.filter((ip) => isPermitted(formatAddress({ hostname: ip, port })));
-    // If only some addresses are permitted, the host may listen on another one, which only its name can reach.
+    // If only some IP addresses are permitted, the host may be listening on one of the others. So if DNS works, return
+    // no addresses, which makes the caller connect by name.
     const isComplete = permitted.length === ips.length;
     if (problem === "") return { ips: isComplete ? ips : [], problem };
     const remedy = permitted.length > 0
@@ -90,7 +97,8 @@ export class HostConnector {
     );
     for (const result of results) if (!(result instanceof Error)) return result;
     signal?.throwIfAborted();
-    // A refusal says the most. The other addresses may be of an IP version that this machine cannot use.
+    // Prefer "connection refused", which is the most informative error. The other addresses may have failed only
+    // because this machine cannot use their IP version.
     throw results.find((error) => error instanceof ConnectionRefusedError) ?? results[0];
   }
 

@@ -267,7 +267,7 @@ class MemorySocket implements Socket {
     this.#schedule();
   }
 
-  /** Drops bytes that this end has not received yet. */
+  /** Drops the incoming bytes that have not been passed to this end's handler yet. */
   #drop(): void {
     this.#arrivals = this.#arrivals.filter(({ kind }) => kind === "closed");
   }

@@ -7,8 +7,9 @@ import { readFileSync } from "node:fs";
 import process from "node:process";
 
 /**
- * Returns the lowest limit that this process may read, in bytes; Infinity if it finds none. On Deno, the limit of a
- * container (cgroup v1 or v2) requires `--allow-sys=systemMemoryInfo`, and `ulimit -d` requires `--allow-all`.
+ * Returns the container's memory limit (cgroup v1 or v2) or `ulimit -d`, whichever is lower, in bytes. A limit that is
+ * not set or cannot be read counts as Infinity. On Deno, reading the container's limit requires
+ * `--allow-sys=systemMemoryInfo`, and reading `ulimit -d` requires `--allow-all`.
  */
 export function processMemoryLimit(): number {
   const containerBytes = limitFrom({ name: "sys", kind: "systemMemoryInfo" }, () => process.constrainedMemory());

@@ -1,9 +1,9 @@
 /**
- * The network port, which provides byte streams with callbacks. The interface is small enough to simulate. This file
- * also has the code that the implementations share: addresses, error messages and the write queue.
+ * The network interface, which provides byte streams with callbacks. It is small enough to simulate. This file also has
+ * the code that the implementations share: addresses, error messages and the write queue.
  *
- * It uses callbacks instead of web streams, because a promise and a chunk object per read would dominate the cost of a
- * small message.
+ * The interface uses callbacks instead of web streams, because a promise and a chunk object per read would dominate the
+ * cost of a small message.
  *
  * @module
  */
@@ -27,8 +27,8 @@ export interface Socket {
   /** The address of the other side, for use in log and error messages. */
   readonly remoteAddress: string;
   /**
-   * Whether the peer's certificate is only a client certificate, so that the peer must not act as a node. Absent
-   * without TLS.
+   * Whether the peer has a client certificate rather than a node certificate. If so, the peer must not act as a node.
+   * Absent without TLS.
    */
   readonly isOnlyClient?: boolean | undefined;
   /** Bytes accepted by {@link write} and not yet taken by the operating system. */
@@ -58,18 +58,21 @@ export interface Listener {
 
 /**
  * Called when a connection without a valid certificate is refused; `reason` is a sentence fragment. Returns the bytes
- * to send before the connection is closed, or an empty array to send nothing. The peer may be unable to read them.
- * `first` holds the first bytes of a peer that does not use TLS.
+ * to send before the connection is closed, or an empty array to send nothing. The peer may be unable to read those
+ * bytes. If the peer does not use TLS, `first` holds the first bytes that it sent.
  */
 export type Refuse = (remoteAddress: string, reason: string, first?: Uint8Array) => Uint8Array;
 
-/** Limits on the sockets of a port. A network without real sockets ignores them. */
+/** Limits on the sockets of a listening port. A network without real sockets ignores them. */
 export interface ListenLimits {
   /** Maximum number of accepted sockets that are open. Further connections are closed at once. */
   readonly maxSockets: number;
-  /** Maximum number of sockets in each stage before they are accepted, such as the TLS handshake. */
+  /**
+   * Maximum number of sockets that have not been passed to `accept` yet. With TLS, the limit applies separately to
+   * sockets that have sent nothing and to sockets that are in the handshake.
+   */
   readonly maxPending: number;
-  /** Called when a limit keeps a connection out. `problem` is a sentence that names the limit. */
+  /** Called when a connection is rejected because of a limit. `problem` is a sentence that names the limit. */
   readonly onLimit: (problem: string) => void;
 }
 
@@ -106,7 +109,10 @@ export interface NetworkConnectOptions {
 export interface Resolution {
   /** The IP addresses, in order of preference. Empty if the host can only be reached by name. */
   readonly ips: readonly string[];
-  /** Why DNS may be the cause if connecting fails, as a sentence fragment. Empty if DNS has just answered. */
+  /**
+   * A sentence fragment to add to the error message if connecting fails. It says why DNS may be the cause, for example
+   * that the lookup failed and `ips` is an old answer. Empty if DNS has just answered.
+   */
   readonly problem: string;
 }
 

@@ -1,5 +1,6 @@
 /**
- * File operations for a directory that may hang, such as a network mount with backups. They wait in the thread pool.
+ * File operations for a directory that may hang, such as a network mount with backups. The operations run in the thread
+ * pool, so a hang does not block the event loop.
  *
  * Their counterparts in Deno 2.9's `node:fs/promises` look asynchronous, but `write` and a recursive `mkdir` make system
  * calls on the main thread, so a hung mount would freeze the whole node.
@@ -10,7 +11,7 @@ import { mkdir, open } from "node:fs/promises";
 
 /** A file that is written from start to end. */
 export interface OutputFile {
-  /** Appends some of the bytes, and returns how many. */
+  /** Appends the bytes, or only the first part of them. Returns the number of bytes written. */
   write(bytes: Uint8Array): Promise<number>;
   /** Makes the content durable. */
   sync(): Promise<void>;

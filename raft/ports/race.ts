@@ -1,6 +1,6 @@
 /**
- * Races staggered connection attempts, as in Happy Eyeballs (RFC 8305), so that one silent address does not use up the
- * whole timeout.
+ * Races staggered connection attempts, as in Happy Eyeballs (RFC 8305), so that one unresponsive address does not use
+ * up the whole timeout.
  *
  * @module
  */
@@ -25,9 +25,10 @@ interface RaceOptions<Result> {
 }
 
 /**
- * Starts the attempts in order, without cancelling earlier ones. Returns the winner alone, and aborts the other
- * attempts. Without a winner, returns the results of all started attempts, in order. There must be at least one
- * attempt. An attempt must resolve promptly when its signal is aborted, and must not reject.
+ * Starts the attempts in order, without cancelling earlier ones. As soon as a result satisfies `wins`, aborts the other
+ * attempts and returns an array with only that result. If no result wins, returns the results of all started attempts,
+ * in order. There must be at least one attempt. An attempt must resolve promptly when its signal is aborted, and must
+ * not reject.
  */
 export function race<Result>(
   attempts: readonly ((signal: AbortSignal) => Promise<Result>)[],

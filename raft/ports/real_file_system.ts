@@ -6,7 +6,8 @@
  * and 0.20 ms as an asynchronous call.
  *
  * - `sync` blocks if recent fsyncs were fast and there are few unsynced bytes, both in this file and in all others.
- *   Otherwise it is asynchronous. So a disk that becomes slow blocks the event loop only once.
+ *   Otherwise it is asynchronous. So a disk that becomes slow blocks the event loop only once: after that slow fsync,
+ *   the following ones are asynchronous.
  * - Small reads and writes block, and go straight to the page cache; large ones are asynchronous.
  *
  * @module
@@ -28,8 +29,8 @@ import {
 /** Name of the lock file, which contains the id of the process that holds the lock. */
 export const lockFileName = "lock";
 /**
- * Maximum size of a blocking read or write. It is below the block size of snapshots, so that snapshot I/O does not
- * block other work.
+ * Maximum size of a blocking read or write. Snapshots are read and written in larger units, so snapshot I/O is
+ * asynchronous and does not delay other work.
  */
 const blockingTransferBytes = 32 * 1024;
 /**
@@ -155,8 +156,8 @@ class RealFile implements StorageFile {
   }
 
   /**
-   * Returns the file's creation time, because a copy has a different creation time. Falls back to the inode number if
-   * the creation time is unknown. The time is in whole milliseconds, because runtimes disagree on the fraction.
+   * Returns the file's creation time, which distinguishes the original file from a copy. Falls back to the inode number
+   * if the creation time is unknown. The time is in whole milliseconds, because runtimes disagree on the fraction.
    */
   // deno-lint-ignore require-await
   async identity(): Promise<string> {
@@ -186,7 +187,7 @@ class RealFile implements StorageFile {
 
 /** The files in a directory on this machine. */
 export class RealFileSystem implements FileSystem {
-  /** The directory, as it was given. */
+  /** The directory's path, as passed to the constructor. */
   readonly directory: string;
   readonly #latency = new SyncLatency();
 
@@ -201,7 +202,7 @@ export class RealFileSystem implements FileSystem {
       if (!fs.existsSync(this.directory)) await this.#create();
       fs.closeSync(fs.openSync(this.#path(lockFileName), "a", 0o600));
     } catch (error) {
-      // Windows refuses to open a file that is locked.
+      // Windows refuses to open a locked file. That is not a write error, so leave it to `lock` to report.
       if (isHeld(error)) return;
       if (error instanceof NoDirectorySyncError) throw error;
       throw new StorageError(
@@ -272,7 +273,7 @@ export class RealFileSystem implements FileSystem {
     return { freeBytes: bavail * unit, totalBytes: blocks * unit };
   }
 
-  /** Returns whether the lock file is missing. */
+  /** Returns whether the directory was deleted, which is detected by its missing lock file. */
   isDeleted(): boolean {
     return !fs.existsSync(this.#path(lockFileName));
   }
@@ -319,13 +320,15 @@ async function mayRead(path: string): Promise<boolean> {
 
 /**
  * Returns why this process may not write to a path, as a sentence fragment. Returns null if it may write there, or if
- * that cannot be determined without trying. `existing` is the path itself or its nearest existing ancestor.
+ * only an actual write would show whether it may. `existing` is the path itself if that exists, and otherwise its
+ * nearest existing ancestor.
  */
 export async function whyNotWritable(path: string, existing: string): Promise<string | null> {
   if (typeof Deno !== "undefined") {
     const write = await Deno.permissions.query({ name: "write", path });
     if (write.state !== "granted") return `Deno lacks the permission; start it with --allow-write=${path}`;
-    // Deno compares the file's mode with the user's ids, and reading those needs the sys permission.
+    // Deno implements `access` by comparing the file's mode with the user and group ids. Reading those ids needs the
+    // sys permission.
     if ((await Deno.permissions.query({ name: "sys" })).state !== "granted") return null;
   }
   const { W_OK, X_OK } = fs.constants;
@@ -338,7 +341,10 @@ export async function whyNotWritable(path: string, existing: string): Promise<st
  */
 const noSyncCodes: ReadonlySet<unknown> = new Set(["EINVAL", "ENOTSUP", "EOPNOTSUPP"]);
 
-/** The file system does not support fsync on directories, so file names cannot be made durable. */
+/**
+ * The file system does not support fsync on directories, so creating, renaming or deleting a file cannot be made
+ * durable.
+ */
 export class NoDirectorySyncError extends StorageError {}
 
 /** Fsyncs a directory. Does nothing on Windows, which has no such call but preserves the order of metadata changes. */

@@ -6,7 +6,8 @@
  * coalesces into one system call all bytes that are written during one turn of the event loop, or while another write
  * is in progress.
  *
- * Code that uses the ports takes its timers from a `Clock`, but this file uses the runtime's timers directly.
+ * Code that also runs in the simulator takes its timers from a `Clock`. This file is never simulated, so it uses the
+ * runtime's timers directly.
  *
  * @module
  */
@@ -46,14 +47,15 @@ const maxBufferBytes = 64 * 1024;
 const acceptRetryMs = 100;
 
 /**
- * Maximum number of connections that Deno accepts in a row. It would otherwise accept a whole burst before it reads any
- * hello or releases any closed socket.
+ * Maximum number of connections that a listener in Deno accepts before it yields to the event loop. Without this limit,
+ * it would accept a whole burst of connections before reading from any of them or releasing any closed socket.
  */
 const acceptsPerTurn = 8;
 
 /**
- * The one resolver of this process. Lookups may take only a part of the runtime's thread pool, which has 32 threads in
- * Deno (four per core on Windows), 4 in Node, and as few as 2 in Bun.
+ * The DNS resolver shared by the whole process. Lookups must leave threads free for file I/O, so `maxLookups` is only a
+ * fraction of the runtime's thread pool. That pool has 32 threads in Deno (four per core on Windows), 4 in Node, and as
+ * few as 2 in Bun.
  */
 const resolver = new Resolver({
   lookup: async (hostname) => (await lookup(hostname, { all: true })).map(({ address }) => address),
@@ -61,7 +63,10 @@ const resolver = new Resolver({
   maxLookups: "Bun" in globalThis ? 1 : typeof Deno === "undefined" || Deno.build.os === "windows" ? 2 : 8,
 });
 
-/** Whether this process may reach `HOST` or `HOST:PORT`. Querying keeps Deno from prompting at the terminal. */
+/**
+ * Whether this process may reach `HOST` or `HOST:PORT`. Checking first keeps Deno from prompting for the permission at
+ * the terminal.
+ */
 function isPermitted(host: string): boolean {
   try {
     return typeof Deno === "undefined" || Deno.permissions.querySync({ name: "net", host }).state === "granted";
@@ -124,7 +129,7 @@ async function openDenoSocket(hostname: string, port: number, signal?: AbortSign
   }
 }
 
-/** Passes the accepted sockets of a port on, within the port's limits. */
+/** Passes a listener's new sockets to the `accept` callback, and closes those that exceed the listener's limits. */
 class Acceptor {
   readonly #accept: (socket: Socket) => void;
   readonly #limits: ListenLimits | undefined;
@@ -293,7 +298,10 @@ class DenoSocket extends RuntimeSocket {
   #resume: (() => void) | null = null;
   /** Whether the other side has closed the connection without an error. */
   #isFinished = false;
-  /** Deno keeps the descriptor until the connection is closed, and its pending read and write have ended. */
+  /**
+   * Reference count of the file descriptor: one for the open connection, and one each for a running read loop and write
+   * loop. Deno releases the descriptor only when all of them have ended.
+   */
   #descriptorUsers = 1;
 
   constructor(connection: Deno.TcpConn) {
@@ -377,7 +385,7 @@ class DenoSocket extends RuntimeSocket {
     this.#leaveDescriptor();
   }
 
-  /** Returns false if the descriptor was already released. */
+  /** Increments the descriptor's reference count. Returns false, and does nothing, if it was already released. */
   #useDescriptor(): boolean {
     return this.#descriptorUsers > 0 && ++this.#descriptorUsers > 0;
   }

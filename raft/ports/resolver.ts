@@ -2,24 +2,31 @@
  * Resolves host names for all connections of a process.
  *
  * A DNS lookup cannot be cancelled, and occupies a thread of the pool that also runs fsync. If every dial started its
- * own lookup, a silent name server would fill that pool and stall the log. So the resolver runs one lookup at a time for
- * each name, and only a few in total. It keeps the last good answer, even if that arrives after the dial has timed out,
- * and uses it whenever a new lookup is slow or fails.
+ * own lookup, an unresponsive name server would fill that pool and stall the log. So the resolver runs one lookup at a
+ * time for each name, and only a few in total. It caches the last successful answer for each name, even one that
+ * arrives after the dial has timed out. The cached answer is used whenever a new lookup is slow or fails.
  *
- * There is no time to live. The operating system does not report one, so each dial asks again.
+ * Cached answers have no time to live (TTL), because the operating system does not report one. Instead, each dial
+ * requests a new lookup.
  *
  * @module
  */
 import type { Clock } from "./clock.ts";
 import { describeSocketError, type Resolution } from "./network.ts";
 
-/** A timeout in milliseconds for callers that do not retry. It lets a lookup pass two dead name servers, at 5 s each. */
+/**
+ * A lookup timeout, in milliseconds, for callers that do not retry. It lets a lookup time out on two dead name servers,
+ * at 5 s each, and still get an answer from a third.
+ */
 export const slowLookupMs = 12_000;
 
-/** How long a dial waits for a lookup before it uses the last good answer, in milliseconds from the lookup's start. */
+/** How long a dial waits for a lookup before it uses the cached answer, in milliseconds from the lookup's start. */
 const graceMs = 200;
 
-/** A queued lookup is dropped if no dial has wanted it for this long, in milliseconds. It would delay the exit. */
+/**
+ * A queued lookup is dropped if no dial has been waiting for it for this many milliseconds. Nobody needs its answer,
+ * and a running lookup would delay the exit of the process.
+ */
 const abandonedMs = 10_000;
 
 /** Maximum number of remembered names. Beyond it, the least recently used name is forgotten. */
@@ -37,7 +44,7 @@ interface ResolverOptions {
 
 /** What is known about one name. */
 interface Name {
-  /** The last good answer; empty if there was none. */
+  /** The last successful answer; empty if there was none. */
   ips: readonly string[];
   /** When the pending lookup was requested, in monotonic milliseconds; null if there is none. */
   pendingSinceMs: number | null;
@@ -52,7 +59,10 @@ export class Resolver {
   readonly #options: ResolverOptions;
   /** Least recently used first. */
   readonly #names = new Map<string, Name>();
-  /** Tasks that wait for a thread. Urgent tasks block a dial; the others only refresh an answer. */
+  /**
+   * Tasks that wait for a thread. A task is urgent if a dial cannot proceed without it. The others only refresh a
+   * cached answer.
+   */
   readonly #urgent: (() => Promise<void>)[] = [];
   readonly #refreshes: (() => Promise<void>)[] = [];
   #running = 0;
@@ -61,7 +71,10 @@ export class Resolver {
     this.#options = options;
   }
 
-  /** Returns the IP addresses of a name. Rejects if the lookup fails and never succeeded, or if `signal` is aborted. */
+  /**
+   * Returns the IP addresses of a name. Rejects if the lookup fails and there is no cached answer, or if `signal` is
+   * aborted.
+   */
   resolve(hostname: string, signal?: AbortSignal): Promise<Resolution> {
     const { clock } = this.#options;
     return new Promise((resolve, reject) => {
@@ -130,7 +143,7 @@ export class Resolver {
       if (ips.length === 0) throw new Error("the name has no address");
       name.ips = ips;
     } catch (error) {
-      // "No such name" does not erase the last good answer, because some resolvers report an outage that way.
+      // "No such name" does not erase the cached answer, because some name servers report an outage that way.
       problem = describeLookupError(hostname, error);
     } finally {
       name.pendingSinceMs = null;

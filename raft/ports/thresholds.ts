@@ -4,7 +4,8 @@
  * FoundationDB does with its knobs.
  *
  * The values are global to the process, so all simulated nodes agree on them. Limits that users can observe, such as
- * the maximum size of a value, are not thresholds. The simulator reaches such limits by passing large arguments.
+ * the maximum size of a value, are not thresholds. The simulator leaves such limits unchanged, and reaches them by
+ * passing large arguments.
  *
  * @module
  */
@@ -25,7 +26,7 @@ const registry = new Map<string, Registered>();
 
 /**
  * Defines the thresholds of a module. Read a value from the returned object each time it is needed. Do not copy it at
- * load time.
+ * load time, because the copy would not change when a test overrides the threshold.
  */
 export function defineThresholds<Key extends string>(
   owner: string,

@@ -35,8 +35,8 @@ export interface Authority {
   /** The key that verifies its signatures. */
   readonly publicKey: KeyObject;
   /**
-   * Fingerprints of the certificates whose signatures have already been verified. They are cached because verification
-   * costs half as much as a handshake.
+   * Fingerprints of the certificates that are already known to be signed by this CA. They are cached because
+   * verification costs half as much as a handshake.
    */
   readonly signed: Set<string>;
 }
@@ -143,11 +143,11 @@ export function certificateExpiryOf({ cert, ca }: TlsOptions): CertificateExpiry
     const authorities = certificatesIn(ca).map(({ validToDate }) => validToDate.getTime());
     const endMs = Math.min(
       ...[own, ...intermediate].map(({ validToDate }) => validToDate.getTime()),
-      // During a CA rotation, the file also contains the old CA.
+      // Use the CA that expires last, because during a CA rotation the file also contains the old CA.
       Math.max(...authorities),
     );
-    // The shorter a certificate's lifetime, the closer to expiry the warning starts, so that a certificate that is
-    // renewed every few weeks does not cause a warning each time. Always warn at least two days before expiry.
+    // Warn during the last quarter of the lifetime, but for at least 2 and at most 30 days. With a fixed 30 days, a
+    // certificate that is renewed every few weeks would cause a warning each time.
     const lifetimeMs = endMs - own.validFromDate.getTime();
     return { expiresMs: endMs, warnMs: endMs - Math.max(2 * dayMs, Math.min(30 * dayMs, lifetimeMs / 4)) };
   } catch {
@@ -208,7 +208,8 @@ function authoritiesOf(path: string, blocks: readonly string[]): Authority[] {
       );
     }
     const { publicKey } = certificate;
-    // This throws for an unsupported curve. With such a curve, every certificate would appear to be forged.
+    // `verify` is called only because it throws for an unsupported elliptic curve. If the CA used such a curve, every
+    // certificate that it signed would appear to be forged.
     parse(path, "signed with RSA, Ed25519, P-256 or P-384", () => certificate.verify(publicKey));
     return { certificate, publicKey, signed: new Set() };
   });
@@ -233,8 +234,8 @@ function dayOf(date: Date): string {
 }
 
 /**
- * Whether a certificate is X.509 version 3. Its signed part then begins with `[0] { INTEGER 2 }`, a field that version
- * 1 lacks.
+ * Whether a certificate is X.509 version 3. In version 3, the signed part (TBSCertificate) begins with the version
+ * field `[0] { INTEGER 2 }`. Version 1 lacks that field.
  */
 function isVersion3(der: Uint8Array): boolean {
   const outer = headerBytes(der, 0);

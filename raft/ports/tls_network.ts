@@ -96,7 +96,8 @@ export class TlsNetwork implements Network {
       closed: (reason, isFinished) => below.socketClosed(reason, isFinished),
     });
     const { promise, resolve, reject } = Promise.withResolvers<void>();
-    // `verifyPeer` checks the result of the library's verification later, and reports the reason for a failure.
+    // Do not let the library reject the certificate. `verifyPeer` and `problemOfHost` check it after the handshake, and
+    // report the reason for a failure.
     const trust = { rejectUnauthorized: false, checkServerIdentity: () => undefined };
     const tls = connect({ socket: below, host, secureContext, ...trust }, resolve);
     tls.on("error", reject);
@@ -138,7 +139,7 @@ class Handshakes {
   /** Connections that have sent nothing yet, oldest first. */
   readonly #silent = new Set<Socket>();
   readonly #handshaking = new Set<Socket>();
-  /** Pending steps of handshakes, in order. */
+  /** Queued handshake steps, in the order in which they will run. A step processes one chunk of received bytes. */
   readonly #steps: (() => void)[] = [];
 
   constructor(files: TlsFiles, accept: (socket: Socket) => void, refuse: Refuse, limits: ListenLimits | undefined) {
@@ -202,8 +203,8 @@ class Handshakes {
 
   /**
    * Runs one handshake step per turn of the event loop. A step takes a millisecond, and a thousand clients that
-   * reconnect simultaneously must not delay heartbeats. Handshakes in progress have priority, so that some of them
-   * finish in time.
+   * reconnect simultaneously must not delay heartbeats. Handshakes in progress have priority over new ones, so that
+   * under overload some of them finish before their timeout.
    */
   #scheduleStep(isFirst: boolean, step: () => void): void {
     if (this.#steps.length === 0) setImmediate(() => this.#takeStep());
@@ -258,8 +259,9 @@ class Handshakes {
 /**
  * A stream that the TLS library reads from and writes to, on top of a socket.
  *
- * The library could use the operating system's connection directly. But in Deno 2.9 the library never pauses reading,
- * so a paused receiver would buffer all bytes in memory, and would miss the end of the stream.
+ * The library could use the operating system's connection directly. But in Deno 2.9 the library never pauses reading
+ * from that connection. A receiver that paused for backpressure would then buffer all incoming bytes in memory, and
+ * would miss the end of the stream.
  */
 export class EncryptedStream extends Duplex {
   /** The socket. Its handler must call {@link receive} and {@link socketClosed}. */
@@ -310,7 +312,9 @@ export class TlsSocket implements Socket {
   #isPaused = false;
   /** Bytes that were decrypted while reading was paused. */
   #held: Uint8Array[] = [];
-  /** Whether the other side has closed the connection. The close is reported after the held bytes are delivered. */
+  /**
+   * Whether the other side has closed the connection. The close is reported after the bytes in `#held` are delivered.
+   */
   #hasEnded = false;
   #isCorked = false;
 
@@ -392,8 +396,9 @@ export class TlsSocket implements Socket {
 }
 
 /**
- * The reason given for a wrong key usage. Only the TLS library checks key usage, and only in the first handshake of a
- * session.
+ * The reason reported when a certificate passes the checks in `verifyPeer`, but the TLS library has rejected it. The
+ * cause is then taken to be a wrong key usage, which only the library checks. The library does so only in the first
+ * handshake of a session, not when the session is resumed.
  */
 const wrongPurpose =
   "is for another purpose; extendedKeyUsage must be serverAuth and clientAuth for a node, and clientAuth for a client";
@@ -445,7 +450,7 @@ function isSignedBy(certificate: X509Certificate, { certificate: issuer, publicK
 
 /** Returns why a certificate is not valid for a host, as a sentence fragment; null if it is valid. */
 export function problemOfHost(certificate: X509Certificate, hostname: string): string | null {
-  // The unspecified address refers to this machine, which may have any name.
+  // Connecting to the unspecified address (0.0.0.0 or ::) reaches this machine, whose certificate may name any host.
   if (isUnspecified(hostname)) return null;
   if (namesHosts(certificate) && checkServerIdentity(hostname, certificate.toLegacyObject()) === undefined) return null;
   const names = (certificate.subjectAltName ?? "").replaceAll(/(DNS|IP Address):/g, "");
