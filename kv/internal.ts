@@ -1,5 +1,6 @@
 /**
- * Internal entry point. It exports the names from this layer that the shell needs but the root module does not export.
+ * Internal entry point. It exports the names from `kv/` that the shell (the `balsa` command) needs but the package's
+ * root module does not export.
  *
  * This module is unstable. It is not among the package's exports and may change in any release. If the shell needs
  * another name, export that name here from the file that declares it, instead of publishing it in `mod.ts`.

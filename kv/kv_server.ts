@@ -35,7 +35,7 @@ const serverKinds: Kinds<KvServerOptions> = {
 };
 const serverCheck = new OptionsCheck<KvServerOptions>(invalidNodeOption, serverKinds);
 
-/** An in-memory server also obeys a server's other options, except those that it sets itself. */
+/** Besides {@link MemoryServerOptions}, an in-memory server accepts all server options that it does not set itself. */
 const { id: _id, listen: _listen, peers: _peers, dataDir: _dataDir, platform: _platform, ...passedOn } = serverKinds;
 const memoryCheck = new OptionsCheck<MemoryServerOptions>(invalidNodeOption, {
   ...passedOn,
@@ -44,8 +44,8 @@ const memoryCheck = new OptionsCheck<MemoryServerOptions>(invalidNodeOption, {
 });
 
 /**
- * The options for the single member of an in-memory cluster. The port in `peers` is 0, because otherwise the node would
- * wait for other nodes to connect.
+ * The options for the single member of an in-memory cluster. The port in `peers` is 0, so that the node bootstraps at
+ * once. With any other port, it would first wait in case an existing cluster dials it.
  */
 const memoryServer = { id: "n1", listen: "127.0.0.1:1", peers: { n1: "127.0.0.1:0" }, dataDir: "n1" };
 

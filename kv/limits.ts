@@ -1,7 +1,8 @@
 /**
  * The limits of the key/value layer. Limits marked *replicated* affect the outcome of commands, so all nodes of a
  * cluster must use the same value: changing one requires a new cluster version. Internal thresholds, which clients
- * cannot rely on, are defined where they are used (see `raft/ports/thresholds.ts`).
+ * cannot rely on, are defined where they are used (see `raft/ports/thresholds.ts`). *Cluster time* is the time
+ * according to the timestamps that leaders put in log entries.
  *
  * @module
  */
@@ -13,7 +14,10 @@ export const maxKeyBytes = 4 * 1024;
 /** Maximum value size in bytes (UTF-8 for a string). It also applies to the result of an append. Replicated. */
 export const maxValueBytes = 1024 * 1024;
 
-/** The first cluster version with monotonic key versions; see `Store.keepVersions` and `raft/core/version.ts`. */
+/**
+ * The first cluster version with monotonic key versions: a key that is deleted and created again never repeats a
+ * version. See `Store.keepVersions` and `raft/core/version.ts`.
+ */
 export const keepVersionsSince = 6;
 
 /**
@@ -22,16 +26,19 @@ export const keepVersionsSince = 6;
  */
 export const keyOverheadBytes = 144;
 
-/** The memory of a `Uint8Array` besides its bytes: the array, its buffer, and records outside the heap. Replicated. */
+/**
+ * Memory overhead of a binary value, in bytes: the `Uint8Array` object, its `ArrayBuffer`, and bookkeeping outside the
+ * heap. Replicated.
+ */
 export const binaryOverheadBytes = 320;
 
-/** The memory of one key in a secondary index, besides the copy of the key. Replicated. */
+/** Memory overhead per key in a secondary index, in addition to the bytes of the key. Replicated. */
 export const indexOverheadBytes = 96;
 
 /**
  * The maximum quota of a store, in bytes. It is also the quota until a leader sets another value (see
- * `kv/server/quota.ts`). Writes that would exceed the quota fail; `kv/state/memory.ts` defines what it
- * counts. Replicated.
+ * `kv/server/quota.ts`). Writes that would exceed the quota fail; `kv/state/memory.ts` defines what the quota counts.
+ * Replicated.
  */
 export const maxStoreBytes = 2 * 1024 * 1024 * 1024;
 
@@ -54,16 +61,19 @@ export const maxLeaseMs = 60 * 60 * 1000;
 /** Maximum number of locks held at a time. Replicated. */
 export const maxLocks = 100_000;
 
-/** The first cluster version with lock queues, and with transactions that compare a lock's token. */
+/** The first cluster version with lock queues, and with transactions that compare a lock's fencing token. */
 export const lockQueuesSince = 7;
 
 /** Maximum number of waiters for all locks together. Replicated. */
 export const maxLockWaiters = 100_000;
 
-/** Maximum number of waiters for one lock. They must fit into one frame of a snapshot. Replicated. */
+/** Maximum number of waiters for one lock. A lock's whole queue must fit into one frame of a snapshot. Replicated. */
 export const maxWaitersPerLock = 10_000;
 
-/** Maximum number of lock waiters whose long-poll queries one node holds. Further waiters poll. */
+/**
+ * Maximum number of long-poll queries that can wait for a lock on one node. The node refuses further queries, and their
+ * clients retry after a pause.
+ */
 export const maxWaitingGrants = 10_000;
 
 /**
@@ -118,7 +128,10 @@ export const maxPageBytes = 4 * 1024 * 1024;
 /** Maximum number of keys that one `sizes` query visits. With this limit, a query takes at most a few milliseconds. */
 export const maxSizedKeys = 10_000;
 
-/** Thresholds of a store's snapshot. A frame is one CBOR value, so it must stay below 65,536 items. */
+/**
+ * Thresholds of a store's snapshot, which is a sequence of frames. A frame is one CBOR value, so it must stay below the
+ * decoder's limit of 65,536 items.
+ */
 export const snapshotThresholds = defineThresholds("kvSnapshot", {
   /** Target size of a frame, in bytes; a single large value may exceed this size. */
   frameBytes: { normal: 64 * 1024, tiny: 16 },

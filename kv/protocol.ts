@@ -17,14 +17,14 @@
  *
  * | command | bytes | returns |
  * |---|---|---|
- * | put | `[1, key, value]` | the key's new version; a new key starts at 1 or, with monotonic key versions, above the versions of all deleted keys |
+ * | put | `[1, key, value]` | the key's new version; a new key starts above the versions of all deleted keys, or at 1 if monotonic key versions are not enabled (see keepVersions) |
  * | append | `[2, key, value]` | the key's new version |
  * | putIfVersion | `[3, key, value, version]`; version 0 expects a missing key | the key's new version |
  * | delete | `[4, key]` | 1 if the key existed, otherwise 0 |
  * | transaction | `[5, [comparison, …], [command, …], [command, …]]`; each command is a put, append, delete, increment, putWithLease or putWithTtl | 1 if all comparisons held, otherwise 0 |
  * | deletePrefix | `[7, prefix, limit]`; `limit` is 1 to 10,000 | the number of deleted keys |
  * | increment | `[8, key, by]` | the sum |
- * | acquireLock | `[9, name, leaseMs]`; `leaseMs` is 100 ms to an hour | the lock's token |
+ * | acquireLock | `[9, name, leaseMs]`; `leaseMs` is 100 ms to an hour | the lock's fencing token |
  * | renewLock | `[10, name, token]` | 0 |
  * | releaseLock | `[11, name, token]` | 0 |
  * | grantLease | `[12, ttlMs]`; `ttlMs` is 100 ms to 31 days | the lease's id |
@@ -35,12 +35,12 @@
  * | expireLeases | `[17]` | the number of deleted keys |
  * | connectWrite | `[18, [[key, version], …], [mutation, …]]` | the version of the written keys |
  * | setQuota | `[19, bytes]`; only the leader may propose it | 0 |
- * | keepVersions | `[20, above]`; only the leader may propose it | 0 |
- * | enqueueLock | `[21, name, leaseMs]` | the waiter's ticket |
+ * | keepVersions | `[20, above]`; enables monotonic key versions; only the leader may propose it | 0 |
+ * | enqueueLock | `[21, name, leaseMs]` | the ticket, a number that identifies the new waiter |
  * | renewLockWaiter | `[22, name, ticket]` | the lock's token if the waiter holds the lock, otherwise 0 |
  * | dequeueLock | `[23, name, ticket]`; also releases the lock if the waiter holds it | 0 |
- * | grantLock | `[24, name]`; only the leader may propose it | the lock's token, or 0 if there was no grant |
- * | countMemory | `[25]`; only the leader may propose it | 0 |
+ * | grantLock | `[24, name]`; only the leader may propose it | the lock's token, or 0 if the lock was not granted |
+ * | countMemory | `[25]`; makes the quota count memory use; only the leader may propose it | 0 |
  * | putWithTtl | `[26, key, value, ttlMs]`; `ttlMs` is 1 ms to 3,650 days; since cluster version 7 | the key's new version |
  * | putIfVersionWithTtl | `[27, key, value, version, ttlMs]`; since cluster version 7 | the key's new version |
  * | expireKeys | `[28, limit]`; only the leader may propose it | the number of deleted keys |
@@ -60,7 +60,7 @@
  * | a write in a transaction failed | `[2, position, reason]` |
  * | the key has a different version | `[3, version]` |
  * | the key is missing | `[4]` |
- * | the lock is held for `remainingMs` unless it is renewed | `[5, remainingMs]` |
+ * | the lock is already held, and expires in `remainingMs` unless it is renewed | `[5, remainingMs]` |
  * | the lock is not held under this token, or the waiter is gone | `[6]` |
  * | a check of a connectWrite did not hold | `[7]` |
  * | a connectWrite or an enqueueLock was rejected | `[8, message]` |
@@ -96,17 +96,19 @@
  *
  * A range contains the keys that start with `prefix` and lie between `from` (inclusive) and `to` (exclusive). If `to`
  * is null, there is no upper bound. Keys are ordered by UTF-16 code units. With `keysOnly`, every value is "". To get
- * the next page, send the `cursor` of the previous page. `index` is the number of commands that the store has executed.
+ * the next page, send the `cursor` of the previous page. `index` is the sequence number of the last command that the
+ * store has executed.
  *
- * To wait for a lock, a client sends `enqueueLock`, and then `lockGrant` as a long-poll query to the leader, while it renews its lease
- * with `renewLockWaiter`; `kv/client/lock_queue.ts` has the rules. Before cluster version 7, these commands are refused
- * as bad requests, and the client repeats `acquireLock` instead.
+ * To wait for a lock, a client sends `enqueueLock`, and then sends `lockGrant` to the leader as a long-poll query.
+ * Meanwhile it keeps its place in the queue with `renewLockWaiter`. `kv/client/lock_queue.ts` has the rules. Before
+ * cluster version 7, these commands are refused as bad requests, and the client repeats `acquireLock` instead.
  *
  * A client watches by long polling: it sends the same query repeatedly, each time with the `index` and `offset` of the
  * previous answer. To get only future changes, start with both set to 0. A deleted key has version 0 and value "". An
  * answer has at most 8,192 changes. After an answer, the client has all changes made by commands before `index`. The
  * answer `[6, firstIndex]` means that this server has discarded the changes before `firstIndex`. Other servers may
- * still have them. While other keys change, a server may answer before the wait has ended, with only a newer position.
+ * still have them. If only unwatched keys change, a server may answer before the long poll times out, with no changes
+ * but a newer `index` and `offset`.
  *
  * @module
  */
@@ -123,14 +125,15 @@ export const kvProtocol: Protocol<Operation, Outcome, KvQuery, KvAnswer> = {
   result: outcomeShape,
   query: queries,
   answer: answerShape,
-  // `deletePrefix` is slow, because deleting 1,000 keys takes a millisecond. An operation that returns a value can fill
-  // a reply, and the client would then have to resend the rest of the batch to get the remaining results.
+  // A long operation gets a log entry of its own. `deletePrefix` is long because deleting 1,000 keys takes a
+  // millisecond. An operation that returns a value counts as long because the value can fill a reply, and the client
+  // would then have to resend the rest of the batch to get the remaining results.
   isLong: (operation) => operation.kind === "deletePrefix" || returnsValue(operation),
   scopeOf,
   sinceOf: (operation) => operations.sinceOf(operation),
   hasFallback,
   waitsAtLeader: (query) => query.kind === "lockGrant",
-  // Other servers may have a longer history.
+  // "compacted" applies only to the server that answered. Other servers may have a longer history.
   isLocal: (answer) => "kind" in answer && answer.kind === "compacted",
 };
 
@@ -156,13 +159,16 @@ export interface KvStatus extends Omit<ServiceStatus, "figures"> {
   readonly hash: string;
   /** Present if the node runs a `replicate()` program instead of a store. */
   readonly program?: {
-    /** The `version` of the node's program, and that of the stored state; 0 for none. */
+    /** The `version` option of the node's program. `stateVersion` is the version of the stored state. 0 means none. */
     readonly version: number;
     readonly stateVersion: number;
-    /** The pending timers and effects, and how many of them wait for a retry. */
+    /** The number of pending timers and effects. `retrying` is how many of them wait for a retry. */
     readonly scheduled: number;
     readonly retrying: number;
-    /** The properties, items and members in the state, and their limit; both 0 if the node does not report them. */
+    /**
+     * The number of object properties, array items, and Map and Set members in the state. `maxEntries` is the limit on
+     * that number. Both are 0 if the node does not report them.
+     */
     readonly entries: number;
     readonly maxEntries: number;
     /** Why the node cannot run commands; empty if it can. */

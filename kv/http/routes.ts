@@ -1,5 +1,6 @@
 /**
- * The routes under `/v1`. Each one is a call of the Clerk. The OpenAPI document is derived from this table.
+ * The routes under `/v1`. Each one calls the Clerk, the store's client. The OpenAPI document is derived from the table
+ * {@link routes}.
  *
  * @module
  */
@@ -33,17 +34,17 @@ export interface Route {
   /** The OpenAPI operation id. */
   readonly id: string;
   readonly method: "GET" | "PUT" | "POST" | "DELETE";
-  /** The path. A final parameter in braces matches the whole rest, including slashes. */
+  /** The path. A final parameter in braces matches the rest of the path, including slashes. */
   readonly path: string;
   readonly summary: string;
-  /** The query parameters and their descriptions. A final "!" marks a required one. */
+  /** The query parameters and their descriptions. A description that ends in "!" marks a required parameter. */
   readonly query?: { readonly [Name in keyof Query]?: string };
   /** The request headers that the route obeys. */
   readonly headers?: readonly ("If-Match" | "If-None-Match" | "Last-Event-ID")[];
   readonly body?: "Value" | "Transaction";
   /** The schema of a successful response. Without it, the status is 204. */
   readonly result?: string;
-  /** Whether a call may take many milliseconds of CPU time. */
+  /** Whether a call may take many milliseconds of CPU time. Only a few such calls run at once. */
   readonly isHeavy?: true;
   run(call: Call): Promise<Reply | Response>;
 }
@@ -108,8 +109,9 @@ async function listKeys({ clerk, query: { values = true, ...range } }: Call): Pr
 
 async function deleteKeys({ clerk, query: { prefix = "" } }: Call): Promise<Reply> {
   if (prefix === "") throw invalid("the prefix is empty, which would delete all keys; give a prefix");
-  // The error of `deletePrefix` is about its last batch only. So a write without effect checks the prefix and the
-  // token first, and any later failure may have deleted some keys.
+  // `deletePrefix` works in batches, so its error does not show whether earlier batches have deleted keys. A
+  // transaction without writes therefore validates the prefix and the access token first. If that fails, nothing was
+  // deleted. Any later failure is reported as an unknown outcome.
   await clerk.transaction({ compare: [{ key: prefix, absent: true }] });
   return await clerk.deletePrefix(prefix).then(
     (deleted) => json({ deleted }),
@@ -117,7 +119,10 @@ async function deleteKeys({ clerk, query: { prefix = "" } }: Call): Promise<Repl
   );
 }
 
-/** Returns the Clerk of a store that is not sharded. A sharded store's leases exist only within one client. */
+/**
+ * Returns the Clerk for a call that uses a lease. Throws if the store is sharded: there, a lease id is valid only in
+ * the client object that created the lease, so it cannot be offered over HTTP.
+ */
 function plainClerk({ clerk }: Call): Clerk {
   if (clerk instanceof Clerk) return clerk;
   throw new Problem("unsupported", "Cannot use a lease: a sharded store has none over HTTP; give the key a ttl");
@@ -145,7 +150,7 @@ async function acquireLock(call: Call): Promise<Reply> {
       held.stopRenewing();
       return json({ token: held.token, remainingMs: Math.floor(held.remainingMs) });
     } catch (error) {
-      // One more attempt shows whether the lock is held or the cluster is unavailable.
+      // A timeout can mean that the lock is held or that the cluster is unavailable. The attempt below shows which.
       if (!(error instanceof ClerkError && error.code === "timeout")) throw error;
     } finally {
       caller.release("streams");
@@ -167,7 +172,7 @@ function heldReply(isHeld: boolean, { name, query }: Call): Reply {
 function watchKeys({ caller, request, query: { key, prefix, after }, timeoutMs }: Call): Promise<Response> {
   if (key !== undefined && prefix !== undefined) throw invalid("give either key or prefix, not both");
   const target = key === undefined ? { prefix: prefix ?? "" } : { key };
-  // A browser reconnects to the same URL, so the header is the newer position.
+  // A browser reconnects with its original URL, so `after` may be outdated. The header takes precedence.
   return watchResponse(caller, target, request.header("last-event-id") || after, timeoutMs);
 }
 

@@ -1,12 +1,13 @@
 /**
  * A watch as server-sent events.
  *
- * An event's id is a position: `INDEX` after the last change of a command, and `INDEX.COUNT` after its first COUNT
- * changes. A stream that resumes from an id continues with exactly the next change. If it cannot, it sends `reset`
+ * An event's id is a position in the history of changes. One command can change several keys. The id `INDEX` means that
+ * all changes of the command with that index have been sent, and `INDEX.COUNT` that only its first COUNT changes have.
+ * A stream that resumes from an id continues with exactly the next change. If it cannot, it sends a `reset` event
  * before any further change, so a gap is never silent.
  *
- * The stream asks the watch for a change only when the client has taken the previous one. A client that does not read
- * therefore costs one answer of the cluster, and only until `stalledMs` has passed.
+ * The stream asks the watch for a change only when the client has read the previous one. For a client that stops
+ * reading, the server therefore buffers at most one batch of changes, and only until `stalledMs` has passed.
  *
  * @module
  */
@@ -19,15 +20,15 @@ import type { Watch, WatchTarget } from "../client/watch.ts";
 import { quote } from "../../raft/encoding/truncate.ts";
 import type { Timer } from "../../raft/ports/clock.ts";
 
-/** The interval of comments on an idle stream, in milliseconds. They keep proxies from closing it. */
+/** Interval between keepalive comments, in milliseconds. They keep proxies from closing an idle stream. */
 const keepaliveMs = 15_000;
 
-/** A stream ends if the client has taken nothing for this many milliseconds. */
+/** A stream ends if the client has read nothing for this many milliseconds. */
 export const stalledMs = 30_000;
 
 const encoder = new TextEncoder();
 
-/** The next change is that of command `index` which follows its first `skip` changes. */
+/** Where a stream continues: at the command `index`, after skipping the first `skip` changes of that command. */
 interface Position {
   readonly index: number;
   readonly skip: number;
@@ -46,7 +47,7 @@ function event(name: string, { index, skip }: Position, data: object): string {
   return `event: ${name}\nid: ${skip === 0 ? index - 1 : `${index}.${skip}`}\ndata: ${JSON.stringify(data)}\n\n`;
 }
 
-/** Yields the events of a watch. The first one shows that the cluster has authorized it. */
+/** Yields the events of a watch. The first event is yielded only once the cluster has authorized the watch. */
 async function* events(
   { clerk }: Caller,
   target: WatchTarget,
@@ -59,7 +60,8 @@ async function* events(
       let position: Position = { index: await watch.started, skip: 0 };
       // Each shard has its own indexes, so a prefix of a sharded store has no position to resume from.
       if (from !== null && (clerk instanceof Clerk || "key" in target)) {
-        // A position in the future is from another cluster, unless the node that has answered is merely behind.
+        // If `from` is ahead of the current position, either another cluster issued it, or the node that answered is
+        // lagging. A linearizable read tells the two cases apart.
         const prefix = "key" in target ? target.key : target.prefix;
         const isKnown = from.index <= position.index ||
           (clerk instanceof Clerk && from.index <= (await clerk.keys({ prefix, limit: 1, signal })).index + 1);
@@ -128,7 +130,7 @@ export async function watchResponse(
     pull: (stream) =>
       new Promise<void>((pulled) => {
         if (!isPending) [next, isPending] = [source.next(), true];
-        // After an error the stream just ends. The client's reconnection then gets the reason as a status.
+        // After an error the stream just ends. When the client reconnects, it gets the error as an HTTP status.
         void next.catch(() => null).then((result) => {
           isPending = false;
           if (stop.signal.aborted) return;
@@ -138,7 +140,7 @@ export async function watchResponse(
           pulled();
         });
         const keepAlive = (): void => {
-          // Comments that the client has not taken do not accumulate.
+          // Send a keepalive comment only if the queue is empty, so that unread comments do not accumulate.
           if (stream.desiredSize === 0) stream.enqueue(encoder.encode(":\n\n"));
           timer = clock.after(keepaliveMs, keepAlive);
         };

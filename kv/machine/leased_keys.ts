@@ -1,5 +1,6 @@
 /**
- * Finds the TTLs of the keys in a snapshot, so that an export can say which keys were attached to a lease.
+ * Finds the keys in a snapshot that are attached to a lease, so that an export can give each of them the TTL of its
+ * lease.
  *
  * @module
  */
@@ -9,8 +10,9 @@ import { arrayFrom } from "../../raft/encoding/fields.ts";
 import { FrameReader } from "../../raft/encoding/snapshot_frames.ts";
 
 /**
- * Adds `ttlMs` to the entries that have a lease. A snapshot lists these keys after all entries, so `chunks` must be a
- * second reading of the snapshot. Both lists are sorted, and are merged without keeping the keys in memory.
+ * Adds `ttlMs` to the entries that have a lease. A snapshot lists the leased keys only after all entries, so it is read
+ * twice in parallel: `entries` comes from one pass, and `chunks` must be a separate pass over the same snapshot. The
+ * entries and the leased keys are both sorted, so they are merged without keeping the keys in memory.
  */
 export async function* withTtls(
   entries: AsyncIterable<SnapshotEntry>,

@@ -1,6 +1,7 @@
 /**
  * The key/value store as a state machine for the service layer. It holds keys, locks and leases, and keeps the latest
- * changes for watches.
+ * changes for watches. Leases, locks and TTLs expire in *cluster time*: the time according to the timestamps that
+ * leaders put in log entries.
  *
  * @module
  */
@@ -41,8 +42,8 @@ export type KvMachineOptions = StoreOptions & LockTableOptions & LeaseTableOptio
 
 const thresholds = defineThresholds("kvScrub", {
   /**
-   * The number of keys checked for memory corruption at each checkpoint (every 256 entries). A store with up to 192
-   * keys is checked completely within 1,000 entries.
+   * The number of keys checked for memory corruption at each checkpoint, that is, each time the state's digest is
+   * computed (every 256 log entries). A store with up to 192 keys is checked completely within 1,000 log entries.
    */
   keys: { normal: 64, tiny: 1 },
   /**
@@ -60,7 +61,10 @@ const expiryThresholds = defineThresholds("kvExpiry", {
   keys: { normal: 500, tiny: 1 },
 });
 
-/** How many more keys a leader may expire in the current round. The shards of a group share one budget. */
+/**
+ * How many more keys a leader may expire in the batch of commands that it is preparing. In a sharded store, all shards
+ * of a replica group share one budget.
+ */
 export class ExpiryBudget {
   keys: number = expiryThresholds.keys;
 }
@@ -75,11 +79,14 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
   readonly history: WatchHistory;
   /** The queries that are waiting for changes or for locks. */
   readonly waiting: WaitingGrants;
-  /** Called after each command and each restore with a lower bound on the next expiry; see {@link nextExpiryMs}. */
+  /**
+   * Called after each command and each restore. The argument is a lower bound on the next expiry time; see
+   * {@link nextExpiryMs}.
+   */
   onLeases: ((expiryMs: number) => void) | null = null;
   readonly #options: KvMachineOptions;
   readonly #state: State;
-  /** The statistics of the discarded state, until a restore replaces it. */
+  /** The statistics from just before {@link discard}. They are reported until the restore has finished. */
   #discardedFigures: ReturnType<KvMachine["figures"]> | null = null;
   #restoredBytes = 0;
   #hasRestoredTtls = false;
@@ -104,12 +111,12 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
     return this.#state;
   }
 
-  /** The memory of the keys that the latest {@link restoring} has read so far. */
+  /** The memory, in bytes, of the keys that the most recent restore (see {@link restoring}) has read so far. */
   get restoredBytes(): number {
     return this.#restoredBytes;
   }
 
-  /** Whether the latest {@link restoring} has met a key with a TTL so far. */
+  /** Whether the most recent restore has read a key with a TTL so far. */
   get hasRestoredTtls(): boolean {
     return this.#hasRestoredTtls;
   }
@@ -135,12 +142,19 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
     state.expiries.postpone(byMs);
   }
 
-  /** Invalidates all watch positions, because clients may have seen changes that were lost. */
+  /**
+   * Called after a recovery that lost commands. Invalidates all watch positions, because clients may have seen the
+   * changes of those commands.
+   */
   skipped(sequence: number): void {
     this.history.restart(sequence);
   }
 
-  /** Invalidates watch positions that were issued by another cluster. A new cluster's quota counts memory. */
+  /**
+   * Called before the first command of a new cluster. Invalidates watch positions that were issued by another cluster.
+   * Also makes the quota count memory use instead of encoded size, which an upgraded cluster does with the command
+   * `countMemory`.
+   */
   bootstrapped(sequence: number): void {
     this.history.foreignUpTo = sequence;
     this.#state.store.countsMemory = true;
@@ -163,8 +177,8 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
   }
 
   /**
-   * Returns a digest of the highest version that any deleted key had, and of what the quota counts. Returns 0 until
-   * either is enabled.
+   * Returns a digest of two things that {@link digest} omits: the highest version that any deleted key had, and whether
+   * the quota counts memory. Returns 0 while neither monotonic key versions nor memory counting is enabled.
    */
   newerDigest(): number {
     const { keepsVersions, deletedVersion, countsMemory } = this.#state.store;
@@ -203,7 +217,8 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
    * number of keys, because the slices are encoded lazily.
    */
   snapshot(): Iterable<Uint8Array> {
-    // After a restart, the history begins at this snapshot.
+    // After a restart, the history begins at this snapshot. Send waiting watches the current position, so that they can
+    // resume then.
     this.history.listener?.reportProgress();
     const { store, locks, leases, expiries, table, clusterTimeMs } = this.#state;
     const slices = snapshotSlices({
@@ -232,7 +247,7 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
     return table.size === 0 || from !== "" || until !== undefined ? slices : concatenated(slices, tableSlices(table));
   }
 
-  /** See {@link ServedMachine}. The statistics keep describing the last applied command. */
+  /** See {@link ServedMachine}. Until the restore has finished, {@link figures} still describes the discarded state. */
   discard(): void {
     if (this.#options.keepsStateInRestore) return;
     this.#discardedFigures = this.figures();
@@ -256,8 +271,9 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
         this.#connectStore();
         this.#discardedFigures = null;
         this.#state.noteApplied();
-        // When a backup is restored, clients may have seen changes that the backup does not contain, so their watches
-        // must not resume.
+        // If `sequence` is far ahead of the snapshot's `index`, a backup was restored. Clients may then have seen
+        // changes that the backup does not contain. Starting the history at `sequence` keeps their watches from
+        // resuming.
         this.history.restart(sequence - index < skippedNumbers ? index : sequence);
         this.waiting.restored();
         this.#notifyExpirer();
@@ -273,16 +289,17 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
     return Math.min(this.#nextLeaseExpiryMs(nowMs), this.#state.expiries.nextExpiryMs(nowMs));
   }
 
-  /** Like {@link nextExpiryMs}, for everything that `expireLeases` ends. */
+  /** Like {@link nextExpiryMs}, but only for what `expireLeases` handles: leases, locks and keys of `Deno.openKv`. */
   #nextLeaseExpiryMs(nowMs: number): number {
     const { leases, locks, table, clusterTimeMs } = this.#state;
     return Math.min(leases.nextExpiryMs(nowMs), locks.nextExpiryMs(nowMs, clusterTimeMs), table.nextExpiryMs);
   }
 
   /**
-   * Returns the operations that the leader proposes once {@link nextExpiryMs} is reached, and takes their keys from the
-   * budget. `expireLeases` advances cluster time, which is all that an expired lock without waiters needs, so that works
-   * in every cluster version.
+   * Returns the operations that the leader proposes once {@link nextExpiryMs} is reached, and subtracts the number of
+   * keys that they expire from `budget`. A lock without waiters needs no operation of its own: it is free once any
+   * command advances cluster time past its expiry. `expireLeases` serves as that command, because every cluster version
+   * supports it.
    */
   expiryOperations(nowMs: number, budget: ExpiryBudget = new ExpiryBudget()): Operation[] {
     const { expiries } = this.#state;
@@ -316,7 +333,10 @@ function* concatenated(...parts: readonly Iterable<Uint8Array>[]): Iterable<Uint
 /** The state that operations and queries work on. */
 class State implements ReadableState {
   readonly history: WatchHistory;
-  /** Undefined if the state only holds data, for example that of a backup. Time then passes only with commands. */
+  /**
+   * Undefined if the state only holds data, for example that of a backup. {@link nowMs} is then the cluster time of the
+   * last command.
+   */
   clock: Clock | undefined;
   store: Store;
   locks: LockTable;
@@ -324,7 +344,10 @@ class State implements ReadableState {
   expiries = new ExpiryTable();
   table = new ConnectTable();
   clusterTimeMs = 0;
-  /** When this replica applied the last command, in monotonic milliseconds. Valid while anything can expire. */
+  /**
+   * When this replica applied the last command, in monotonic milliseconds. Updated only while there are locks, leases
+   * or keys with a TTL.
+   */
   #appliedAtMs = 0;
 
   constructor(history: WatchHistory, options: KvMachineOptions) {
@@ -392,7 +415,8 @@ export interface BackupContents {
  * different state machine. Throws if the backup is corrupt.
  */
 export async function contentsOf({ info, chunks }: Backup): Promise<BackupContents | null> {
-  // Check this first, because the sessions precede the state, and hold results in their own machine's encoding.
+  // Check first which state machine the backup belongs to. A restore would start with the client sessions, and the
+  // results cached in them cannot be decoded if they come from a different state machine.
   try {
     for await (const _entry of entriesOf({ info, chunks })) break;
   } catch (error) {

@@ -1,14 +1,14 @@
 /**
  * The snapshot format of the store. Equal states produce identical bytes.
  *
- * A snapshot is a sequence of frames (see `raft/encoding/snapshot_frames.ts`). Each frame holds one item. The frames
- * come in this order:
+ * A snapshot is a sequence of frames (see `raft/encoding/snapshot_frames.ts`). Each frame holds one CBOR value, its
+ * *item*. An *entry* is a key with its version and value. The frames come in this order:
  *
  * | frame | item |
  * |---|---|
  * | first, exactly one | `["balsa-kv", version]`; the format version is 4 |
  * | entries, any number | `[1, [key, version, value, key, version, value, …]]`: keys ascending over the whole snapshot |
- * | expiries, directly before each frame of entries in which a key has a TTL | `[8, [expiresAtMs, …], clusterTimeMs]`: one time for each of those entries, 0 for a key without a TTL |
+ * | expiries, directly before a frame of entries if any of its keys has a TTL | `[8, [expiresAtMs, …], clusterTimeMs]`: one time for each of those entries, 0 for a key without a TTL |
  * | locks, any number | `[4, [name, token, leaseMs, expiresAtMs, …], queue]`: names ascending over the whole snapshot; `queue` is optional |
  * | leases, any number | `[5, [lease, ttlMs, expiresAtMs, …]]`: ids ascending over the whole snapshot |
  * | attachments, any number | `[6, [key, lease, …]]`: the keys that are attached to leases, ascending over the whole snapshot |
@@ -16,17 +16,20 @@
  *
  * If the table of `Deno.openKv` has keys, it follows these frames (see `kv/state/open_kv/table.ts`).
  *
- * A lock that has waiters, or was granted to a waiter, is the last lock of its frame. `queue` belongs to that lock, and
- * is `[the holder's ticket or 0, ticket, leaseMs, expiresAtMs, …]`, with tickets ascending. Releases before cluster
- * version 7 ignore `queue`, so they can open new backups and receive shards.
+ * A frame of locks has at most one `queue`, which belongs to its last lock. So the frame ends after any lock that has
+ * waiters, or whose holder was a waiter. `queue` is `[the holder's ticket or 0, ticket, leaseMs, expiresAtMs, …]`, with
+ * three fields per waiter. A ticket is the number that identifies a waiter; tickets are ascending. Releases that
+ * predate cluster version 7 ignore `queue`, so they can still open backups and receive shards from newer releases.
  *
- * Releases before cluster version 7 refuse to restore a snapshot with expiries, rather than make those keys permanent.
+ * Those older releases refuse to restore a snapshot with a frame of expiries. If they ignored the frame, its keys would
+ * never expire.
  *
  * A string value is a CBOR text string, and a binary value is a byte string. `hash` is `Store.hash()`. `index` and
- * `clusterTimeMs` belong to the last command, and are 0 if no command was executed. `quota` is `Store.quotaBytes`.
- * `deletedVersion` is null until monotonic key versions are enabled, and `countsMemory` is `Store.countsMemory`. The last
- * three fields are omitted from the end as long as they have their initial values. Older releases ignore the fields
- * that they do not know, so they can open new backups. Frames are about 64 KiB.
+ * `clusterTimeMs` are the sequence number and the timestamp of the last command, and are 0 if no command was executed.
+ * `quota` is `Store.quotaBytes`. `deletedVersion` is the highest version of any deleted key, or null until monotonic
+ * key versions are enabled. `countsMemory` is `Store.countsMemory`. Each of these last three fields is omitted if it
+ * and all fields after it have their initial values. Older releases ignore the fields that they do not know, so they
+ * can open new backups. Frames are about 64 KiB.
  *
  * The reader accepts chunks of any size. It rejects anything that the writer would not have written, except that it
  * accepts frames of other sizes. The storage layer uses checksums to detect corrupt bytes. The hash detects a snapshot
@@ -66,7 +69,7 @@ const lastFrame = 3;
 const locksFrame = 4;
 export const leasesFrame = 5;
 export const attachmentsFrame = 6;
-/** Only in excerpts. */
+/** Occurs only in partial snapshots; see {@link excerptSlices}. */
 const ttlsFrame = 7;
 const expiriesFrame = 8;
 
@@ -135,7 +138,8 @@ export function* snapshotSlices(state: FrozenState): IterableIterator<Uint8Array
 
 /**
  * Yields a partial snapshot for {@link entriesIn}. It consists of the header, the entry frames, and `[3, keys]` as the
- * last frame. If keys of an entry frame expire, `[7, [key, ttlMs, …]]` precedes it; earlier releases skip that.
+ * last frame. If an entry frame has keys with a TTL or a lease, the frame `[7, [key, ttlMs, …]]` precedes it. Earlier
+ * releases skip frames of that kind.
  */
 export function* excerptSlices(
   entries: SinglePass<StoreEntry>,
@@ -256,7 +260,8 @@ export class ForeignStateError extends ShapeError {
 /**
  * Streams the entries of a snapshot in key order, without building a store. Afterwards, calls `onOpenKvEntry` for each
  * entry of the `Deno.openKv` table. Throws a {@link ForeignStateError} for a snapshot of a different state machine.
- * With `hasTtls`, expiring keys have `ttlMs`, except for the leased keys of a whole snapshot; see `leased_keys.ts`.
+ * With `hasTtls`, keys that expire get a `ttlMs`. The exception is a key with a lease in a full snapshot, which lists
+ * its leases after the entries; `leased_keys.ts` adds those TTLs.
  */
 export async function* entriesIn(
   chunks: AsyncIterable<Uint8Array>,
@@ -264,9 +269,9 @@ export async function* entriesIn(
   hasTtls = false,
 ): AsyncGenerator<SnapshotEntry> {
   let entries: SnapshotEntry[] = [];
-  /** The TTLs of the keys in the next entry frame. */
+  /** In a partial snapshot: the TTLs of the keys in the next entry frame. */
   const ttlsMs = new Map<string, number>();
-  /** The same for a whole snapshot, by position in that frame; 0 for none. */
+  /** In a full snapshot: the remaining TTLs of the keys in the next entry frame, by position; 0 for no TTL. */
   let remainingMs: readonly number[] = [];
   let count = 0;
   let [isForeign, expectedCount] = [true, -1];

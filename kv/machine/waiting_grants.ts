@@ -1,5 +1,6 @@
 /**
- * Holds the long-poll queries of lock waiters on a server, until they are granted their lock.
+ * Holds the long-poll queries of lock waiters on a server, until they are granted their lock. A waiter is identified by
+ * its *ticket*, the number that it got when it joined the lock's queue.
  *
  * @module
  */
@@ -15,7 +16,10 @@ interface HeldQuery {
   readonly timer: Timer;
 }
 
-/** Holds `lockGrant` queries, and passes all other queries on. A grant wakes only the waiter that it concerns. */
+/**
+ * Holds `lockGrant` queries, and delegates all other queries to `others`. A grant wakes only the waiter that it
+ * concerns.
+ */
 export class WaitingGrants implements Waiting<KvQuery, KvAnswer> {
   readonly #state: ReadableState;
   readonly #clock: Clock;
@@ -37,7 +41,7 @@ export class WaitingGrants implements Waiting<KvQuery, KvAnswer> {
     for (const ticket of this.#byTicket.keys()) this.#wake(ticket);
   }
 
-  /** See {@link Waiting}. A grant is committed, so even a lagging replica may report it. */
+  /** See {@link Waiting}. A replica applies only committed grants, so even a lagging replica may report one. */
   look(query: KvQuery): KvAnswer | null {
     if (query.kind !== "lockGrant") return this.#others.look(query);
     const answer = answerOf(this.#state, query);

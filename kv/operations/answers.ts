@@ -35,14 +35,14 @@ export interface RangeAnswer {
   readonly entries: readonly RangeEntry[];
   /** The cursor for the next page; null on the last page. */
   readonly cursor: string | null;
-  /** The number of commands that the store had executed when it read the page. */
+  /** The sequence number of the last command that the store had executed when it read the page. */
   readonly index: number;
 }
 
 /** A page of a range, with the TTLs of its keys. */
 interface RangeWithTtlsAnswer extends Omit<RangeAnswer, "kind" | "entries"> {
   readonly kind: "rangeWithTtls";
-  /** `ttlMs` is that of a {@link SnapshotEntry}, or 0 if the key does not expire. */
+  /** `ttlMs` has the same meaning as in a {@link SnapshotEntry}, but is 0 if the key does not expire. */
   readonly entries: readonly Required<SnapshotEntry>[];
 }
 
@@ -65,11 +65,14 @@ export interface PrefixSize {
   readonly prefix: string;
   /** Number of keys. */
   readonly keys: number;
-  /** The total size of these keys and their values in bytes, as counted towards the store's quota. */
+  /**
+   * The total size of these keys and their values in bytes (UTF-8 for strings), plus a fixed overhead per key. The
+   * store's quota may count more, for example for binary values and TTLs.
+   */
   readonly bytes: number;
 }
 
-/** The sizes of one page of keys. */
+/** The sizes of one page of keys, summed by prefix. */
 interface SizesAnswer {
   readonly kind: "sizes";
   readonly sizes: readonly PrefixSize[];
@@ -309,8 +312,9 @@ export function mergedSizes(lists: Iterable<readonly PrefixSize[]>): PrefixSize[
 const numbersBytes = 32;
 
 /**
- * The minimum size that is counted for a CBOR item. With this minimum, the byte limit of a reply also keeps the total
- * number of items in its answers below 65,536. A client relies on that bound to skip the reply to a cancelled call.
+ * The minimum size, in bytes, that is counted for a CBOR item. A reply can hold several answers, and is limited in
+ * bytes. With this minimum, that limit also keeps the reply below 65,536 items, the most that one CBOR value may have.
+ * A client relies on this when it skips the reply to a cancelled call, because it reads that reply as one value.
  */
 const itemBytes = 64;
 

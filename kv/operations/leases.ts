@@ -76,7 +76,7 @@ export const revokeLease: OperationDefinition<RevokeLease> = {
 /**
  * Deletes the keys of expired leases and the expired keys of `Deno.openKv`. Returns the number of deleted keys. The
  * leader proposes this operation when the earliest expiry time is reached. Proposing it too early or twice is harmless,
- * since cluster time determines what has expired.
+ * since the timestamp of its log entry (the cluster time) determines what has expired.
  */
 interface ExpireLeases {
   readonly kind: "expireLeases";

@@ -1,5 +1,6 @@
 /**
- * What ends a key: a lease, a TTL, or neither. A key never has both.
+ * The *lifetime* of a key determines when the key is deleted automatically: when its lease ends, when its TTL ends, or
+ * never. A key never has both a lease and a TTL.
  *
  * @module
  */
@@ -35,7 +36,7 @@ export function withLifetime(state: KvState, key: string, lifetime: Lifetime, ou
   return outcome;
 }
 
-/** Returns by how much the memory of the lease and expiry tables grows if a key gets this lifetime; may be negative. */
+/** Returns how many more bytes the lease and expiry tables would use if the key got this lifetime; may be negative. */
 export function bytesToSet(state: KvState, key: string, lifetime: Lifetime): number {
   return memoryOf(key, lifetime) - memoryOf(key, lifetimeOf(state, key));
 }

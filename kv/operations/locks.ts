@@ -84,11 +84,14 @@ export const releaseLock: OperationDefinition<ReleaseLock> = {
   apply: ({ locks }, it, { sequence, clusterTimeMs }) => locks.release(it.name, it.token, sequence, clusterTimeMs),
 };
 
-/** Appends a waiter to a lock's queue. Returns the waiter's ticket. */
+/** Appends a waiter to a lock's queue. Returns the waiter's ticket, the number that identifies it in later calls. */
 interface EnqueueLock {
   readonly kind: "enqueueLock";
   readonly name: string;
-  /** How long the waiter keeps its place, and later the lock, without a renewal, in milliseconds of cluster time. */
+  /**
+   * The waiter's lease duration, in milliseconds of cluster time. Without a renewal in this time, the waiter loses its
+   * place in the queue, or the lock if it holds the lock by then.
+   */
   readonly leaseMs: number;
 }
 
@@ -110,7 +113,10 @@ export const enqueueLock: OperationDefinition<EnqueueLock> = {
   apply: ({ locks }, it, { sequence, clusterTimeMs }) => locks.enqueue(it.name, it.leaseMs, sequence, clusterTimeMs),
 };
 
-/** Renews a waiter's lease, before or after its grant. Returns its fencing token, or 0 if it is still waiting. */
+/**
+ * Renews a waiter's lease, whether or not the waiter has been granted the lock. Returns the fencing token, or 0 if the
+ * waiter is still waiting.
+ */
 interface RenewLockWaiter {
   readonly kind: "renewLockWaiter";
   readonly name: string;
@@ -160,7 +166,10 @@ export const dequeueLock: OperationDefinition<DequeueLock> = {
   apply: ({ locks }, it, { sequence, clusterTimeMs }) => locks.dequeue(it.name, it.ticket, sequence, clusterTimeMs),
 };
 
-/** Grants a lock to the next waiter if its holder has expired. Returns the new token, or 0 if there is no grant. */
+/**
+ * Grants a lock to the next waiter if the holder's lease has expired. Returns the new fencing token, or 0 if the lock
+ * was not granted.
+ */
 interface GrantLock {
   readonly kind: "grantLock";
   readonly name: string;

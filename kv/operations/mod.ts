@@ -1,8 +1,8 @@
 /**
  * The table of all operations. `CONTRIBUTING.md` explains how to add one.
  *
- * Operation codes are independent of the codes of shard group commands (`kv/shards/commands.ts`), because an operation
- * is always nested inside a command.
+ * An operation's code identifies it in the encoding. It may equal the code of a shard group's command
+ * (`kv/shards/commands.ts`): an operation is always nested inside such a command, so the two cannot be confused.
  *
  * @module
  */
@@ -83,7 +83,7 @@ export function returnsValue({ kind }: Operation): boolean {
   return returningValues.has(kind);
 }
 
-/** See `Protocol.hasFallback`. */
+/** Returns whether clients can do without the operation in an older cluster version; see `Protocol.hasFallback`. */
 export function hasFallback({ kind }: Operation): boolean {
   return byKind.get(kind)?.hasFallback === true;
 }

@@ -30,7 +30,7 @@ export interface KvState {
   readonly table: ConnectTable;
 }
 
-/** Describes an operation or a query for messages that begin with "Cannot". */
+/** How error messages name an operation or a query. In `Cannot renew lease 7`, the verb is "renew lease". */
 export interface Described {
   /** A verb phrase for the action. Defaults to the `kind` of the operation or query. */
   readonly verb?: string;
@@ -78,7 +78,10 @@ export interface OperationDefinition<Item extends { readonly kind: string }, Res
    * default.
    */
   readonly leaderOnly?: true;
-  /** If true, the operation never raises the cluster version; see `Protocol.hasFallback`. False by default. */
+  /**
+   * If true, clients can do without the operation. While the cluster version is below {@link since}, the leader then
+   * refuses the operation instead of raising the cluster version for it; see `Protocol.hasFallback`. False by default.
+   */
   readonly hasFallback?: true;
   /**
    * Executes the operation and returns its outcome. This method must be deterministic, must not throw, and must change

@@ -40,11 +40,12 @@ const thresholds = defineThresholds("kvQueries", {
 export interface ReadableState extends KvState {
   /** The latest changes. */
   readonly history: WatchHistory;
-  /** Cluster time of the last command, in milliseconds. */
+  /** Cluster time of the last command, that is, the timestamp of its log entry, in milliseconds. */
   readonly clusterTimeMs: number;
   /**
-   * A lower bound on the current cluster time, in milliseconds, which a step of the wall clock does not advance. A lease
-   * that has expired by this time has also expired for its holder. A new leader may still accept its renewal.
+   * A lower bound on the current cluster time, in milliseconds. The time since the last command is measured with the
+   * monotonic clock, so a jump of the wall clock does not advance it. If a lease has expired by this time, its holder
+   * also considers it expired. But the expiry is not final: a new leader may still accept a renewal of the lease.
    */
   readonly nowMs: number;
 }
@@ -131,7 +132,7 @@ const range: QueryDefinition<RangeQuery> = {
   answer: pageOf,
 };
 
-/** Like a {@link RangeQuery}, with the TTL that an export gives each key. */
+/** Like a {@link RangeQuery}, but also returns each key's TTL, for exports; see {@link exportedTtlMs}. */
 interface RangeWithTtlsQuery extends Omit<RangeQuery, "kind"> {
   readonly kind: "rangeWithTtls";
 }
@@ -149,7 +150,10 @@ const rangeWithTtls: QueryDefinition<RangeWithTtlsQuery> = {
   },
 };
 
-/** Returns the `ttlMs` of a `SnapshotEntry` at this cluster time, or 0 if the key does not expire. */
+/**
+ * Returns the TTL that an export records for a key: what remains of the key's own TTL at `nowMs`, or the full TTL of
+ * its lease. Returns 0 if the key does not expire.
+ */
 export function exportedTtlMs({ expiries, leases }: KvState, key: string, nowMs: number): number {
   const expiresAtMs = expiries.expiryOf(key);
   return expiresAtMs === 0 ? leases.holderOf(key)?.ttlMs ?? 0 : remainingMsOf(expiresAtMs, nowMs);
@@ -213,7 +217,10 @@ const lock: QueryDefinition<LockQuery> = {
   answer: ({ locks, clusterTimeMs, nowMs }, it) => lockStateOf(locks.held(it.name, clusterTimeMs), nowMs),
 };
 
-/** Reads the state of a lock if a certain waiter holds it. As a long-poll query, it waits for that waiter's grant. */
+/**
+ * Reads the state of a lock if the waiter identified by `ticket` holds it, and otherwise reports the lock as free. As a
+ * long-poll query, it waits until that waiter is granted the lock.
+ */
 interface LockGrantQuery {
   readonly kind: "lockGrant";
   readonly name: string;
@@ -245,7 +252,8 @@ const lease: QueryDefinition<LeaseQuery> = {
   names: "lease",
   fields: (io, it) => ({ kind: "lease", lease: io.integer(it.lease, leaseId) }),
   answer({ leases, clusterTimeMs, nowMs }, it) {
-    // Only the log decides that a lease has ended. Otherwise it could come back under a new leader.
+    // Use the time of the last command, not `nowMs`. Otherwise a lease that was reported as expired could still be
+    // renewed under a new leader.
     const found = leases.alive(it.lease, clusterTimeMs);
     return { kind: "leases", leases: found === null ? [] : [stateOf(found, nowMs)] };
   },
@@ -411,10 +419,14 @@ function groupOf(key: string, prefix: string, separators: string): string {
   return prefix;
 }
 
-/** Only the log decides whether a lock is held. This node's clock merely estimates the remaining time. */
+/**
+ * Builds the answer for a lock. Whether the lock is held depends only on the log. `nowMs` comes from this node's clock,
+ * and serves only to estimate the remaining time.
+ */
 function lockStateOf(held: LockEntry | null, nowMs: number): KvAnswer {
   if (held === null) return { kind: "lock", token: 0, remainingMs: 0 };
-  // If the restored snapshot had no cluster time, `nowMs` may be earlier than the lock's acquisition time.
+  // If the restored snapshot had no cluster time, `nowMs` may be earlier than the lock's acquisition time. The
+  // remaining time is therefore capped at `leaseMs`.
   const remainingMs = Math.max(1, Math.min(held.leaseMs, Math.ceil(held.expiresAtMs - nowMs)));
   return { kind: "lock", token: held.token, remainingMs };
 }

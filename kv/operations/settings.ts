@@ -1,6 +1,6 @@
 /**
- * Operations that the leader uses to change the replicated settings of the store: the quota, what it counts, and
- * whether key versions are monotonic.
+ * Operations that the leader uses to change the replicated settings of the store: the quota, how usage is measured
+ * against the quota, and whether key versions are monotonic.
  *
  * @module
  */
@@ -34,7 +34,9 @@ export const setQuota: OperationDefinition<SetQuota> = {
   },
 };
 
-/** From now on, the quota counts memory; see `kv/state/memory.ts`. Returns 0. */
+/**
+ * Makes the quota count the data's memory use instead of its encoded size; see `kv/state/memory.ts`. Returns 0.
+ */
 interface CountMemory {
   readonly kind: "countMemory";
 }
@@ -57,7 +59,10 @@ export const countMemory: OperationDefinition<CountMemory> = {
 
 const above: IntegerLimits = { name: "above", least: 0, most: maxCounter };
 
-/** Enables monotonic key versions: no key has the same version twice. See `Store.keepVersions`. Returns 0. */
+/**
+ * Enables monotonic key versions: a key that is deleted and created again never repeats a version. See
+ * `Store.keepVersions`. Returns 0.
+ */
 interface KeepVersions {
   readonly kind: "keepVersions";
   /** The versions of new keys start above this version. */

@@ -153,7 +153,10 @@ function transact(state: KvState, it: Transaction, context: CommandContext): Num
   return holds ? 1 : 0;
 }
 
-/** If a key was written several times, reports only one change for it, or no change if its entry ends up unchanged. */
+/**
+ * Rewrites the changes that watches will see. A key that the transaction wrote several times gets only one change, or
+ * none if its entry ends up unchanged.
+ */
 function mergeChanges(
   store: Store,
   changes: StoreChanges,

@@ -45,7 +45,7 @@ export const putWithTtl: OperationDefinition<PutWithTtl> = {
   },
 };
 
-/** Like {@link PutWithTtl}, if the key has the expected version. Version 0 expects a missing key. */
+/** Like {@link PutWithTtl}, but writes only if the key has the expected version. Version 0 expects a missing key. */
 interface PutIfVersionWithTtl extends Omit<PutWithTtl, "kind"> {
   readonly kind: "putIfVersionWithTtl";
   readonly version: number;
@@ -71,8 +71,9 @@ export const putIfVersionWithTtl: OperationDefinition<PutIfVersionWithTtl> = {
 };
 
 /**
- * Deletes the first `limit` keys whose TTL has ended, and returns their number. The command names no keys, so it is
- * harmless if it is early or duplicated, or if a key was written again after the leader proposed it.
+ * Deletes the first `limit` keys whose TTL has ended, and returns their number. The keys are chosen when the command is
+ * applied, not when it is proposed. So the command is harmless if it is early or duplicated, or if a key was written
+ * again after the leader proposed it.
  */
 interface ExpireKeys {
   readonly kind: "expireKeys";

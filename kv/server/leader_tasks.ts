@@ -1,5 +1,6 @@
 /**
- * The leader's background task that expires leases, locks and keys.
+ * The leader's background task that expires leases, locks and keys. They expire in *cluster time*: the time according
+ * to the timestamps that leaders put in log entries.
  *
  * @module
  */
@@ -9,11 +10,12 @@ import type { Clock, Timer } from "../../raft/ports/clock.ts";
 const maxCheckIntervalMs = 1000;
 /** Interval between two checks, in milliseconds, while an expired lease has not been removed yet. */
 const overdueIntervalMs = 50;
-/** Pause between two batches of a backlog, in milliseconds. */
+/** Pause between two batches of proposals, in milliseconds, when more has expired than one batch can remove. */
 const backlogIntervalMs = 1;
 /**
- * Maximum time without an entry while anything can expire, in milliseconds. A restarted node cannot tell how much time
- * has passed since the last entry, so a restart extends a lease by at most this much plus the downtime.
+ * Maximum time between two log entries while anything can expire, in milliseconds. After a restart, a node cannot tell
+ * how much time has passed since the last entry, so that time does not count against leases. An idle leader therefore
+ * writes an entry at this interval, and a restart extends a lease by at most this much plus the downtime.
  */
 const checkpointMs = 60_000;
 
@@ -37,7 +39,8 @@ interface LeaseExpirerOptions {
  * Ends leases, locks and keys with a TTL promptly, even if no client writes: when the earliest one expires, the leader
  * proposes `expireLeases` or `expireKeys`, and `grantLock` for each expired lock that has waiters. The cluster time at
  * execution determines what has expired, so a proposal is harmless even if it is early, is duplicated or comes from a
- * former leader. Only one batch is in flight, so a client's write waits for at most one.
+ * former leader. Only one batch of these proposals is in flight at a time, so a client's write waits behind at most one
+ * batch.
  *
  * The timer runs on every member, since any member may be the leader when the timer fires. The timer is stopped while
  * nothing can expire.
@@ -89,7 +92,8 @@ export class LeaseExpirer {
 
   #schedule(expiryMs: number, nowMs: number): void {
     const delayMs = nowMs >= expiryMs ? overdueIntervalMs : Math.min(expiryMs - nowMs, maxCheckIntervalMs);
-    // While an expiry is overdue, further commands must not restart the timer.
+    // Once the expiry time has passed, every applied command would restart the timer, so it might never fire. -Infinity
+    // prevents that.
     this.#checkAtMs = nowMs >= expiryMs ? -Infinity : nowMs + delayMs;
     this.#timer?.cancel();
     this.#timer = this.#options.clock.after(delayMs, () => this.#check());
@@ -104,10 +108,10 @@ export class LeaseExpirer {
     });
   }
 
-  /** If the batch that was proposed at `proposedAtMs` has left something that was already due, starts the next one. */
+  /** Schedules the next batch if the batch proposed at `proposedAtMs` did not remove all that had expired by then. */
   #continueBacklog(proposedAtMs: number): void {
     const { machine, service, clock } = this.#options;
-    // If the log has not advanced, the proposal has failed, and must not be repeated at this rate.
+    // If the log has not advanced, the proposal has failed. Leave the retry to the regular, slower timer.
     if (this.#isClosed || service.clusterTimeMs < proposedAtMs) return;
     if (machine.nextExpiryMs(proposedAtMs) > proposedAtMs) return;
     this.#checkAtMs = -Infinity;

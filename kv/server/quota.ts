@@ -25,13 +25,13 @@ const youngGenerationBytes = 96 * mebibyte;
 const programBytes = 16 * mebibyte;
 /**
  * The fraction of memory that is used for keys. The rest is reserved for overwritten values, which stay in memory until
- * they are garbage collected. That can happen only once no snapshot uses them.
+ * they are garbage collected. A snapshot that is being written can keep them from being collected.
  */
 const keysShare = 0.6;
 
 /**
- * A node is assumed to need this reserve plus `residentFactor` times the quota as resident memory. The factor covers
- * the state, garbage that is not collected yet, and the log. `tests/bench/quota_memory.ts` measures the real figure.
+ * A node's resident memory is assumed to be `processReserveBytes + residentFactor * quota`. The factor covers the
+ * state, garbage that is not collected yet, and the log. `tests/bench/quota_memory.ts` measures the real usage.
  */
 const processReserveBytes = 384 * mebibyte;
 const residentFactor = 3;
@@ -39,7 +39,10 @@ const residentFactor = 3;
 /** The delay before a leader retries a proposal that has not taken effect, in milliseconds. */
 const retryMs = 1_000;
 
-/** Returns the quota, in bytes, that fits into this process. A platform with its own heap limit ignores the host. */
+/**
+ * Returns the quota, in bytes, that fits into this process. If the platform specifies `heapLimitBytes`, only that limit
+ * is used, and the real limits of the process are ignored.
+ */
 export function quotaFor({ heapLimitBytes }: HeapLimit = {}): number {
   if (heapLimitBytes !== undefined) return quotaWithin(heapLimitBytes, Infinity);
   return quotaWithin(getHeapStatistics().heap_size_limit, processMemoryLimit());
@@ -49,7 +52,8 @@ export function quotaFor({ heapLimitBytes }: HeapLimit = {}): number {
 export function quotaWithin(heapLimitBytes: number, processLimitBytes: number): number {
   const oldGenerationBytes = Math.max(heapLimitBytes - youngGenerationBytes, heapLimitBytes / 3);
   const inHeap = keysShare * (oldGenerationBytes - programBytes);
-  // A limit below the reserve is not enough for heavy load, but a small store under light load still works.
+  // A process limit below `processReserveBytes` is not enough for heavy load, but a small store under light load still
+  // works. So allow at least 1/32 of the limit.
   const inProcess = Math.max((processLimitBytes - processReserveBytes) / residentFactor, processLimitBytes / 32);
   return Math.floor(Math.max(mebibyte, Math.min(maxStoreBytes, inHeap, inProcess)));
 }
@@ -103,8 +107,9 @@ interface AccountingUpgraderOptions {
 }
 
 /**
- * Makes the quota of an upgraded cluster count memory, once the `VersionUpgrader` has raised the cluster version. A new
- * cluster needs no command for that: it switches when it applies its first entry.
+ * Switches the quota of an upgraded cluster from counting the encoded size of the data to counting its memory use, once
+ * the `VersionUpgrader` has raised the cluster version. A new cluster needs no command for that: it switches when it
+ * applies its first entry.
  */
 export class AccountingUpgrader {
   readonly #options: AccountingUpgraderOptions;

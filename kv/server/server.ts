@@ -76,7 +76,7 @@ export async function startKvService(
   const machine = new KvMachine({
     clock: (options.platform ?? realPlatform).clock,
     fitBytes,
-    // A role reads the store at any time, and its state is small.
+    // A role may read the store even during a restore. Its store is small, so holding two copies is affordable.
     keepsStateInRestore: createRole !== undefined,
   });
   let onLeader = (): void => {};

@@ -1,5 +1,6 @@
 /**
- * Completes an upgrade: raises the cluster version, and enables monotonic key versions.
+ * Completes an upgrade: raises the cluster version, and enables monotonic key versions. With those, a key that is
+ * deleted and created again never repeats a version.
  *
  * @module
  */
@@ -59,7 +60,8 @@ export class VersionUpgrader {
         this.check();
       });
     };
-    // Members that lack the newest version may still support monotonic key versions.
+    // Even if some members do not support the newest cluster version, all may support `keepVersionsSince`. That is
+    // enough to enable monotonic key versions, so try that cluster version too.
     const raise = async (): Promise<VersionObstacle | null> => {
       const failure = await raiseVersion(node.version, upgradeAfterMs);
       return due() === null ? failure : await raiseVersion(keepVersionsSince, upgradeAfterMs);
@@ -72,8 +74,8 @@ export class VersionUpgrader {
       else if (due() === null) retryAfter(retryMs);
       else {
         const above = due() ?? 0;
-        // Retry later in case the entry is lost. If keys were deleted just before the entry was applied, retry
-        // immediately.
+        // Retry later in case the entry is lost. If keys were deleted just before the entry was applied, `above` may
+        // have been too low. Then propose the higher value immediately.
         propose(above, () => retryAfter(due() === above ? retryMs : 0));
       }
     });

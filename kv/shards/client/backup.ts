@@ -7,15 +7,16 @@
  * leases, locks and client sessions. The snapshot's configuration holds the number of shards and the access tokens.
  *
  * **Consistency.** Each group's shards are saved as of one point in time after the backup started. That point differs
- * between groups, and shards may move during the backup. Only a group that serves a shard has all of the shard's
- * acknowledged writes, and no two groups serve a shard at the same time. So each shard is taken from the first group
- * that is seen serving it, and the groups of the newest configuration are polled until no shard is missing.
+ * between groups, and shards may move during the backup. Only the group that currently serves a shard is sure to have
+ * all of the shard's acknowledged writes, and no two groups serve a shard at the same time. So the backup polls the
+ * groups of the newest configuration, and copies each shard from the first group that it sees serving that shard. It
+ * repeats this until no shard is missing.
  *
- * **Restore.** The backup acts as the first group of the new store, with the id {@link backupGroup}. It serves no
- * clients, and hands its shards over to the joining groups like any group that leaves. The joining groups therefore
- * need no special code: a shard is served only once it is complete, and calls for incomplete shards wait. The
- * configurations record the progress. If the restore is interrupted, the groups wait until the same backup is served
- * again, at the same address or at another one.
+ * **Restore.** The restoring program poses as the first group of the new store, with the id {@link backupGroup}. This
+ * *backup group* serves no clients. The real groups join, and the backup group leaves and hands its shards over like
+ * any group that leaves. The joining groups therefore need no special code: a shard is served only once it is complete,
+ * and calls for incomplete shards wait. The controller's configurations record which of these steps are done. If the
+ * restore is interrupted, the groups wait until the same backup is served again, at the same address or at another one.
  *
  * @module
  */
@@ -183,11 +184,11 @@ async function viewOf(
 
 /** A verified backup of a sharded store: its checksum is correct, and it contains all shards. */
 export interface ShardsBackup {
-  /** The origin, time and size of the backup. */
+  /** Which store the backup was taken from and when, and its size. */
   readonly info: BackupInfo;
   /** A configuration from the time of the backup. */
   readonly configuration: ShardConfiguration;
-  /** The offset of each shard's content. */
+  /** For each shard number, the byte offset to pass to `chunks` to read that shard. */
   readonly offsets: ReadonlyMap<number, number>;
   /** See `Backup`. */
   readonly chunks: Backup["chunks"];
@@ -259,8 +260,8 @@ export interface RestoreShardsOptions
    */
   readonly listen?: string | undefined;
   /**
-   * The address, `HOST:PORT`, at which the groups and this program itself reach that port. Defaults to `listen`. Port 0
-   * stands for the port on which the program listens.
+   * The address, `HOST:PORT`, at which the groups and this program itself connect to the listening port. Defaults to
+   * `listen`. Port 0 stands for the port on which the program listens.
    */
   readonly advertise?: string | undefined;
   /** Called about once a second with the groups that are waiting, and what they are waiting for. */
@@ -307,7 +308,7 @@ export async function restoreShardsBackup(
     await controller.settled(0, { timeoutMs: Infinity, signal, onWaiting });
     await released(controller, options);
   }
-  // The backup group is gone for good, so no group may wait for it.
+  // The backup group is gone for good, so give it up: mark it as permanently lost, so that no group ever waits for it.
   return changed(await controller.giveUp(backupGroup, limits));
 }
 
@@ -366,7 +367,10 @@ async function initializeStore(
   );
 }
 
-/** Waits until every group has recorded that the backup no longer needs to keep that group's shards. */
+/**
+ * Waits until no group needs the backup group any more. After fetching a shard, a group asks the previous owner to drop
+ * its copy. `obligations` counts the drops that the group has not yet recorded as done.
+ */
 async function released(
   controller: ShardController,
   { signal, onWaiting, platform = realPlatform }: RestoreShardsOptions,
@@ -457,7 +461,7 @@ class BackupSource {
   async #read(shard: number, frozenAt: number, begin: number): Promise<LostShard> {
     const hosted = await shardFromSnapshot(this.#backup.chunks(begin));
     // Clients may still hold sequence numbers that were issued after the backup was taken, either by the original store
-    // or by a store that was restored from this backup earlier.
+    // or by a store that was restored from this backup earlier. Skip ahead, so that those numbers are not issued again.
     const { configuration, info } = this.#backup;
     hosted.resumeAt(restoredSequence(this.#store, configuration.shards.length, hosted.sequence, info.clusterTimeMs));
     return { shard, frozenAt, to: noGroup, hosted };

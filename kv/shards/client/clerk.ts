@@ -72,12 +72,12 @@ const replacedText = "the sharded store was replaced by another one";
  * `range`, `keys`, `scan`, `count` and `deletePrefix` query all shards and merge the results. They see each shard at
  * one point in time during the call, but not all shards at the same point. The `index` of a page is the sum of the
  * sequence numbers of all shards: if two consecutive pages have equal indexes, nothing has changed in between. All keys
- * of a transaction must belong to one shard; otherwise it fails with "crossShard". In a store with hash tags, keys with
- * the same `{tag}` do, and a call whose prefix contains a tag uses only that shard.
+ * of a transaction must belong to one shard; otherwise it fails with "crossShard". In a store with hash tags, keys that
+ * contain the same `{tag}` belong to the same shard, and a call whose prefix contains a tag uses only that shard.
  *
- * If the controller's addresses later lead to a different store that was not restored from this Clerk's store, the
- * Clerk discards its state: writes in flight fail with "unknown", leases and locks are lost, and watches report that
- * their history was compacted.
+ * A different store may later appear at the controller's addresses. Unless it was restored from a backup of this
+ * Clerk's store, the Clerk then discards its state: writes in flight fail with "unknown", leases and locks are lost,
+ * and watches report that their history was compacted.
  */
 export class ShardClerk extends KeyCalls implements AsyncDisposable {
   /** This Clerk's clock. */
@@ -149,7 +149,7 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
   }
 
   /**
-   * Like {@link range}, with the `ttlMs` that an export gives each expiring key.
+   * Like {@link range}, but each key that expires also has a `ttlMs`. Used for exports.
    *
    * @internal
    */
@@ -192,9 +192,9 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
   /**
    * See {@link KeyCalls.watch}. The changes of one shard arrive in order, exactly once; changes of different shards are
    * unordered. The watch continues when a shard moves, but the new owner does not have the changes from before the
-   * move. If the watch has not read those changes soon after the move, or if the shard was lost with its group, the
-   * watch fails with a `CompactedError`. If the options request a snapshot, the watch yields a snapshot instead of
-   * failing.
+   * move. If the watch has not read those changes soon after the move, or if the shard's data was lost because its
+   * group failed permanently, the watch fails with a `CompactedError`. If the options request a snapshot, the watch
+   * yields a snapshot instead of failing.
    *
    * A watch on one key uses the indexes of that key's shard. For a prefix, each shard has its own indexes, so
    * `fromIndex` is invalid, and a snapshot may show each shard at a different point in time.
@@ -315,7 +315,10 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
     return ids;
   }
 
-  /** Drops everything that belongs to the previous store. See invariant 5 of `store_identity.ts`. */
+  /**
+   * Drops everything that belongs to the previous store. Its sessions, locks and leases do not exist in the new store;
+   * see invariant 5 of `store_identity.ts`.
+   */
   #resetForNewStore(): void {
     for (const shard of this.#shards.values()) shard.retire();
     this.#shards.clear();
@@ -454,8 +457,8 @@ class SingleShardClient extends StoreCalls {
   }
 
   /**
-   * Once this client is retired, its watches report that their history was compacted, and read their snapshots from the
-   * new store.
+   * After {@link retire}, the watches of this client report that their history was compacted. A watch that requested
+   * snapshots then reads one from the new store.
    */
   override watchSource(selection: WatchSelection): WatchSource {
     const source = super.watchSource(selection);
@@ -515,9 +518,10 @@ export interface ShardsLeaseOptions {
 /**
  * A lease in a sharded store; see `ShardClerk.lease`. Keys that are attached to the lease exist as long as it is held.
  *
- * It consists of one lease in each shard that has an attached key, granted when the first such key is put there. These
- * per-shard leases are all renewed, are released together, and move with their shards. If a shard loses data because
- * its group was given up, the lease in that shard may be lost too. The leases in all other shards are then released.
+ * It consists of a separate lease in each shard that has attached keys. A shard's lease is granted when the first key
+ * in that shard is attached. These per-shard leases are all renewed, are released together, and move with their shards.
+ * If a shard loses data because its group was declared permanently lost (`ShardController.giveUp`), the lease in that
+ * shard may be lost too. The leases in all other shards are then released.
  */
 export class ShardsLease implements AsyncDisposable {
   /**

@@ -1,5 +1,6 @@
 /**
- * The client of the shard controller, which reads and changes configurations.
+ * The client of the shard controller, which reads and changes configurations. A *configuration* is a numbered
+ * assignment of the shards to groups, and each *group* is a Raft cluster.
  *
  * The controller is a key/value cluster called {@link controllerClusterName} that stores only configurations (see
  * `shards/controller/state.ts`). A change is a compare-and-swap transaction: it writes the next configuration only if
@@ -111,7 +112,7 @@ export interface SettleOptions extends CallOptions {
 const controllerCheck = checkOf<ShardControllerOptions>({ shardCount: "number", hashTags: "boolean", ...clerkKinds }, {
   ignored: platformNames,
 });
-/** A change and the wait for its effect usually share their options. */
+/** Callers often pass the same options to a change and then to `settled`, so `onWaiting` is accepted and ignored. */
 const shared = { ignored: ["onWaiting"] };
 const callCheck = checkOf<CallOptions>(callKinds, shared);
 const joinCheck = checkOf<JoinOptions>({ ...callKinds, asksServers: "boolean", onWaiting: "function" });
@@ -216,7 +217,7 @@ export class ShardController implements AsyncDisposable {
     }, this.#shared(options));
   }
 
-  /** Moves one shard to a group. The assignment lasts until the set of groups changes. */
+  /** Moves one shard to a group. The assignment lasts until a group joins or leaves, or until {@link rebalance}. */
   move(shard: number, group: GroupId, options: CallOptions = {}): Promise<ShardChange> {
     return callCheck.rejection("move()", options, { shard: [shard, "number"], group: [group, "number"] }) ??
       this.#change((configuration) => move(configuration, shard, group), this.#shared(options));
@@ -255,9 +256,9 @@ export class ShardController implements AsyncDisposable {
   }
 
   /**
-   * Gives up a group that is permanently lost. No other group waits for it any more, and its data is never used again,
-   * even if it comes back. {@link lossOf} reports which data would be lost. The call is refused while a majority of the
-   * group's servers respond.
+   * Gives up a group, that is, declares it permanently lost. No other group waits for it any more, and its data is
+   * never used again, even if it comes back. {@link lossOf} reports which data would be lost. The call is refused while
+   * a majority of the group's servers respond.
    */
   async giveUp(group: GroupId, options: CallOptions = {}): Promise<ShardChange> {
     callCheck.assert("giveUp()", options, { group: [group, "number"] });
@@ -271,8 +272,9 @@ export class ShardController implements AsyncDisposable {
       );
       if (2 * living.length > servers.length) return { kind: "livingGroup", group };
     }
-    // A recovering controller blocks the change until an answer is written for the lost group. Writing that answer
-    // needs a second Clerk, because a Clerk sends its calls in order.
+    // A controller that was restored or recovered accepts no change until every group has reported its configuration.
+    // The lost group cannot report, so this client writes an empty answer for it. That needs a second Clerk: a Clerk
+    // sends its calls in order, so the answer would wait behind the blocked change.
     await using clerk = this.#newClerk();
     let isDone = false;
     const change = this.#change((configuration) => giveUp(configuration, group), limits).finally(() => isDone = true);
@@ -303,7 +305,8 @@ export class ShardController implements AsyncDisposable {
       try {
         return await lossOf(shard, group, context);
       } catch (error) {
-        // A restored controller may lack configurations while this group is unreachable. Report the worst case.
+        // A restored controller fills in its missing configurations only once all groups have answered, and this group
+        // may be unreachable. Without those configurations the loss cannot be computed, so report the worst case.
         if (!(error instanceof ClerkError && error.code === "invalid")) throw error;
         return { shard, from: null, isUncertain: false };
       }
@@ -329,8 +332,8 @@ export class ShardController implements AsyncDisposable {
   }
 
   /**
-   * Returns the reports of all groups in a configuration (the newest by default), and of any other groups that those
-   * groups are waiting for.
+   * Returns the status reports of all groups in a configuration (the newest by default), and of any other groups that
+   * those groups are waiting for.
    */
   async statuses(configuration?: ShardConfiguration, options: CallOptions = {}): Promise<readonly GroupReport[]> {
     callCheck.assert("statuses()", options, { configuration: [configuration ?? {}, "object"] });
@@ -370,8 +373,9 @@ export class ShardController implements AsyncDisposable {
 
   /**
    * Waits until all reachable groups have a configuration with at least this number, so that the access tokens of that
-   * configuration are in effect. Returns the groups that have not confirmed the configuration. A group without a leader
-   * will resume serving with the newest configuration, but a partitioned group may still be serving with an old one.
+   * configuration are in effect. Returns the groups that have not confirmed the configuration. If such a group has no
+   * leader, it serves nothing, and will resume with the newest configuration. But if it is merely partitioned, it may
+   * still be serving with the access tokens of an old configuration.
    */
   async known(number: number, options: CallOptions = {}): Promise<readonly GroupId[]> {
     callCheck.assert("known()", options, { number: [number, "number"] });
@@ -390,8 +394,9 @@ export class ShardController implements AsyncDisposable {
   }
 
   /**
-   * Waits until no other group needs shard data from `group`, which has left. It does not matter when the shards were
-   * reassigned. Fails with "timeout" if another group still needs data from `group`, or if this cannot be determined.
+   * Waits until no other group needs shard data from `group`, which has left. This includes shards that were reassigned
+   * before it left. Fails with "timeout" if another group still needs data from `group`, or if this cannot be
+   * determined.
    */
   async passedOn(group: GroupId, options: SettleOptions = {}): Promise<void> {
     settleCheck.assert("passedOn()", options, { group: [group, "number"] });
@@ -438,9 +443,9 @@ export class ShardController implements AsyncDisposable {
   }
 
   /**
-   * Waits until a group that has left has handed over its shards, and the groups from which it fetched those shards
-   * have dropped their copies. Resolves to true when the group's servers are no longer needed or are unreachable, and
-   * to false on timeout.
+   * Waits until a departed group has finished two tasks. It must have handed over its own shards. For each shard that
+   * it fetched earlier, it must also have made the previous owner drop the old copy. Resolves to true when the group's
+   * servers are no longer needed or are unreachable, and to false on timeout.
    */
   async released(group: GroupId, options: CallOptions = {}): Promise<boolean> {
     callCheck.assert("released()", options, { group: [group, "number"] });
@@ -466,7 +471,8 @@ export class ShardController implements AsyncDisposable {
       const found = await newestConfiguration(this.#clerk, limits);
       const outcome = change(found ?? this.#first());
       if (outcome.kind !== "changed") return outcome;
-      // The change was computed from configuration 0, which must be written first.
+      // If the controller is empty, the change was computed from a configuration 0 that is not stored yet. Store one,
+      // and compute the change again.
       if (found === null) await this.#latest(limits);
       else if (await this.#write(outcome.configuration, limits)) return outcome;
     }
@@ -556,7 +562,10 @@ export class ShardController implements AsyncDisposable {
   }
 }
 
-/** Writes an empty answer on behalf of a lost group, if a restored controller is waiting for its groups to answer. */
+/**
+ * A restored controller asks each group for its configuration, and waits for all answers. If the controller is waiting,
+ * this writes an empty answer on behalf of a lost group.
+ */
 async function answerFor(group: GroupId, clerk: Clerk, limits: CallOptions): Promise<void> {
   const clusterId = askingIn(await clerk.get(questionKey, limits));
   if (clusterId === null) return;
@@ -565,7 +574,7 @@ async function answerFor(group: GroupId, clerk: Clerk, limits: CallOptions): Pro
   if (typeof before === "string" || answerFrom(before).clusterId !== clusterId) await clerk.put(key, value, limits);
 }
 
-/** Returns whether a group's wait concerns one of these shards. */
+/** Returns whether a group's wait affects one of the shards in `meant`, which defaults to all shards. */
 function concerns(
   { group, for: other, shards }: GroupWait,
   { shards: owners, abandoned }: ShardConfiguration,
