@@ -2,12 +2,14 @@
  * Stable storage in the files of one data directory. `directory.ts` lists the files and, for each file, the module that
  * describes its format.
  *
- * Each batch costs one write and one fsync on the log, plus one write to the sync marker. The caller does not wait for
- * the sync marker. The effect of a crash depends on when it happens:
+ * Log entries and hard state (term and vote) are written in batches. Each batch costs one write and one fsync on the
+ * log, plus one write to the *sync marker*, a separate file that records the number of the last durable batch. The
+ * caller does not wait for the write to the sync marker. The effect of a crash depends on when it happens:
  *
  * 1. Before the fsync has returned, the batch may be absent, complete or torn. Recovery drops a torn batch.
  * 2. Between the fsync and the write to the sync marker, the batch is complete and the marker is one batch behind.
- * 3. After the write to the sync marker, the batch is complete, and recovery would detect its loss.
+ * 3. After the write to the sync marker, the batch is complete. If the log later lost the batch, recovery would detect
+ *    that.
  *
  * After a failed write or fsync the storage rejects all calls: the kernel may have dropped the pages that it could not
  * write, and may report the next fsync as successful. The only exception is a write that failed because the disk was
@@ -115,7 +117,10 @@ export class FileStorage implements Storage {
     }
   }
 
-  /** The recovered state. The first {@link write} releases it, so that the entries are not held in memory twice. */
+  /**
+   * The recovered state. The first {@link write} drops the storage's reference to it, so that the entries are not held
+   * in memory twice.
+   */
   get initial(): StoredState {
     invariant(this.#initial !== null, "Storage.initial must be read before the first write");
     return this.#initial;
@@ -227,7 +232,8 @@ export class FileStorage implements Storage {
       const rolled = await this.#wal.write(batch, this.#onSize);
       if (batch.hardState !== null) this.#hardStateBytes = hardStateBytes(batch.hardState);
       this.#syncMarker.note(this.#wal.note());
-      // Older segments may now be deleted, so the sync marker must not lag behind the oldest remaining segment.
+      // The batch started a new segment, so older segments may now be deleted. Flush the sync marker, so that it does
+      // not keep referring to a batch in one of those segments.
       if (rolled) await this.#syncMarker.flush();
     } catch (error) {
       throw this.#fail("write the log", error);
@@ -301,8 +307,8 @@ export class LogSizes {
   }
 
   /**
-   * Adds the entry at `index`, and drops any entries that it replaces. An entry at or before the base index is not
-   * counted.
+   * Adds the entry at `index`, and drops any entries that it replaces. An entry at or before the base index replaces
+   * all counted entries, but is not counted itself.
    */
   append(index: LogIndex, bytes: number): void {
     if (index <= this.#baseIndex) return this.restart(this.#baseIndex);

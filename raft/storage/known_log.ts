@@ -1,14 +1,16 @@
 /**
- * Determines which entries a log with holes must have contained.
+ * Determines which entries a damaged log must have contained in its holes (the ranges that cannot be read), by
+ * comparing it with other logs.
  *
  * This relies on two properties of Raft. First, two logs that contain an entry with the same index and term are
  * identical up to that entry (*Log Matching*, section 5.3 of the paper). Second, a leader only appends to its log, so
- * all entries of one term come from one sequence. It follows that *if two logs each contain an entry of the same term,
- * at indexes i and j, they are identical up to min(i, j)*. {@link agreement} implements this rule. The rule holds for
- * any two logs that ever existed, whether they belong to two nodes or to one node at different times.
+ * all entries of one term come from a single log, that of the term's leader. It follows that *if two logs each contain
+ * an entry of the same term, at indexes i and j, they are identical up to min(i, j)*. {@link agreement} implements this
+ * rule. The rule holds for any two logs that ever existed, whether they belong to two nodes or to one node at different
+ * times.
  *
- * An index and a term identify one entry across the whole cluster, forever. So once the term at an index is known, any
- * member can provide the entry.
+ * An index and a term identify one entry across the whole cluster, forever. So once the term at an index is known, the
+ * entry can be fetched from any member that has an entry with that index and term.
  *
  * @module
  */
@@ -55,13 +57,16 @@ export function agreement(one: readonly TermRun[], other: readonly TermRun[]): L
 export class KnownLog {
   readonly #terms = new Map<LogIndex, Term>();
   /**
-   * The runs that extend past the limit given to {@link of}. They are only used to determine where this log agrees with
-   * other logs.
+   * The runs that extend past the `limit` passed to {@link of}. They are only used to determine where this log agrees
+   * with other logs.
    */
   #beyond: readonly TermRun[] = [];
   #runs: readonly TermRun[] | null = null;
 
-  /** Creates a log from runs. Entries after `limit` are not stored individually. */
+  /**
+   * Creates a log from runs. Entries after index `limit` are left out of {@link terms} and {@link runs}, but still help
+   * to determine where this log agrees with other logs.
+   */
   static of(runs: readonly TermRun[], limit: LogIndex): KnownLog {
     const log = new KnownLog();
     log.#beyond = runs.filter(({ last }) => last > limit);

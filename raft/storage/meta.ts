@@ -1,7 +1,11 @@
 /**
  * The `meta` file holds the member id and cluster of a data directory. It is always rewritten as a whole: when the
  * directory is created, at each step of bootstrapping, and when the node joins a cluster. After that it changes only to
- * record a predecessor or successor of the cluster.
+ * record a predecessor or successor of the cluster. If cluster B was recovered from a data directory or a backup of
+ * cluster A, then A is B's *predecessor* and B is A's *successor*.
+ *
+ * Bootstrapping resembles Paxos (see `members/bootstrap.ts`). Each attempt is a numbered *round*. One member, the
+ * *founder*, collects the others' *promises* to reject earlier rounds, and then proposes a *draft* of the new cluster.
  *
  * ```text
  * meta      = two identical halves, so that damage to one is harmless; each has a preamble, a record, an optional
@@ -17,13 +21,15 @@
  * draft     = [round, cluster id, configuration]       the initial cluster state that a founder proposed to this member
  * ```
  *
- * The file ids of all other files are derived from the member id, so a file from another directory is never accepted.
+ * Every record contains the id of its file (see `record.ts`). The ids of all files other than `meta` are derived from
+ * the member id, so a file from another directory is never accepted.
  *
  * A crash while the file is being rewritten leaves either the old or the new file, and possibly also `meta.tmp`.
  *
  * When a directory is created, the log's first segment is made durable first. Then `meta.tmp` is written, fsynced and
- * renamed. So if `meta` is missing and the log holds only the opening batch of the first segment, the directory was
- * never used, and it is created again. If the log holds more than that batch, `meta` has been lost.
+ * renamed. So there are two cases if `meta` is missing. If the log holds only the batch that its first segment was
+ * created with, the directory was never used, and it is created again. If the log holds more than that batch, `meta`
+ * has been lost, and the directory counts as damaged.
  *
  * @module
  */
@@ -87,8 +93,8 @@ export interface Meta {
   /** The draft that this member has stored, or null. */
   readonly draft: Draft | null;
   /**
-   * The cluster's first log entry, if the node learned of that entry before a leader replicated the entry to the node's
-   * log. Otherwise null.
+   * The cluster's first log entry, which holds the initial configuration. It is set if the node obtained the entry
+   * without replication from a leader, for example from the draft during bootstrap. Otherwise it is null.
    */
   readonly firstEntry: ConfigurationEntry | null;
   /**
@@ -146,8 +152,8 @@ export async function readMeta(fileSystem: FileSystem): Promise<FoundMeta> {
   } finally {
     file.close();
   }
-  // The first half is decoded from the whole buffer, because if the file is truncated, the first half extends past the
-  // middle of the buffer.
+  // If the file has been truncated, its first half extends past the middle of the buffer. So the first half is decoded
+  // from the whole buffer.
   const halves = [bytes, bytes.subarray(bytes.length / 2)].map((half) => decodeHalf(half, directory));
   const intact = halves.find((half) => typeof half !== "string");
   if (intact === undefined) throw corruptError(directory, metaName, 0, halves.join("; and "));

@@ -20,13 +20,13 @@
  *          32  payload, then zeros up to a multiple of 8
  * ```
  *
- * The checksum covers all fields. If it omitted the length and type, a flipped bit could set a length to 0 and silently
- * end the log, or turn a hard state record into an entry without being noticed. Each record can be verified in
- * isolation, so a reader can search for intact records after a damaged one. Finding such records lets the reader
- * distinguish damage from a write that was interrupted by a crash.
+ * The checksum covers all other fields. If it omitted the length and type, a flipped bit could set a length to 0 and
+ * silently end the log, or turn a hard state record into an entry without being noticed. Each record can be verified in
+ * isolation, so a reader can search for intact records after a damaged one. This distinguishes damage from a write that
+ * was interrupted by a crash: an interrupted write is never followed by intact records of a later batch.
  *
  * After a crash, any subset of the sectors written since the last fsync may have reached the disk. A durable record is
- * never overwritten.
+ * never overwritten with different bytes, except in the sync marker, which reuses its slots (see `sync_marker.ts`).
  *
  * @module
  */
@@ -216,9 +216,9 @@ export class RecordWriter {
 }
 
 /**
- * Reads the record that starts at `offset` in `bytes`. `position` is the offset of that record in its file. The caller
- * must use the checksum and sequence number to check that the record follows the previous one. If `fileId` is null,
- * records of any file are accepted.
+ * Reads the record that starts at `offset` in `bytes`. `position` is the offset of that record in its file. This
+ * function does not check that the record follows the previous one; the caller must do that, using `previousChecksum`
+ * and `sequence`. If `fileId` is null, records of any file are accepted.
  */
 export function readRecord(
   bytes: Uint8Array,

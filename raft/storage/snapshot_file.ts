@@ -8,8 +8,9 @@
  * footer   size of the snapshot in bytes (u64), number of blocks (u64)
  * ```
  *
- * Each record contains the checksum of the previous one, so the footer confirms the whole chain. Blocks have a fixed
- * size, so any offset can be located without an index. Every read verifies the blocks that it touches.
+ * `record.ts` describes the preamble and the records. Each record contains the checksum of the previous one, so the
+ * footer's checksum depends on all records of the file. Blocks have a fixed size, so any offset can be located without
+ * an index. Every read verifies the blocks that it touches.
  *
  * A crash cannot damage the file, because the file never changes once it has its final name (see `snapshot_store.ts`).
  *
@@ -81,7 +82,10 @@ export class SnapshotFileWriter {
     this.#records = new RecordWriter(fileId, recordBytes(blockBytes));
   }
 
-  /** Creates the snapshot file `name`. Unlike the other methods, this method removes the file if the disk is full. */
+  /**
+   * Creates the snapshot file `name`. If the disk is full, this method removes the file again. If a later method fails,
+   * the caller must remove the file.
+   */
   static async create(
     fileSystem: FileSystem,
     name: string,

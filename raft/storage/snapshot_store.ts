@@ -2,12 +2,13 @@
  * The snapshots of a data directory. The newest two are retained: if the newest is damaged, the older one and the log
  * still hold the state.
  *
- * A snapshot is written to `snapshot-saving.tmp` (if it is local) or `snapshot-receiving.tmp` (if it comes from a
+ * A snapshot is written to `snapshot-saving.tmp` (if this node took it) or `snapshot-receiving.tmp` (if it comes from a
  * leader). The file is fsynced, read back and verified. It is then renamed to `snapshot-INDEX-TERM.snap`, and the
  * directory is fsynced. The rename is the commit point. Finally the third newest snapshot is deleted.
  *
- * A crash before the rename leaves a temporary file, which is deleted on the next open, so a leader has to restart its
- * transfer. A crash after the rename may leave three snapshots; the oldest is deleted on the next open.
+ * A crash before the rename leaves a temporary file, which is deleted on the next open. If a leader was sending that
+ * snapshot, it has to restart the transfer. A crash after the rename may leave three snapshots; the oldest is deleted
+ * on the next open.
  *
  * @module
  */
@@ -24,7 +25,10 @@ const retainedCount = 2;
 /** A retained snapshot with its reference count. */
 interface RetainedSnapshot {
   readonly file: SnapshotFile;
-  /** Number of reads in progress. The file is closed and deleted once the snapshot is retired and has no readers. */
+  /**
+   * Number of reads in progress. A snapshot is retired when it is no longer one of the newest two. Its file is closed
+   * and deleted once it is retired and has no readers.
+   */
   readers: number;
   retired: boolean;
 }
@@ -92,8 +96,8 @@ export class SnapshotStore {
   #retained: RetainedSnapshot[];
   #receiving: Receiving | null = null;
   /**
-   * The three queues serialize, respectively, the storing of received chunks, the renames of finished snapshots, and
-   * local saves.
+   * Each of the three queues runs its tasks one at a time. `#receiveQueue` stores received chunks, `#adoptQueue`
+   * verifies and renames finished files, and `#saveQueue` saves this node's own snapshots.
    */
   #receiveQueue: Promise<unknown> = Promise.resolve();
   #adoptQueue: Promise<unknown> = Promise.resolve();

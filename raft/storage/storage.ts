@@ -1,5 +1,6 @@
 /**
- * The stable storage interface that the driver uses. `file_storage.ts` implements it on a {@link FileSystem}.
+ * The interface to stable storage. It is used by the driver, which performs the I/O for the Raft core.
+ * `file_storage.ts` implements it on a {@link FileSystem}.
  *
  * Failures are fatal: after a failed write the storage rejects all further calls, and the node stops. An fsync is never
  * retried, since the kernel may have dropped the dirty pages and reports the failure only once. The only failure that
@@ -31,11 +32,11 @@ export interface StoredState {
   readonly entries: readonly Entry[];
 }
 
-/** One write: the part of the core's `PersistBatch` that must be durable. */
+/** The content of one write: those fields of the Raft core's `PersistBatch` that must be durable. */
 export interface WriteBatch {
   /** The new hard state, or null when it has not changed. */
   readonly hardState: HardState | null;
-  /** If set, the log is discarded and restarts after this stored snapshot. */
+  /** If set, the whole log is discarded and restarts after this snapshot, which must already be stored. */
   readonly logStart: SnapshotMeta | null;
   /**
    * Entries to append. If the log already contains the index of the first entry, the log is truncated from that index
@@ -69,15 +70,18 @@ export interface StorageStatus {
   readonly snapshotBytes: number;
   /** Moving average of the duration of a write and its fsync, in milliseconds. */
   readonly syncMs: number;
-  /** Latencies of the last minute's writes, including their fsyncs. The maximum includes a write still in flight. */
+  /**
+   * Latencies of the writes during the past minute, including their fsyncs. The maximum includes a write still in
+   * flight.
+   */
   readonly sync: LatencyFigures;
 }
 
 /** Stable storage of one node. Calls may overlap, but only one {@link write} may be in flight at a time. */
 export interface Storage extends AsyncDisposable {
   /**
-   * The recovered state. Read it before the first {@link write}, because that call releases the state. The caller must
-   * not keep references to the entries longer than necessary.
+   * The recovered state. Read it before the first {@link write}, because that call drops the storage's reference to the
+   * state. The caller must not keep references to the entries longer than necessary, so that their memory can be freed.
    */
   readonly initial: StoredState;
 
@@ -100,13 +104,13 @@ export interface Storage extends AsyncDisposable {
   readSnapshotChunk(snapshot: EntryId, offset: number, maxBytes: number): Promise<SnapshotChunk | null>;
 
   /**
-   * Stores a chunk from a leader. A chunk of a different snapshot restarts the transfer. A gap, a duplicate chunk or a
-   * wrong checksum changes nothing.
+   * Stores a snapshot chunk from a leader. A chunk of a different snapshot than the one being received restarts the
+   * transfer. A chunk is ignored if it would leave a gap, is a duplicate, or has a wrong checksum.
    *
    * `source` identifies the sender, for instance by member id and term. Two nodes may encode the same snapshot
    * differently (a map in a different order, say), and mixing their chunks would produce a state that never existed. So
-   * a chunk from a different source also restarts the transfer. After a {@link DiskFullError} the leader must start
-   * over as well.
+   * a chunk from a different source also restarts the transfer. A {@link DiskFullError} discards the chunks received so
+   * far, so the leader must start over in that case too.
    */
   receiveSnapshotChunk(
     snapshot: SnapshotMeta,

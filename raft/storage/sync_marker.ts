@@ -2,9 +2,9 @@
  * The sync marker: a file, separate from the log, that records the number of the last durable batch.
  *
  * A log that lost its last batch looks exactly like one whose last write never finished. The sync marker distinguishes
- * the two: after the fsync of each batch, storage writes a record, called a *note*, to the marker. The batch does not
- * wait for that write. The marker is fsynced {@link flushDelayMs} after the first unflushed note, when a new segment is
- * started, and on close.
+ * the two: after the fsync of each batch, storage writes a record, called a *note*, to the marker. The batch is
+ * acknowledged without waiting for that write. The marker is flushed (fsynced) on three occasions: {@link flushDelayMs}
+ * after the first unflushed note, when the log starts a new segment, and on close.
  *
  * ```text
  * sync marker = preamble, then three slots at offsets 512, 1024 and 1536; each slot holds one record:
@@ -14,15 +14,17 @@
  * ```
  *
  * The valid slot with the highest batch number is the current one. The three slots rotate through three roles. One slot
- * holds the most recently flushed note and is left untouched. A second slot receives new notes. While the second slot
- * is being flushed, the third slot receives new notes.
+ * holds the most recently flushed note and is left untouched, so that a torn write cannot destroy that note. A second
+ * slot receives new notes. While the second slot is being flushed, the third slot receives new notes.
  *
  * After a process crash, the marker holds the last or second-to-last note. After a power failure, it holds the most
  * recently flushed note or a later one. So *if a log ends before the batch that the sync marker records, the log has
- * certainly lost acknowledged entries*. If a log with a torn tail does contain that batch, the log has normally lost
- * nothing; at worst it has lost the entries acknowledged since the last flush. One ambiguity remains. If a batch is
- * acknowledged less than {@link flushDelayMs} before a power failure and is also damaged, it looks like an unfinished
- * write.
+ * certainly lost acknowledged entries*.
+ *
+ * If the log does contain that batch, an incomplete batch after it is normally an unfinished write, and dropping it
+ * loses nothing. One ambiguity remains. Suppose that a batch is acknowledged less than {@link flushDelayMs} before a
+ * power failure, and that its note is lost. If that batch is also damaged, it looks like an unfinished write. So at
+ * worst, the log loses the entries acknowledged since the last flush.
  *
  * A missing or damaged sync marker is recreated from the log.
  *
@@ -171,7 +173,7 @@ export class SyncMarker {
   readonly #onFailure: (error: unknown) => void;
   /** The slot for new notes. It is never the slot that holds the most recently flushed note. */
   #slot: number;
-  /** The latest note, if it is waiting for the write in flight to finish. */
+  /** The latest note, if it cannot be written yet because an earlier note is still being written. */
   #waiting: SyncNote | null = null;
   #writing: Promise<void> | null = null;
   #flushing: Promise<void> | null = null;

@@ -19,39 +19,47 @@
  *                entry, currentTerm, votedFor | null]
  * ```
  *
+ * A commit record marks the end of a batch; it is unrelated to committing entries in Raft. The directory id is the
+ * member id of the directory's owner. The *sync marker* is a separate file that records the number of the last durable
+ * batch.
+ *
  * Each record stores the number of its batch and the checksum of the previous record, even if the previous record is in
- * another segment. The file id is a hash of the directory id, the segment number and the previous segment's last
- * checksum. Each commit record repeats the hard state, which costs only a few bytes. As a result, the term and vote can
- * be recovered from a log with a hole, as long as at least one batch after the hole is intact (see `damaged_log.ts`).
+ * another segment. It also stores a file id, which is a hash of the directory id, the segment number and the previous
+ * segment's last checksum. Each commit record repeats the hard state, which costs only a few bytes. As a result, the
+ * term and vote can be recovered from a log with a damaged range, as long as at least one batch after that range is
+ * intact (see `damaged_log.ts`).
  *
  * **Filler may follow the last batch.** Filler consists of 0xFE bytes up to the end of the file, and later batches
  * overwrite it. This preallocation saves a disk write, because an fsync of a growing file must also persist the new
- * size. The value 0xFE was chosen because no record ends with that byte, and because disks return zeros for lost data
- * but never 0xFE. The first release of Balsa (commit 88bbc65) treats filler as a torn tail and drops it. If the sync
- * marker is behind, that release consults the other members first. It would reject filler in any segment but the
- * newest, so filler is truncated before the next segment is started, and on close.
+ * size. The value 0xFE cannot be mistaken for the end of a batch, because no commit record ends with that byte. Nor can
+ * it be mistaken for lost data, for which disks return zeros.
+ *
+ * The first release of Balsa (commit 88bbc65) does not know about filler. It takes filler for a *torn tail* (the
+ * remains of an interrupted write) and drops it. If the sync marker does not confirm the last batch, that release
+ * consults the other members first, in case the supposed write was acknowledged. In any segment but the newest, that
+ * release would report filler as damage. So filler is truncated before the next segment is started, and on close.
  *
  * The effect of a crash depends on when it happens:
  *
  * - *While a batch is being written, before its fsync has returned*: any subset of its sectors may follow the last
  *   commit record. The batch was not acknowledged, so it is dropped unless it is complete. Bytes after the last valid
  *   commit record count as torn only if no intact record of a *later* batch follows them. Batch n+1 is written only
- *   after batch n is durable, so such a record would prove that batch n was durable and is now damaged. For the very
- *   last batch, the log alone cannot distinguish damage from an unfinished write (see `sync_marker.ts`).
+ *   after batch n is durable, so an intact record of batch n+1 proves that an unreadable batch n is damaged, not torn.
+ *   For the very last batch, the log alone cannot distinguish damage from an unfinished write (see `sync_marker.ts`).
  * - *After the fsync*: the batch is complete.
  * - *After a write to a full disk* (`disk_space.ts`): part of the batch remains without its commit record, and forms a
- *   torn tail. The log truncates this tail. If the truncation fails, the node stops and leaves the tail in place. A
- *   torn tail in any segment except the newest counts as damage, and the retried batch may go to a new segment. For
- *   this reason the truncation is made durable before a new segment is started.
+ *   torn tail. The log truncates this tail. If the truncation fails, the node stops and leaves the tail in place. The
+ *   retried batch may go to a new segment, and the truncation is made durable before that segment is started. Otherwise
+ *   a crash could bring the torn tail back in a segment that is no longer the newest, where it would count as damage.
  * - *While a segment is being created*: `wal-….tmp` remains, and is deleted on the next open. The preamble and opening
  *   batch are written and fsynced before the rename, so a segment with its final name always has its opening batch.
  * - *While old segments are being deleted*: any of them may remain. Recovery reads only the newest run of consecutively
  *   numbered segments.
  *
  * `wal_recovery.ts` opens the log by these rules. It truncates a torn tail and fsyncs the file before anything is
- * written, so that no later scan finds the old bytes. If the sync marker does not confirm the fsync of the last batch,
- * recovery rewrites that batch in place and fsyncs it. This is necessary because, after a failed fsync, the page cache
- * may hold bytes that never reached the disk.
+ * written, so that no later recovery finds remains of that tail. If the sync marker does not confirm the fsync of the
+ * last batch, recovery rewrites that batch in place and fsyncs it. This is necessary because, after a failed fsync, the
+ * page cache may hold bytes that never reached the disk.
  *
  * @module
  */
@@ -86,13 +94,14 @@ const fillerByte = 0xfe;
 /** The filler that one preallocation writes. */
 const filler = new Uint8Array(64 * 1024).fill(fillerByte);
 /**
- * No filler is preallocated after a batch of more than this many bytes, because the fsync of such a batch is slow
- * anyway.
+ * No filler is preallocated after a batch of more than this many bytes. The fsync of such large batches is slow anyway,
+ * so preallocation would gain little.
  */
 const longBatchBytes = 8 * 1024;
 /**
  * Preallocation starts once a segment reaches this multiple of `minimumSegmentBytes`. Preallocating earlier would be
- * wasteful, because a short log rolls over constantly.
+ * wasteful, because with frequent snapshots the log rolls over while its segments are still small, and each rollover
+ * discards the filler.
  */
 const preallocationThreshold = 4;
 /** Payload size, in bytes, at which an `entries` record is closed and a new one is started. */
@@ -142,8 +151,8 @@ export class Wal {
   /** Offset of the next batch. It is at least `preambleBytes`. */
   #offset: number;
   /**
-   * Size of the file, or Infinity after preallocation has failed on a full disk. The bytes between `#offset` and `#end`
-   * are filler.
+   * Size of the file. The bytes between `#offset` and `#end` are filler. `#end` is set to Infinity when preallocation
+   * fails on a full disk, which prevents further attempts.
    */
   #end: number;
   /** Checksum of the last commit record. */
@@ -201,7 +210,7 @@ export class Wal {
     return new Wal(fileSystem, directoryId, log, file, await file.size(), limits);
   }
 
-  /** Returns the sync marker's note for the last batch. */
+  /** Returns a description of the last batch, for the caller to write to the sync marker. */
   note(): SyncNote {
     const { currentTerm, votedFor } = this.#hardState;
     const hardState = { currentTerm, votedFor };
@@ -210,8 +219,8 @@ export class Wal {
 
   /**
    * Makes a batch durable. Resolves to true if a new segment was started for the batch. `onSize` is called for each
-   * entry before the write, so that the sizes are correct as soon as the promise resolves. After a DiskFullError the
-   * log is unchanged, and the next call must pass the same batch.
+   * entry before the write, so that the caller's count of the log size is up to date as soon as the promise resolves.
+   * After a DiskFullError the log is unchanged, and the next call must pass the same batch.
    */
   async write(batch: WriteBatch, onSize: SizeListener): Promise<boolean> {
     this.#check(batch);

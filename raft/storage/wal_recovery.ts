@@ -1,7 +1,8 @@
 /**
- * Reads the log of a data directory on open, by the rules in `wal.ts`, and checks it against the sync marker. Each
- * segment is scanned for batches, and any bytes after the last batch are classified as either a torn write or damage.
- * The batches are then replayed in segment order.
+ * Reads the log of a data directory on open, by the rules in `wal.ts`, and checks it against the sync marker (a
+ * separate file that records the last durable batch). Each segment is scanned for batches, and any bytes after the last
+ * batch are classified as either a torn write (one that a crash interrupted) or damage. The batches are then replayed
+ * in segment order.
  *
  * Reading modifies no file. {@link repairTail} cleans up the end of the log after a crash, once all other files of the
  * directory have proved intact.
@@ -78,7 +79,9 @@ export interface RecoveredLog {
   readonly torn: TornTail | null;
 }
 
-/** Reads the log without modifying it. `syncMarker` is the sync marker's newest note, or null if there is none. */
+/**
+ * Reads the log without modifying it. `syncMarker` is the newest record in the sync marker, or null if there is none.
+ */
 export async function recoverLog(
   fileSystem: FileSystem,
   names: readonly string[],
@@ -124,7 +127,7 @@ export async function recoverLog(
   };
 }
 
-/** Throws if the log lacks the batch that the sync marker records as durable. */
+/** Throws if the log ends before the batch that the sync marker records as durable. */
 function checkSyncMarker(
   directory: string,
   file: string,
@@ -146,7 +149,8 @@ function checkSyncMarker(
 
 /**
  * Truncates a torn tail, rewrites the last batch if the sync marker does not confirm it, and makes the recovered log
- * durable. This is necessary because a process crash may leave bytes in the page cache that were never fsynced.
+ * durable. An unconfirmed batch may exist only in the page cache, because the process may have crashed before the
+ * fsync. Without this repair, a later power failure could lose the batch.
  */
 export async function repairTail(fileSystem: FileSystem, log: RecoveredLog): Promise<void> {
   const newest = log.segments[log.segments.length - 1];
@@ -287,7 +291,7 @@ type Continuation =
   /** The log begins after the snapshot, so entries are missing. */
   | { readonly kind: "gap" };
 
-/** The replayed log: consecutive entries after a base. */
+/** The replayed log: the consecutive entries that follow the *base*, which is the entry just before the log's start. */
 class LogImage {
   /** The entry just before the start of the log. Its term is null if no retained segment records that term. */
   #base: { readonly index: LogIndex; readonly term: Term | null };
@@ -332,7 +336,8 @@ class LogImage {
       const entry = readEntry(reader);
       const slot = entry.index - this.#base.index - 1;
       if (slot > this.#entries.length) return `entry ${entry.index} follows entry ${this.last?.index ?? 0}`;
-      // These entries replace a suffix that began in a deleted segment, so the term of the preceding entry is unknown.
+      // This entry overwrites one that was in a deleted segment, so the base moves back to the preceding index. The
+      // term at that index was also in a deleted segment, and is unknown.
       if (slot < 0) this.#base = { index: entry.index - 1, term: null };
       this.#entries.length = Math.max(0, slot);
       this.#entries.push({ entry, bytes: reader.offset - start });
@@ -347,7 +352,8 @@ class LogImage {
   continuationOf(snapshot: SnapshotMeta): Continuation {
     const { index, term } = snapshot.last;
     if (index < this.#base.index) return { kind: "gap" };
-    // Segments are deleted only up to a base that a snapshot covers, so a snapshot never ends before that base.
+    // The base's term is unknown only if `append` moved the base back into deleted segments. Segments are deleted only
+    // once a snapshot covers them, so a snapshot that ends this early is too old for this log.
     if (index === this.#base.index && this.#base.term === null) return { kind: "gap" };
     const slot = index - this.#base.index - 1;
     const termThere = slot < 0 ? this.#base.term : this.#entries[slot]?.entry.term;

@@ -24,7 +24,10 @@ import type { SeededRandom } from "./seeded_random.ts";
  */
 export type CrashPolicy = "none" | "all" | "prefix" | "random";
 
-/** Decides whether one unsynced sector, truncation or directory entry change survives a power failure. */
+/**
+ * Decides whether one unsynced change survives a power failure. `part` is the kind of change: a written sector, a
+ * truncation, or a change to a directory entry.
+ */
 export type Survives = (part: "sector" | "truncation" | "name") => boolean;
 
 /** Number of unsynced changes that power failures have destroyed. */
@@ -68,7 +71,10 @@ export class DiskDirectory {
   exists = false;
   readonly #disk: number;
 
-  /** `disk` is the number of the disk. It becomes part of the identity of each file. */
+  /**
+   * `disk` is the number of the disk. It becomes part of each file's identity, a string that distinguishes the original
+   * file from a copy.
+   */
   constructor(disk: number) {
     this.#disk = disk;
   }
@@ -217,13 +223,16 @@ interface PendingChange {
   readonly before: Uint8Array;
   readonly sizeBefore: number;
   readonly sizeAfter: number;
-  /** Set if a failed sync has dropped the change: no later sync makes it durable. */
+  /**
+   * Set if a sync failed while the change was unsynced. The change is then *dropped*: it stays visible, but no later
+   * sync makes it durable.
+   */
   isDropped: boolean;
 }
 
 const noBytes: Uint8Array = new Uint8Array(0);
 
-/** Memory for unsynced bytes, which are needed only briefly. */
+/** A memory pool for the copies of unsynced writes, which are short-lived. */
 const changePool = new Pool();
 
 /** The contents of one file. The file's name is stored in the directory, not here. */
@@ -435,9 +444,10 @@ export class DiskFile {
 }
 
 /**
- * Returns the parts of a dropped change that later synced changes have not overwritten. The overwritten parts are
- * excluded because a program may rely on data that it has written again. The file keeps the size that the later changes
- * gave it.
+ * Returns the parts of `dropped`, a change whose sync failed, that a power failure must still undo. `synced` are later
+ * changes that have just become durable. Ranges that `synced` has overwritten are excluded, because data that a program
+ * has written again and synced must survive. Undoing the returned parts leaves the file at the size that `synced` gave
+ * it.
  */
 function stillLost(dropped: PendingChange, synced: readonly PendingChange[]): PendingChange[] {
   const size = synced.at(-1)?.sizeAfter;

@@ -11,7 +11,7 @@
 import { type ConnectionRole, decodeHello } from "../wire/hello.ts";
 import type { SeededRandom } from "./seeded_random.ts";
 
-/** The kind of a frame. Handshakes, pings and unknown frames are `other`. */
+/** The kind of a frame. Handshakes, keepalive pings and unknown frames are `other`. */
 export type FrameKind = "request" | "reply" | "other";
 
 /** Delays individual frames, so that later frames overtake them. */
@@ -43,7 +43,7 @@ export interface KindFaults {
   readonly cut?: number;
 }
 
-/** Faults for each kind of frame. Handshakes and pings are never affected. */
+/** Faults for each kind of frame. Handshakes and keepalive pings are never affected. */
 export interface FrameFaults {
   /** Faults for client requests, and for those peer messages that expect a reply. */
   readonly request?: KindFaults;
@@ -91,7 +91,9 @@ export type FrameVerdict =
     readonly corrupt: boolean;
   };
 
-/** Holds a frame back until the interceptor calls `deliver`. */
+/**
+ * A test's `FrameInterceptor` returns this instead of a verdict to hold a frame back until the test calls `deliver`.
+ */
 export interface HeldFrame {
   /** Distinguishes a held frame from a {@link FrameVerdict}. */
   readonly kind: "held";
@@ -134,7 +136,7 @@ function drawDelay(delay: FrameDelay, random: SeededRandom): number {
 /** Size of the length prefix of a frame. */
 const headerBytes = 4;
 
-/** First byte of an empty CBOR array, which is how a ping is encoded. */
+/** First byte of an empty CBOR array, which is how a keepalive ping is encoded. */
 const emptyArray = 0x80;
 
 /**
@@ -146,7 +148,10 @@ const arrayOfOne = 0x81;
 /** Type codes of replies (`wire/message_codec.ts`): PreVoteReply, RequestVoteReply, … */
 const replyCodes: ReadonlySet<number> = new Set([2, 4, 6, 8, 11]);
 
-/** Returns the role announced in a connection's first frame, or null if that frame is not a hello. */
+/**
+ * Returns the role (such as `peer`) that a connection's first frame announces, or null if that frame is not a `Hello`
+ * handshake message.
+ */
 export function roleOfHello(frame: Uint8Array): ConnectionRole | null {
   const outcome = decodeHello(frame.subarray(headerBytes));
   return outcome.kind === "ok" ? outcome.hello.role : null;

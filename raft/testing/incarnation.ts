@@ -33,7 +33,10 @@ export class Incarnation {
     return this.#state;
   }
 
-  /** False once the process has been killed. From then on, calls made by the process must have no effect and never complete. */
+  /**
+   * False once the process has been killed. From then on, calls that the process makes to simulated devices must have
+   * no effect and never complete.
+   */
   get isAlive(): boolean {
     return this.#state !== "dead";
   }
@@ -49,7 +52,9 @@ export class Incarnation {
     if (this.#state === "running") this.#state = "paused";
   }
 
-  /** Delivers the deferred events in order, each in its own turn, at the current time. */
+  /**
+   * Delivers the deferred events in order, each as a separate scheduler event, without advancing the simulated time.
+   */
   resume(): void {
     if (this.#state !== "paused") return;
     this.#state = "running";
@@ -67,7 +72,10 @@ export class Incarnation {
     this.#onKill.length = 0;
   }
 
-  /** Registers a callback to be called when the process is killed. Simulated devices use it to release their resources. */
+  /**
+   * Registers a callback to be called when the process is killed. Simulated devices use this method to release their
+   * resources.
+   */
   onKill(callback: (reason: KillReason) => void): void {
     this.#onKill.push(callback);
   }

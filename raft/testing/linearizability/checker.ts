@@ -3,6 +3,10 @@
  * and its return, such that a sequential object executing the calls in that order gives the recorded results (Herlihy &
  * Wing 1990).
  *
+ * The history is split into *partitions*, by default one per key, and each partition is searched separately. A
+ * *configuration* of the search is the set of calls linearized so far plus the resulting state of the object. A *step*
+ * tries one configuration.
+ *
  * @module
  */
 import type { History, Operation } from "./history.ts";
@@ -122,7 +126,7 @@ export function checkLinearizability(history: History, options: CheckOptions = {
 /**
  * Chooses the specification for the calls on one key. The key is treated as a lock if the calls include acquire, renew
  * or release, as a versioned register if they use versions, and as a plain register otherwise. `all` holds the calls on
- * all keys. If `all` contains a delete, the versions of new keys need not start at 1.
+ * all keys. If `all` contains a delete, the chosen specification lets a new key start at any version instead of at 1.
  */
 export function chooseSpecification(operations: readonly Operation[], all = operations): Specification {
   const functions = new Set(operations.map((operation) => operation.f));
@@ -158,7 +162,7 @@ class Budget implements StepCounter {
 
   step(): boolean {
     if (this.steps - this.#partitionStart >= this.maxSteps) this.exceeded = "maxSteps";
-    // Reading a clock costs more than a step does.
+    // Read the clock only every 256 steps, because reading it costs more than a step does.
     else if (this.#maxMilliseconds !== Infinity && this.steps % 256 === 0 && this.#isLate()) {
       this.exceeded = "maxMilliseconds";
     }
@@ -186,7 +190,10 @@ class Partition {
     this.#byIndex = new Map(operations.map((operation) => [operation.index, operation]));
   }
 
-  /** Searches for a linearization of `operations`, a subset of this partition given in search order. */
+  /**
+   * Searches for a linearization of `operations`, a subset of this partition that is sorted like
+   * {@linkcode Partition.operations}.
+   */
   search(operations: readonly Operation[], budget: Budget): PartResult {
     const space = this.specification.spaceFor(operations);
     const timing = {
@@ -201,8 +208,8 @@ class Partition {
   }
 
   /**
-   * Returns the part of the history that precedes return number `returns + 1`. Calls that are still open at that point
-   * get an unknown outcome.
+   * Returns the longest prefix of this partition's history in which only `returns` calls have returned. Calls that are
+   * still open at that point get an unknown outcome.
    */
   prefix(returns: number): readonly Operation[] {
     const next = this.operations[returns];
@@ -313,9 +320,10 @@ function giveUp(partition: string, budget: Budget): Undecided {
 }
 
 /**
- * Merges the linearizations of all partitions. A call takes effect at its own invocation or at the latest invocation of
- * a call that precedes it in its partition's order, whichever is later. That instant cannot be after the call's return,
- * because the partition's order would then be invalid. Ties occur only within a partition.
+ * Merges the linearizations of all partitions, by assigning an instant to each call and sorting by those instants. A
+ * call's instant is its own invocation or the instant of the previous call in its partition's order, whichever is
+ * later. That instant cannot be after the call's return, because the partition's order would then be invalid. Only
+ * calls of the same partition can share an instant, and the stable sort keeps them in order.
  */
 function mergeOrders(orders: readonly (readonly Operation[])[]): readonly Operation[] {
   const placed: { readonly operation: Operation; readonly line: number }[] = [];

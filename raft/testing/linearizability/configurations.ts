@@ -1,7 +1,9 @@
 /**
- * The configurations of a search: which operations of a partition are linearized so far, which may come next, and which
- * configurations have been visited. Memoizing visited configurations is what makes the search feasible; Lowe 2017
- * ("Testing for linearizability", section 4) added this memoization to the algorithm of Wing & Gong.
+ * Data structures for the search for a linearization of one partition (normally the operations on one key). A
+ * *configuration* is the set of operations linearized so far plus the resulting state of the object. This module tracks
+ * that set, the operations that may come next, and the configurations already visited. Memoizing visited configurations
+ * is what makes the search feasible; Lowe 2017 ("Testing for linearizability", section 4) added this memoization to the
+ * algorithm of Wing & Gong.
  *
  * @module
  */
@@ -20,15 +22,17 @@ export interface Timing {
 
 /**
  * Tracks which operations are "taken", that is, added to the linearization. The taken set is a bitset with an
- * incremental Zobrist hash. The untaken operations form linked lists in order of invocation. Taking an operation
- * unlinks it, and backtracking relinks the operations in reverse order ("dancing links"), as in Wing & Gong 1993.
+ * incremental Zobrist hash. The untaken operations form two linked lists in order of invocation, one of required and
+ * one of optional operations (see {@linkcode Timing}). Taking an operation unlinks it, and backtracking relinks the
+ * operations in reverse order ("dancing links"), as in Wing & Gong 1993.
  */
 export class OpenOperations {
   /** Number of required operations; they are numbered 0 to requiredCount - 1. */
   readonly requiredCount: number;
   /**
-   * The untaken required operation that returns first, or `requiredCount` if all required operations are taken. An
-   * operation that was invoked after the frontier operation returned cannot come next.
+   * The *frontier*: among the untaken required operations, the one that returns first. It is `requiredCount` if all
+   * required operations are taken. An operation that was invoked after the frontier operation returned cannot come
+   * next.
    */
   frontier = 0;
   /** Hash of the taken set; equal sets have equal hashes. */
@@ -45,7 +49,9 @@ export class OpenOperations {
   readonly #previous: Int32Array;
   readonly #requiredHead: number;
   readonly #optionalHead: number;
-  /** For each frontier, the last word that can hold the bit of a taken required operation. */
+  /**
+   * For each value of `frontier`, the index of the last word in `words` in which a required operation's bit can be set.
+   */
   readonly #reach: Int32Array;
 
   constructor(timing: Timing) {
@@ -113,8 +119,8 @@ export class OpenOperations {
   }
 
   /**
-   * Returns the last word that can hold the bit of a taken required operation. The bits of required operations are all
-   * 1 before the frontier, and all 0 after this word.
+   * Returns the index of the last word in `words` in which a required operation's bit can be set. The bits of required
+   * operations are all 1 before the frontier, and all 0 after this word.
    */
   lastRequiredWord(): number {
     return this.frontier < this.requiredCount ? this.#reach[this.frontier] ?? 0 : this.optionalWord - 1;
@@ -151,7 +157,10 @@ export class OpenOperations {
     this.hash ^= this.#zobrist[operation] ?? 0;
   }
 
-  /** An operation can be taken before the frontier operation only if it was invoked before that operation returned. */
+  /**
+   * Computes `#reach`. While the frontier operation is untaken, only operations that were invoked before it returned
+   * can be taken. The highest-numbered required operation among them determines the last word.
+   */
   #computeReach(orderOfCall: readonly number[]): Int32Array {
     const reach = new Int32Array(this.requiredCount);
     let called = 0;
@@ -202,8 +211,8 @@ export interface TakenSet {
  */
 export class VisitedConfigurations {
   /**
-   * Packed configurations. Each consists of the state, the frontier, and those words of the taken set that cannot be
-   * derived from the frontier.
+   * Packed configurations. Each consists of the state, the frontier, and the words of the taken set. Words that must be
+   * all ones or all zeros for that frontier are omitted.
    */
   #arena = new Int32Array(1024);
   #arenaLength = 0;
@@ -255,8 +264,8 @@ export class VisitedConfigurations {
   }
 
   /**
-   * Compares the configuration at offset `held` with the last configuration in the arena. Their lengths need no
-   * comparison, because equal frontiers imply equal lengths.
+   * Compares the configuration at offset `held` with the one at offset `start`, which is the last in the arena. Their
+   * lengths need no comparison, because equal frontiers imply equal lengths.
    */
   #equal(held: number, start: number): boolean {
     for (let offset = 0; start + offset < this.#arenaLength; offset++) {

@@ -118,8 +118,8 @@ export class HistoryBuilder {
   readonly #operations: Operation[] = [];
   readonly #openCalls = new Map<number, OpenCall>();
   /**
-   * For each retired process, the line number of its `info` event. A retired process must not make another call,
-   * because its last call may still be running.
+   * For each process that has had an `info` event, the line number of that event. Such a process is retired: it must
+   * not make another call, because its last call may still be running.
    */
   readonly #retiredAtLine = new Map<number, number>();
   #lastTimeNanoseconds = 0;
@@ -393,9 +393,9 @@ export interface RecordedCall {
 /**
  * Records invocations and completions in the order in which they happen.
  *
- * A Clerk may have many calls in flight, but a process in a history may have only one. The recorder therefore assigns
- * the process numbers. Each call gets the lowest free number, and the number of a call that completed with `info` is
- * never reused.
+ * A client (a `Clerk`) may have many calls in flight, but a process in a history may have only one. The recorder
+ * therefore assigns the process numbers. Each call gets the lowest free number, and the number of a call that completed
+ * with `info` is never reused.
  *
  * @example
  * ```ts

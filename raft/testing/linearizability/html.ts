@@ -17,8 +17,9 @@ export interface DrawOptions {
 
 /**
  * Draws a history and its verdict, with one section per key, one lane per process and one bar per call. Bars are
- * numbered by their position in the linearization. If there is no linearization, the calls of the longest correct
- * prefix are numbered and the offending call is red. Throws {@linkcode ModelError} in the same cases as the checker.
+ * numbered by their position in the linearization. If there is no linearization, the calls of the history's longest
+ * linearizable prefix are numbered, and the first call whose result cannot be explained is red. Throws
+ * {@linkcode ModelError} in the same cases as the checker.
  *
  * @example
  * ```ts
@@ -67,7 +68,8 @@ function sections(history: History, verdict: Verdict, specification: Specificati
     if (members === undefined) partitions.set(partition, [operation]);
     else members.push(operation);
   }
-  // Sets preserve insertion order, so filtering by partition yields that partition's linearization.
+  // The indexes of the linearized calls of all partitions. A set preserves insertion order, so filtering this set by
+  // partition yields that partition's linearization.
   const order = new Set(orderOf(verdict).map((operation) => operation.index));
   const wrong = verdict.kind === "linearizable" ? undefined : verdict.partition;
   const names = [...partitions.keys()].sort((left, right) => Number(right === wrong) - Number(left === wrong));
@@ -148,7 +150,7 @@ interface Point {
   readonly column: number;
 }
 
-/** Assigns a column to each line of the history that concerns this partition. */
+/** Assigns a column to each invocation and return. The result maps the event's line in the history to its column. */
 function columnsOf(operations: readonly Operation[]): Map<number, number> {
   const lines = operations.flatMap((operation) => [operation.invokeLine, operation.returnLine]);
   const sorted = lines.filter((line) => line !== Infinity).sort((left, right) => left - right);
@@ -156,9 +158,9 @@ function columnsOf(operations: readonly Operation[]): Map<number, number> {
 }
 
 /**
- * Computes the linearization points. A call takes effect at its own invocation or at the latest invocation of a
- * preceding call, whichever is later. Points that share an instant are spread out between that instant and the next
- * event.
+ * Computes the linearization points. A call takes effect at its own invocation or at the instant at which the previous
+ * call in `order` took effect, whichever is later. Points that share an instant are spread out between that instant and
+ * the next event.
  */
 function pointsOf(order: readonly Operation[], columns: ReadonlyMap<number, number>): Map<number, Point> {
   const groups: { readonly column: number; readonly members: Operation[] }[] = [];

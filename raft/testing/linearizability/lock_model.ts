@@ -22,7 +22,8 @@ export interface LockState {
   /** False while the holder's token is unknown because its `acquire` never returned; `token` is then a lower bound. */
   readonly isExact: boolean;
   /**
-   * Tokens above `token` that are known not to be the holder's token, in ascending order; empty if `isExact` is true.
+   * Tokens above `token` that cannot be the holder's token, because a `renew` or `release` with them was refused. They
+   * are in ascending order. The list is empty if `isExact` is true.
    */
   readonly refused: readonly number[];
 }
@@ -66,8 +67,8 @@ export function lockModel(options: LockModelOptions = {}): Model<LockState, Lock
         ? acquire(state, input.holder, output, leasesExpire)
         : renewOrRelease(state, input, output, leasesExpire),
     stateKey: (state) => JSON.stringify([state.holder ?? null, state.token, state.isExact, state.refused]),
-    // A refused renewal or release is not read-only: it narrows down an unknown token, or shows that the lease has
-    // expired.
+    // A refused renewal or release is not read-only, because it can change the model's state: it rules out one value
+    // for the holder's unknown token, or shows that the lease has expired.
     isReadOnly: (input, output) => output?.isDone === false && input.kind === "acquire",
     describe(input, output) {
       const argument = input.kind === "acquire" ? JSON.stringify(input.holder) : `token ${input.token}`;
@@ -119,11 +120,12 @@ function renewOrRelease(
   if (output.isDone) return isHeld ? [after] : [];
   if (!isHeld) return [state];
   const others = state.isExact ? [] : [withRefused(state, token)];
-  // It is also possible that the token was the holder's, but the lease had expired. An expired lease stays expired.
+  // The call may also have been refused although the token was the holder's, because the lease had expired. An expired
+  // lease stays expired, so the lock is free in that case.
   return leasesExpire ? [...others, { ...after, holder: undefined }] : others;
 }
 
-/** Returns the state after recording that the holder's token, which is unknown, is not `token`. */
+/** Returns the state in which `token` is ruled out as the holder's token. Used while the holder's token is unknown. */
 function withRefused(state: LockState, token: number): LockState {
   const refused = [...state.refused, token].sort((left, right) => left - right);
   let lowest = state.token;
