@@ -98,7 +98,7 @@ const pollMs = 50;
 /** Minimum interval between two reports on the same step of a change, in milliseconds. */
 const reportIntervalMs = 1_000;
 
-/** The steps of a change, in order. A change falls back to "none" if the leader fails before committing it. */
+/** The steps of a change, in order. A change can return to "none" if the leader fails before committing it. */
 const steps = { none: 0, started: 1, learner: 2, caughtUp: 3, done: 4 } as const;
 
 /** The progress of a change. */
@@ -192,7 +192,8 @@ export class MembersClient {
       const answer = await node.request({ kind: "change", change });
       if (answer.kind === "done") return null;
       mayHaveStarted = mayHaveStartedBefore;
-      // The change took effect between the two requests.
+      // The leader may have refused this request because an earlier attempt has taken effect since the progress check
+      // above.
       if (mayHaveStarted && (await progressAt(node, change)).step !== steps.none) return null;
       // An earlier leader may have appended the change, and a later leader may still commit that entry.
       throw errorOf(attempt, answer, mayHaveStarted ? "unknown" : "notDone");
@@ -205,7 +206,7 @@ export class MembersClient {
    */
   #progressReporter(): (progress: Progress) => void {
     const { clock, onProgress } = this.#options;
-    // Report the first step only if the change stalls there.
+    // Treat the step "started" as already reported, so that it is only reported if the change stalls there.
     let reported: Progress = { step: steps.started, text: "" };
     let reportedMs = clock.monotonicMs();
     return (progress) => {
@@ -262,7 +263,8 @@ export class MembersClient {
       }
       const about = await node.about().catch(() => null);
       if (about !== null && about.leader === node.hello.nodeId) {
-        // The addresses in the leader's configuration stay valid longer than the addresses that the caller passed.
+        // Remember the members' current addresses for later calls, because the nodes that the caller named may move or
+        // be removed.
         const known = about.configuration?.addresses.values() ?? [];
         this.#addresses = [...new Set([address, ...known, ...this.#addresses])];
         return node;
@@ -308,7 +310,10 @@ function listOf(node: NodeClient, about: About): MemberList {
   return { clusterName, clusterId, commitIndex, members };
 }
 
-/** Returns the error for a change that was not started. The error is a {@link MembersError} if retrying cannot help. */
+/**
+ * Returns the error for a change that was not started. It is a {@link MembersError}, which ends the retries, if
+ * retrying cannot help.
+ */
 function errorOf(attempt: string, answer: MemberReply, outcome: MembersError["outcome"] = "notDone"): Error {
   if (answer.kind === "refused" && answer.leader === "") {
     return new MembersError(`Cannot ${attempt}: ${answer.reason}`, outcome);

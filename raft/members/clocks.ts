@@ -6,10 +6,10 @@
  * The members regularly query each other's wall clocks and use the median, called the *majority's time*. This lets a
  * node detect that its own clock is wrong.
  *
- * - If this node's clock differs from the majority's time by more than {@link toleranceMs}, its readings are clamped
- *   to within that tolerance.
- * - If cluster time is still ahead of the clocks, it advances at {@link pace} times the speed of the monotonic clock
- *   until the clocks have caught up.
+ * - If this node's clock differs from the majority's time by more than {@link toleranceMs}, its readings are clamped to
+ *   the majority's time plus or minus that tolerance.
+ * - If cluster time is nevertheless ahead of the wall clocks, it advances at {@link pace} times the speed of the
+ *   monotonic clock until the clocks have caught up.
  *
  * @module
  */
@@ -33,9 +33,12 @@ export class ClusterClock implements Clock {
   readonly #majorityMs: () => number | null;
   /** The latest time that this clock has returned, or has seen in an applied entry. */
   #latestMs = 0;
-  /** A reference point: the value of `#latestMs`, and the monotonic time at which that value was recorded. */
+  /**
+   * An earlier value of `#latestMs`, and the monotonic time at which it was recorded. While cluster time is ahead of
+   * the wall clocks, it advances from this point at {@link pace}.
+   */
   #anchor = { latestMs: 0, atMs: 0 };
-  /** Until this time, the wall clock is trusted without comparing it to the majority's. */
+  /** Wall-clock readings below this value are used without comparing them to the majority's time. */
   #trustedUntilMs = 0;
   /** How far the last returned time was ahead of the clocks. */
   #aheadMs = 0;
@@ -67,7 +70,8 @@ export class ClusterClock implements Clock {
 
   /** See {@link Clock.follow}. */
   follow(clusterTimeMs: number): void {
-    // This runs every few entries, so ignore differences below the tolerance, which do not matter.
+    // This method is called every few entries. To keep it cheap, ignore a cluster time that is ahead by less than the
+    // tolerance.
     if (clusterTimeMs < this.#latestMs + toleranceMs) return;
     this.#advanceTo(clusterTimeMs, this.#clock.monotonicMs());
     this.#trustedUntilMs = 0;

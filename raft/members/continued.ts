@@ -1,20 +1,26 @@
 /**
- * Successor clusters. A cluster *continues* a former cluster if it was recovered from a data directory of that cluster
- * (`raft/admin/disk.ts`) or restored from a backup of that cluster (`raft/admin/backup.ts`). The nodes of the former
- * cluster may come back with their old data, at the addresses that clients use. Only one of the two clusters may serve
- * clients at those addresses.
+ * Successor clusters. A *successor* is a new cluster that was recovered from a former cluster's data directory
+ * (`raft/admin/disk.ts`) or restored from a former cluster's backup (`raft/admin/backup.ts`). The code says that the
+ * successor *continues* the former cluster, its *predecessor*. The nodes of the former cluster may come back with their
+ * old data, at the addresses that clients use. Only one of the two clusters may serve clients at those addresses.
  *
  * **Persistent state.** Each node of a successor cluster stores the ids of all former clusters (`ClusterOrigin`).
  * Joining members copy these ids, and every node sends them in its helloReply. A newly bootstrapped cluster has no
- * former clusters. A successor is *active* (`isBegun`) once it has passed the checks below.
+ * former clusters. A successor is *active* (`isBegun`) once it has passed the checks below; only then does it serve
+ * clients. A node makes these checks by dialling its *contacts*: the nodes that its operator named, and the members in
+ * its configuration.
  *
- * | the node finds | where and when | what the node does |
- * |---|---|---|
- * | a member of an active successor of its own cluster | at the address of a member of its own cluster | persists the successor's id, disconnects and waits |
- * | a former cluster that has a leader | at a contact, before its own cluster is active | waits, because the former cluster still works and nothing is lost yet |
- * | another active successor of the same former cluster | at a contact, before its own cluster is active | waits |
- * | another successor, while neither successor is active | at a contact | activates its cluster if its own name sorts first, and otherwise waits |
- * | a former cluster without a leader, or no answer | | activates its cluster |
+ * Until its cluster is active, a node of a successor acts on what it finds at its contacts:
+ *
+ * | the node finds | what the node does |
+ * |---|---|
+ * | a former cluster that has a leader | waits, because the former cluster still works and nothing is lost yet |
+ * | another successor of the same former cluster, active and with a leader | waits |
+ * | another successor of the same former cluster, not active | waits if the other node's name sorts before its own |
+ * | anything else, such as a former cluster without a leader, or no answer | activates its cluster |
+ *
+ * A node of a former cluster may dial a member's address and find a node of an active successor there. It then persists
+ * the successor's id, disconnects and waits.
  *
  * **Edge cases:**
  * - *A test cluster restored from a backup runs next to the live original.* The two clusters have different addresses,
@@ -26,7 +32,8 @@
  *   it knows of one.
  * - *Nodes run the first release (commit 88bbc65).* Such nodes store none of these ids and ignore them in a helloReply,
  *   so their behaviour is unchanged. A cluster that was recovered with that release has no recorded predecessors.
- * - *A recovery is run by mistake while a majority is alive.* The new cluster waits, because it is not active yet.
+ * - *A recovery is run by mistake while a majority is alive.* The new cluster is not active yet, so it waits when it
+ *   finds that the former cluster has a leader.
  *
  * To return to the former cluster, an operator stops the new one and runs `balsa disk adopt` on each of the old directories.
  *
@@ -36,7 +43,7 @@ import { nameOf, type NodeId } from "../core/types.ts";
 import { type ClusterOrigin, maxFormerIds } from "../encoding/origin_codec.ts";
 import type { Meta } from "../storage/meta.ts";
 
-/** Returns the origin of a new cluster that continues the clusters with these ids. */
+/** Returns the `ClusterOrigin` of a new successor, not active yet, whose predecessors have these ids. */
 export function originFrom(formerIds: readonly string[]): ClusterOrigin {
   return { isBegun: false, formerIds: [...new Set(formerIds)].filter((id) => id !== "").slice(-maxFormerIds) };
 }
@@ -88,7 +95,8 @@ export function reasonNotToStart(
   const what = formerIds.includes(found.clusterId)
     ? `from which this data directory originates, ${isCertain ? "is" : "may be"} alive`
     : "which has the same origin and takes precedence";
-  // This directory may hold the only remaining data, so advise emptying it only if the other cluster certainly works without it.
+  // This directory may hold the only remaining data, so advise emptying it only if the other cluster certainly has a
+  // working majority.
   const advice = isCertain ? `To join that cluster, start ${name} with an empty directory. ` : "";
   return `${name} waits: cluster ${found.clusterId}, ${what}: ${
     nameOf(found.nodeId)

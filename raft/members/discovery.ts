@@ -4,9 +4,11 @@
  *
  * - A new node enters a cluster when one of its contacts is in that cluster and lists the node as a learner. So the
  *   operator must have pointed the node at the cluster, and the cluster must have added the node.
- * - New nodes with the same `--peers` bootstrap a cluster together. See `bootstrap.ts`.
+ * - New nodes that were started with the same `--peers` bootstrap a cluster together. See `bootstrap.ts`.
  * - In every other case the node waits. It reports why it waits and which command resolves the problem. Replies from
- *   contacts may make the node wait or stop, but are never written to disk.
+ *   contacts may make the node wait or stop, but the members and addresses that they report are never written to disk.
+ *   The node does persist the id of a *successor*: a cluster that was recovered or restored from this node's cluster
+ *   and replaces it (`continued.ts`).
  *
  * @module
  */
@@ -22,7 +24,10 @@ import { Backoff, sleep } from "../ports/clock.ts";
 import type { Meta } from "../storage/meta.ts";
 import type { Hello } from "../wire/hello.ts";
 
-/** Minimum and maximum pause between two rounds of requests, in milliseconds. The pause doubles after each round. */
+/**
+ * Minimum and maximum pause between two rounds, in milliseconds. A round queries every contact once. The pause doubles
+ * after each round.
+ */
 const minPauseMs = 20;
 const maxPauseMs = 500;
 
@@ -56,7 +61,7 @@ export class Discovery {
   /** Aborted to cut short the pause before the next round. */
   #wakeUp = new AbortController();
   #waiting = "";
-  /** Number of calls to {@link found}. */
+  /** Number of calls to {@link found}. Lets {@link check} discard its result if a leader was found meanwhile. */
   #leadersFound = 0;
   /** The last logged reason. */
   #lastLogged = "";
@@ -70,8 +75,8 @@ export class Discovery {
   /** Whether a node of the successor has responded. */
   #hasFoundSuccessor = false;
   /**
-   * The hello of the last cluster member that dialled this new node by name. A member does so if its log lists this
-   * node's name at this node's address.
+   * The latest hello that a member of some cluster has sent to this new node and addressed to this node's name. A
+   * member sends such a hello if its log lists that name at this node's address.
    */
   #caller: Hello | null = null;
 
@@ -178,7 +183,8 @@ export class Discovery {
       );
     }
     this.#entered.resolve(firstEntry);
-    // Another member may meanwhile have joined a successor of this cluster.
+    // Poll once even though the node is in a cluster: a successor may have replaced that cluster while this node was
+    // down.
     void this.check();
   }
 
@@ -203,7 +209,7 @@ export class Discovery {
       }),
     );
     // Distant contacts need a longer timeout, but with a long timeout, dead contacts would slow down every round. So
-    // the timeout doubles twice and is then reset.
+    // while some contact does not answer, successive rounds cycle through 1, 2 and 4 times the usual timeout.
     if (silent.length > 0) this.#doublings = (this.#doublings + 1) % 3;
     this.#known = new Set(found.map(({ node }) => node.hello.nodeId));
     const { clusterId } = cluster;
@@ -220,7 +226,7 @@ export class Discovery {
 
   /**
    * Connects to the leader if it is not one of the contacts. The leader's `--peers` may have a wrong address for this
-   * node, so this node must announce itself.
+   * node. This connection prompts the leader to check that address, and to try the other addresses that it knows.
    */
   async #announceToLeader(contacts: readonly Contact[]): Promise<void> {
     for (const { about: { leader, configuration } } of contacts) {
@@ -288,7 +294,8 @@ export class Discovery {
       const { origin = null } = node.hello;
       await meta.update((now) => now.clusterId === "" ? { clusterId, origin, promised: null, draft: null } : null);
     } else if (membersOf(configuration).includes(memberId) && !await enterBootstrapped(meta, clusterId)) {
-      // A voter has stored either the draft or the log, so this directory must have lost its data.
+      // The cluster lists this member id as a voter. Every voter has stored either the log or the initial configuration
+      // that was proposed during the bootstrap. This directory has neither, so it must have lost its data.
       throw new LostDataError(memberId, `${nameOf(node.hello.nodeId)} knows it as a voter, but the directory is empty`);
     }
   }
@@ -339,9 +346,9 @@ export class Discovery {
 
   /**
    * Returns whether an existing cluster may still dial this node. A node that is alone in its `--peers` consults no
-   * other node before it bootstraps. But the cluster may have grown since the first start, and the node may have lost
-   * its disk, so the node first waits to be dialled. A node on port 0 does not wait, because no cluster can know its
-   * address.
+   * other node before it bootstraps. But this may not be its first start: its single-node cluster may have gained
+   * members, and the node may then have lost its disk. So that it does not create a second cluster, the node first
+   * gives those members time to dial it. A node on port 0 does not wait, because no cluster can know its address.
    */
   #mayBeDialled(): boolean {
     const { names, options: { peers, clock, electionTimeoutMs } } = this.#cluster;
@@ -350,9 +357,10 @@ export class Discovery {
   }
 
   /**
-   * Handles the case that this node was dialled by a cluster that none of its contacts belongs to. If that cluster's
-   * log lists this node's name at this node's address, returns advice on how to join. Otherwise returns an empty
-   * string. The log is checked because the caller may merely have a wrong address in its `--peers`.
+   * Handles the case that a member of some cluster has dialled this node, but none of this node's contacts is in that
+   * cluster. If that cluster's log lists this node's name at this node's address, returns advice on how to join.
+   * Otherwise returns an empty string. The log is checked because the caller may merely have a wrong address in its
+   * `--peers`.
    */
   async #describeCaller(): Promise<string> {
     if (this.#caller === null) return "";
@@ -404,7 +412,7 @@ export class Discovery {
     const { id } = this.#cluster;
     const contact = contacts.find(({ about }) => about.leader !== "");
     const configuration = contact?.about.configuration ?? null;
-    // Without a new configuration, the last result still applies.
+    // No contact has reported both a leader and a configuration, so keep the previous message.
     if (configuration === null) return this.#waiting;
     return membersOf(configuration).includes(id) ? "" : this.#describeJoining(contacts);
   }

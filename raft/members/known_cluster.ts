@@ -16,9 +16,9 @@ import { anonymousHello, type Caller, type ConnectionRole, type Hello } from "..
 import type { TcpTransport } from "../wire/tcp_transport.ts";
 
 /**
- * Time, in milliseconds, after which a member is assumed to have moved if it is connected to this node but does not
- * answer at its address in `--peers`. A two-way partition does not trigger this, because the member's connection closes
- * sooner (see `peerKeepaliveMs`).
+ * A member may have a connection open to this node while this node's dials to its address in `--peers` fail. After this
+ * many milliseconds, the member is assumed to have moved. A two-way partition is not mistaken for a move, because it
+ * closes the member's connection sooner (see `peerKeepaliveMs`).
  */
 const maxUnreachableMs = 5_000;
 
@@ -100,8 +100,8 @@ export class KnownCluster {
   }
 
   /**
-   * The latest configuration, or the configuration read at startup if the Raft node has not started yet. The addresses
-   * in the command-line flags are not enough, because the other members may have moved.
+   * The latest configuration, or the configuration read at startup if the Raft node has not started yet. The node needs
+   * the stored addresses from the start, because members may have moved from the addresses in its command-line flags.
    */
   get #known(): Configuration {
     return this.configuration.voters.length > 0 ? this.configuration : this.options.stored;
@@ -152,14 +152,14 @@ export class KnownCluster {
   }
 
   /**
-   * Records the address of a node that sent a request. A learner without a leader opens no peer connections, so its
-   * requests are the only way to learn its address.
+   * Records the address of a node that sent a request. A learner without a leader opens no connections for Raft
+   * messages, so its requests are the only way to learn its address.
    */
   protected askedFrom({ nodeId, address }: Hello): void {
     const members = membersOf(this.configuration);
     if (!members.includes(nodeId)) {
-      // A new node now runs at a member's address. The member is gone and will never connect, so check its address
-      // here.
+      // The sender may be a new node that has taken over a member's name and address. Normally `checkAddress` runs for
+      // connected members, but that member is gone and will never connect, so call it here.
       const isInPlace = (id: NodeId): boolean =>
         nameOf(id) === nameOf(nodeId) && this.configuration.addresses.get(id) === address;
       return members.filter(isInPlace).forEach((id) => this.checkAddress(id));
@@ -170,7 +170,10 @@ export class KnownCluster {
     this.transport?.refresh(members);
   }
 
-  /** Stops using a connected member's address in `--peers` if the member does not answer there. */
+  /**
+   * Marks a member's address in `--peers` as unreachable if dials to the member have failed for
+   * {@link maxUnreachableMs}. From then on, the member's other known addresses are dialled too.
+   */
   protected checkAddress(id: NodeId): void {
     const configured = this.options.peers?.[nameOf(id)] ?? "";
     const isUnreachable = (this.transport?.failingForMs(id) ?? 0) >= maxUnreachableMs;
@@ -180,14 +183,16 @@ export class KnownCluster {
   }
 
   /**
-   * Returns the addresses to dial in turn for a member. If the member's address in `--peers` has never been in the
-   * configuration, it is specific to this node (for example, the address of a proxy), and only that address is used.
-   * The other known addresses are tried as well if the address in `--peers` may be outdated. That is the case if it is
-   * or was in the configuration, or if the member is connected but does not answer there.
+   * Returns the addresses to dial in turn for a member. `announced` is the address in the member's hello. If the
+   * member's address in `--peers` has never been in the configuration, the operator chose it for this node alone (a
+   * proxy, for example), so only that address is dialled. All known addresses are dialled if the address in `--peers`
+   * may be outdated. It may be outdated if it is or was in the configuration, or if {@link checkAddress} has marked it
+   * as unreachable.
    */
   addressesOf(id: NodeId, announced: string): readonly string[] {
     const { addresses, formerAddresses, voters } = this.configuration;
-    // The `--peers` address for this node's own name leads to this node, not to the member that replaces it.
+    // A member that replaces this node has the same name. The `--peers` address for that name leads to this node, so it
+    // must not be used for that member.
     const configured = nameOf(id) === nameOf(this.id) ? "" : this.options.peers?.[nameOf(id)] ?? "";
     // A node without a log knows only the addresses that its contacts have reported.
     if (voters.length === 0) {
@@ -228,8 +233,8 @@ export class KnownCluster {
     for (const [id, stored] of this.#known.addresses) {
       const name = nameOf(id);
       if (name === nameOf(this.id)) continue;
-      // Try every known address. If the member has moved, both the address in --peers and the stored address may be
-      // wrong.
+      // Also try the address of the open connection to the member. If the member has moved, both the address in --peers
+      // and the stored address may be wrong.
       for (const address of [stored, this.transport?.reachedAt(id) ?? stored]) {
         if (address === "" || Object.values(contacts).includes(address)) continue;
         contacts[contacts[name] === undefined ? name : address] = address;

@@ -2,8 +2,8 @@
  * The members of a cluster, and how they change.
  *
  * **The log is the only record of membership.** It records each member's id and address, and whether the member votes.
- * A node's flags only name its initial contacts. Messages from other nodes may make a node wait or stop with an error,
- * but they are not written to disk, except during the bootstrap.
+ * A node's flags only name its initial contacts. What other nodes report about the members may make a node wait or stop
+ * with an error. But outside the log, such reports are only written to disk during the bootstrap.
  *
  * | term | meaning |
  * |---|---|
@@ -29,9 +29,10 @@
  * - `client.ts`: the operators' client.
  *
  * Some data loss cannot be detected locally. A volume restored from a block-level copy, or a cloned machine, may lack
- * entries that the member has acknowledged. The leader detects this loss if it still knows the acknowledged index
- * (`AcknowledgedIndex` in `core/message.ts`). If two processes with the same member id connect to one member, that
- * member refuses the second process. However, two clones that reach different members can both vote.
+ * entries that the member has acknowledged. The leader detects this loss if it still remembers the highest index that
+ * the member acknowledged (`AcknowledgedIndex` in `core/message.ts`). If two processes with the same member id connect
+ * to one member, that member refuses the second process. However, two clones that reach different members can both
+ * vote.
  *
  * @module
  */
@@ -155,7 +156,7 @@ export class Members extends KnownCluster implements MembersPort {
   tick(): void {
     this.#manager?.tick();
     this.clocks.poll(this.view.configuration);
-    // Include nodes that are not members in this node's configuration, which may be outdated.
+    // Check every connected node, not only the members, because this node's configuration may be outdated.
     for (const id of this.transport?.connectedIds() ?? []) this.checkAddress(id);
     void this.#sendLeaderItsAddress().catch(() => {});
     void this.#recordAddress().catch(() => {});
@@ -204,7 +205,7 @@ export class Members extends KnownCluster implements MembersPort {
     const { clusterId: own, clusterName, successorId } = this.options.meta.meta;
     if (successorId !== "") return { errorCode: "wrongCluster", message: this.waiting };
     if (clusterId !== own) {
-      // That cluster may have added this node.
+      // If this node is in no cluster yet, the caller's cluster may have just added it.
       if (own === "") this.#discovery.calledBy(hello);
       const message = own === ""
         ? `this directory is in no cluster yet`
@@ -283,7 +284,8 @@ export class Members extends KnownCluster implements MembersPort {
   async #leadsTo(id: NodeId): Promise<boolean> {
     const address = this.options.peers?.[nameOf(id)];
     if (address === undefined) return false;
-    // The founder has just sent a request, so it is running; allow extra time in case it is far away.
+    // `id` is the node that coordinates the bootstrap. It has just sent a request, so it is running. Double the timeout
+    // in case it is far away.
     const asked = await this.dial(address, 2);
     if (!(asked instanceof NodeClient)) return false;
     using _asked = asked;
@@ -291,8 +293,9 @@ export class Members extends KnownCluster implements MembersPort {
   }
 
   /**
-   * After a restart, asks the leader to record the address in the option `advertise`. The leader would not notice the
-   * change as long as the former address works. Warns if the log has no address for this node and the node knows none.
+   * After a restart, asks the leader to record the address in the option `advertise`. Without this request, the leader
+   * would not notice a new address as long as the former address works. Warns if neither the log nor the options
+   * provide an address for this node.
    */
   async #recordAddress(): Promise<void> {
     const { view: { leader, configuration }, options: { clock, tell, addressSources } } = this;
@@ -320,7 +323,9 @@ export class Members extends KnownCluster implements MembersPort {
   }
 
   /**
-   * Tells the leader that its new address works. The leader cannot verify its own address, so a follower must do so.
+   * If the leader announces an address that differs from the one in the configuration, and this node has reached it
+   * there, asks the leader to record the new address. A follower must do this, because the leader cannot test its own
+   * address.
    */
   async #sendLeaderItsAddress(): Promise<void> {
     const { leader, configuration } = this.view;

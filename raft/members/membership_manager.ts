@@ -25,7 +25,10 @@ export class MembershipManager {
   readonly #transport: TcpTransport;
   /** Replies from nodes that answered at a member's address but are not that member, keyed by address. */
   readonly #found = new Map<string, { readonly reply: HelloReply; readonly atMs: number }>();
-  /** The last log index at the previous {@link tick}, or Infinity if this node was not the leader then. */
+  /**
+   * The last log index at the previous {@link tick}, or Infinity if this node was not the leader then. A learner that
+   * has reached this index has caught up.
+   */
   #formerLastIndex: LogIndex = Infinity;
   /** The current term, and when it was first seen, in monotonic milliseconds. */
   #latestTerm = { term: -1, sinceMs: 0 };
@@ -44,7 +47,7 @@ export class MembershipManager {
     this.#transport = transport;
   }
 
-  /** Records the reply of a node at `address` that is not the intended member. */
+  /** Records that this node dialled a member at `address`, and a different node sent `reply`. */
   answeredAt(address: string, reply: HelloReply): void {
     this.#found.set(address, { reply, atMs: this.#cluster.options.clock.monotonicMs() });
   }
@@ -108,7 +111,8 @@ export class MembershipManager {
     }
     let found: NodeId = "";
     if (change.action === "add" || change.action === "move") {
-      // The refusal "already a member" is only reliable for a committed configuration.
+      // Validate only against a committed configuration. Otherwise the change could be refused with "already a member"
+      // because of an entry that is later lost.
       if (!isSettled(status)) return anotherChange;
       const invalid = validateChange(status.configuration, change);
       if (invalid !== null) return refused(invalid.refused);
@@ -169,8 +173,9 @@ export class MembershipManager {
   }
 
   /**
-   * Checks whether the cluster has a quorum without the requesting node. The requesting node follows no leader, so a
-   * successful ReadIndex proves that the other members alone form a majority for this leader.
+   * Checks whether the cluster has a quorum without the requesting node. The requesting node follows no leader, so it
+   * confirms no ReadIndex. A successful ReadIndex therefore proves that the other members alone form a majority for
+   * this leader.
    */
   async spare(): Promise<MemberReply> {
     const status = this.#node.status();
@@ -254,8 +259,8 @@ export class MembershipManager {
   }
 
   /**
-   * Returns whether the term has just started. Members that did not vote for the new leader may not have replied to it
-   * yet.
+   * Returns whether the term has just started. If so, a silent member is not necessarily down: unless it voted for the
+   * new leader, it may not have had time to reply.
    */
   #isNewTerm({ currentTerm: term }: NodeStatus): boolean {
     const { clock, electionTimeoutMs } = this.#cluster.options;
@@ -292,10 +297,11 @@ export class MembershipManager {
       versionOf: (id) => id === cluster.id ? cluster.options.version : this.#versionOf(id),
       hasCaughtUp: (id) => (progress.find((one) => one.id === id)?.matchIndex ?? 0) >= this.#formerLastIndex,
       configuredAddress: (name) => cluster.options.peers?.[name] ?? "",
-      // This node may reach the member at a different address than other nodes do.
+      // Use the address at which this node dials the member. It may differ from the address in the configuration.
       newcomerInPlaceOf: (id) => this.#newcomerAt(cluster.addressOf(id) ?? "", members, configuration.version),
       confirmedAddress: (id) => {
-        // Only other nodes can verify that the leader's own address works.
+        // Only other nodes can verify that the leader's own address works. So the leader updates its own address only
+        // if it is the only member.
         if (id === cluster.id) {
           const logged = configuration.addresses.get(id) ?? "";
           return members.length === 1 && hasLeft(logged, cluster.options.addressSources()) ? cluster.address : null;
@@ -307,13 +313,14 @@ export class MembershipManager {
   }
 
   /**
-   * Returns the member id of the node at `address` if that node is in no cluster, or was removed from this cluster. The
-   * cluster does not rely on any vote or acknowledgement of such a node.
+   * Returns the member id of the node at `address` if that node is in no cluster, or was removed from this cluster.
+   * Such a node can safely be added as a learner, because the cluster relies on none of its votes or acknowledgements.
    */
   #newcomerAt(address: string, members: readonly NodeId[], clusterVersion: number): NodeId | null {
     const { clusterId, options: { clock, electionTimeoutMs } } = this.#cluster;
     const found = this.#found.get(address);
-    // Members are dialled at least once per election timeout.
+    // Members are dialled at least once per election timeout, so a much older reply means that the node no longer
+    // answers there.
     if (found === undefined || clock.monotonicMs() - found.atMs > 3 * electionTimeoutMs) return null;
     const { nodeId, clusterId: theirs, version } = found.reply;
     if (version < clusterVersion) return null;

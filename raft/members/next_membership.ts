@@ -4,11 +4,12 @@
  *
  * Automatic changes:
  * - A learner that has caught up becomes a voter, and replaces any voter with the same name.
- * - If a member has been silent for an election timeout and a node with an empty data directory answers at its address,
- *   that node is added as a learner to replace it. If the member returns before the promotion, the learner is removed.
+ * - If a member has been silent for an election timeout and a node with an empty data directory answers at the member's
+ *   address, that node is added as a learner to replace the member. If the member returns before the learner becomes a
+ *   voter, the learner is removed.
  * - If a member announces a new address and the leader reaches it there, the member's address is updated.
  *
- * A change starts only if the reachable members can commit it. Otherwise it would block all later changes.
+ * A change starts only if the reachable members can commit it. An uncommitted change would block all later changes.
  *
  * @module
  */
@@ -54,7 +55,7 @@ interface RefusedChange {
   readonly isUnreachable?: boolean;
 }
 
-/** How many former addresses a configuration keeps. */
+/** Maximum length of `Configuration.formerAddresses`, the list of addresses that members no longer use. */
 const maxFormerAddresses = 32;
 
 /** Returns the next automatic change; null if there is none. */
@@ -168,8 +169,9 @@ export function changedMembership(
   const invalid = validateChange(configuration, { action, name, address });
   if (invalid !== null) return invalid;
   const own = membersOf(configuration).filter((id) => nameOf(id) === name);
-  // The member's address in `--peers` is now outdated and must be recorded as a former address. Otherwise it would be
-  // mistaken for the address of a proxy, and no other address would be dialled.
+  // The member's address in `--peers` is now outdated and must be recorded as a former address. A node assumes that a
+  // `--peers` address that the configuration has never listed is a proxy, and dials only that address
+  // (`KnownCluster.addressesOf`).
   const outdated = [view.configuredAddress(name)];
   let next: NextMembership;
   if (action === "remove") {

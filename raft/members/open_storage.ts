@@ -2,7 +2,7 @@
  * Opens a node's data directory. If the directory is damaged, there are three possible outcomes:
  *
  * - The log is repaired from other members' copies (`repair.ts`).
- * - The node starts with an empty directory, because the cluster has a quorum without the node.
+ * - The node starts with an empty directory. This requires that the cluster has a quorum without the node.
  * - The node refuses to start.
  *
  * The directory is not modified until the outcome is decided.
@@ -112,14 +112,15 @@ export async function openStorage(options: OpenStorageOptions): Promise<FileStor
 
 /** Repair timeout, in milliseconds. If a damaged directory is not repaired by then, the node refuses to start. */
 const repairTimeoutMs = 30_000;
-/** Pause between two rounds of requests, in milliseconds. */
+/** Pause between two rounds of a repair, in milliseconds. A round queries every other member once. */
 const roundPauseMs = 200;
 /** Timeout for reaching one member, in milliseconds. */
 const askTimeoutMs = 1_000;
 
 /**
- * Number of election timeouts to wait for replies from all members about an uncertain log tail. After that, replies
- * from a quorum are enough.
+ * A log's tail is *uncertain* if its last write looks incomplete but may have been acknowledged. To decide where such a
+ * log ends, the node waits this many election timeouts for replies from all members. After that, replies from a quorum
+ * are enough.
  */
 const quorumAfterTimeouts = 3;
 
@@ -154,7 +155,10 @@ async function repairDirectory(options: OpenStorageOptions, error: StorageError)
   }
 }
 
-/** Fills the holes of a log whose end is known, or determines that the cluster does not need this log. */
+/**
+ * Fetches the missing entries of a damaged log from other members, or determines that the cluster does not need this
+ * log.
+ */
 async function repair(options: OpenStorageOptions, error: StorageError, damaged: DamagedLog): Promise<Repaired> {
   const { clock, tell } = options;
   const others = otherMembers(options, damaged.configuration);
@@ -179,7 +183,8 @@ async function repair(options: OpenStorageOptions, error: StorageError, damaged:
     const waitedMs = clock.monotonicMs() - startedMs;
     for (const name of round.sources) sources.add(name);
     for (const name of round.answered) answered.add(name);
-    // Another round takes at least the pause, or a whole second if a member is down.
+    // Accept a quorum already if `quorumAfterMs` would expire during the next pause. Another round would take at least
+    // that pause, or a whole second if a member is down.
     const isLate = waitedMs + roundPauseMs >= quorumAfterMs;
     if (known.isTailUncertain && isEnough(round, names.length, isLate)) {
       known = settleUncertainTail(known, round.reports);
@@ -196,7 +201,8 @@ async function repair(options: OpenStorageOptions, error: StorageError, damaged:
     }
     if (waitedMs >= repairTimeoutMs) {
       if (round.missing.length > 0) {
-        // Only entries after the node's own last entry may be given up; see `settleUncertainTail`.
+        // `settleUncertainTail` may have extended the log past the node's own last entry. The node may start without
+        // those extra entries if another member has compacted them, but never without its own entries.
         const own = { ...known, last: damaged.last };
         if (missingEntries(own).length > 0 || !isMissingCompacted(round)) {
           throw refusal(options, error, noCopies(round.missing, [...answered].sort(), names));
@@ -205,7 +211,8 @@ async function repair(options: OpenStorageOptions, error: StorageError, damaged:
           `elected without this node, so the last write is dropped`;
         return await patch(options, error, own, how);
       }
-      // Most likely nothing is missing. Also, this node's vote has no effect while so few members are running.
+      // The tail is still uncertain, because too few members replied. Drop it: most likely it was never acknowledged.
+      // It may have held a vote, but voting again cannot elect a leader while so few members are running.
       const how =
         `${error.message}. Too few other members answered to determine whether the last write was acknowledged, so it is dropped`;
       return await patch(options, error, known, how);
@@ -249,7 +256,7 @@ async function patch(
   damaged: DamagedLog,
   how: string,
 ): Promise<Repaired> {
-  // The old log is not worth keeping if it was only torn.
+  // Keep a corrupt log for inspection, but not a log whose only fault is an incomplete last write.
   const keepsOld = code === "corrupt";
   await writePatchedLog(fileSystem, damaged, keepsOld);
   const kept = keepsOld ? ", and the old log is kept as damaged-…" : "";
@@ -331,8 +338,9 @@ async function waitUntilReplaceable(options: OpenStorageOptions, error: StorageE
 }
 
 /**
- * Returns whether one of the other members is a leader with a quorum that excludes this node. This node follows no
- * leader during the repair, so a majority that confirms a leader after the request consists of other members only.
+ * Returns whether one of the other members is a leader with a quorum that excludes this node. When asked, a leader has
+ * a majority confirm its leadership. This node follows no leader during the repair, so that majority consists of other
+ * members only.
  */
 async function hasQuorumWithoutThisNode(
   others: Readonly<Record<string, string>>,

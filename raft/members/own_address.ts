@@ -1,6 +1,6 @@
 /**
- * The address at which other machines reach a node. It may differ from the address on which the node listens, which can
- * be a wildcard, be behind NAT, or be an IP address that the node's certificate does not name.
+ * The address at which other machines reach a node. It may differ from the listening address, because the listening
+ * address can be a wildcard, be behind NAT, or be an IP address that the node's certificate does not name.
  *
  * @module
  */
@@ -24,7 +24,8 @@ export interface AddressSources {
  *
  * 1. `advertise`.
  * 2. The node's own entry in `peers`, if it has a fixed port.
- * 3. `listen`, unless it is a wildcard. A host name stays a name, because certificates name hosts.
+ * 3. `listen`, unless it is a wildcard. A host name is not replaced by its IP address, because certificates are issued
+ *    for host names. The exception is when `logged` already equals the bound IP address and port.
  * 4. The host in the node's own entry in `peers`, with the bound port.
  * 5. `logged`.
  */
@@ -39,8 +40,9 @@ export function advertisedAddress({ advertise, peer, listen, bound }: AddressSou
 }
 
 /**
- * Returns whether a node has certainly left its address in the log, although no other member can verify that. A node
- * that was only given an IP address to listen on may still be reached under a host name with the same port.
+ * Returns whether `logged`, the node's address in the log, is certainly outdated. It is for a cluster with one member,
+ * where no other node can test the address. If the node's options name only an IP address to listen on, and `logged` is
+ * a host name with the same port, the result is false: that name may still lead to the node.
  */
 export function hasLeft(logged: string, sources: AddressSources): boolean {
   const { advertise, peer, listen, bound } = sources;
@@ -49,7 +51,7 @@ export function hasLeft(logged: string, sources: AddressSources): boolean {
   return !isName(logged) || parseAddress(logged).port !== parseAddress(bound).port;
 }
 
-/** Whether the host of an address is a name that may mean the same to other machines. */
+/** Whether the host of an address is a name that other machines may be able to use: not an IP address or localhost. */
 function isName(address: string): boolean {
   const { hostname } = parseAddress(address);
   return !/^[\d.]+$|:/.test(hostname) && !isLoopback(hostname);

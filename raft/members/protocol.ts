@@ -25,8 +25,12 @@
  * held     = [[term, first, last], …]                  the node's intact entries, in ascending order within each term
  * ```
  *
- * A change is complete when the leader's configuration includes the change and the leader's `waiting` field is empty.
- * Until then, the change may be lost.
+ * `promise`, `hold` and `founded` are the steps of the bootstrap (`bootstrap.ts`). The *founder* is the node that
+ * coordinates it, a *round* is one numbered attempt, and the *draft* is the proposed initial configuration. `report`
+ * and `entries` serve to repair a damaged log (`repair.ts`).
+ *
+ * A membership change is complete when the leader's configuration includes the change and the leader's `waiting` field
+ * is empty. Until then, the change may be lost.
  *
  * Every request and reply ends with a checksum (`wire/frame.ts`). The maximum frame size is the same as on peer
  * connections.
@@ -120,8 +124,9 @@ export interface LogReport {
   /** The node's currentTerm, which is at least as high as the term on its disk. */
   readonly currentTerm: Term;
   /**
-   * The terms that are known for certain, in ascending order. There is one list for the node's log and one for each
-   * older log.
+   * The terms that are known for certain, in ascending order. The first list is for the node's log. A damaged node adds
+   * a list for the entries before each unreadable part of its log. They count as a separate, older log, because the
+   * unreadable part may hide a truncation.
    */
   readonly logs: readonly (readonly TermRun[])[];
   /** The intact entries that the node has in any of these logs. */
@@ -145,7 +150,7 @@ export interface Refused {
   readonly kind: "refused";
   /** A human-readable reason. */
   readonly reason: string;
-  /** The number of the latest promised round; 0 for none. */
+  /** The number of the latest bootstrap round that the node has promised; 0 for none. */
   readonly round: number;
   /** The leader's address, if the request must go to the leader; otherwise empty. */
   readonly leader: string;

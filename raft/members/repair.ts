@@ -1,29 +1,31 @@
 /**
- * Repairs a log that has holes, using other members' intact copies of the missing entries. Members whose own logs are
- * damaged provide the entries that they still have.
+ * Repairs a log that has holes (unreadable parts), using other members' intact copies of the missing entries. Members
+ * whose own logs are damaged provide the entries that they still have.
  *
- * A node that knows the end of its log, its term and its vote knows exactly which entries are missing. Once it has
- * those entries again, it may vote and acknowledge as before. So the repair needs no quorum and no leader:
+ * If a node still knows its term, its vote and where its log ends, then it knows exactly which entries are missing.
+ * Once it has those entries again, it may vote and acknowledge as before. So the repair needs no quorum and no leader:
  *
  * 1. The node reads what is left of its log (`storage/damaged_log.ts`). The end of the log and the hard state must be
  *    certain. Otherwise the node cannot know what it has promised, and must start with an empty directory
  *    (`open_storage.ts`).
  * 2. During the repair it listens, reports that it is repairing, and provides its entries to other damaged nodes. It
  *    neither votes nor acknowledges.
- * 3. It asks every other member of its cluster for the terms of that member's entries. Where two logs are known to
- *    agree, a term that is missing in one log is copied from the other. This repeats until nothing new is learned. Older
- *    logs that damage has separated from the current log are included.
+ * 3. It asks every other member of its cluster for the terms of that member's entries. Two logs that have the same term
+ *    at some index are identical up to that index. So up to there, a term that is missing in one log is copied from the
+ *    other. This repeats until nothing new is learned. The entries that were written before a hole take part as a
+ *    separate, *former* log, because the hole may hide a truncation.
  * 4. For each missing entry whose term is known, it requests a copy from a member that has the entry. This is safe
  *    because index and term identify an entry uniquely.
  * 5. When no entry is missing, it rewrites the log atomically (`writePatchedLog`) and starts.
  *
  * The repair never adds an entry that the node did not have. The node accepts an entry only for an index whose term is
- * certain, either from its own log or from a log that must be identical up to that index. If another log has a
- * conflicting uncommitted entry, that entry comes after the last index at which the two logs agree. The repair never
- * forgets an entry either. The end of the log is known, and the node starts only when every index up to the end has its
- * original entry.
+ * certain, either from its own log or from a log that must be identical up to that index. A conflicting uncommitted
+ * entry in another log is never copied, because it comes after the last index at which the two logs agree. The repair
+ * never forgets an entry either. The end of the log is known, and the node starts only when every index up to the end
+ * has its original entry.
  *
- * If the last batch may have been lost, the node must first decide where its log ends. See {@link settleUncertainTail}.
+ * If the last batch written to the log may have been lost, the node must first decide where its log ends. See
+ * {@link settleUncertainTail}.
  *
  * @module
  */
@@ -118,7 +120,10 @@ async function take(damaged: DamagedLog, node: NodeClient, held: readonly TermRu
   return taken;
 }
 
-/** Returns, as runs, the missing entries whose term is known and that are in `held`. */
+/**
+ * Returns the missing entries that can be requested from a member: their term is known, and they are in `held`, the
+ * member's intact entries. A run is a range of consecutive entries of one term.
+ */
 function wantedRuns(damaged: DamagedLog, held: readonly TermRun[]): TermRun[] {
   const runs: TermRun[] = [];
   for (const [from, to] of missingEntries(damaged)) {
@@ -142,27 +147,28 @@ export function isQuorum(answered: number, others: number): boolean {
 
 /**
  * Uses the other members' reports to decide where a log with an uncertain tail ends, and returns the updated log. A
- * tail is uncertain if the last batch looks incomplete and no sync marker confirms it. The caller must still fetch any
- * entries that are missing from the returned log.
+ * tail is uncertain if the last batch looks incomplete, and the sync marker (which records the last durable batch) does
+ * not prove that this batch was never durable. The caller must still fetch any entries that are missing from the
+ * returned log.
  *
  * Probably a power failure interrupted the write. But the batch may also have been acknowledged and damaged later. It may have
  * contained entries, and a term and a vote.
  *
  * *Entries.* If an entry in the batch was committed, a majority had it, and so another member has it. The most
  * up-to-date log among the other members (paper, section 5.4.1) contains all committed entries. If that log contains
- * this node's last entry, the node adopts the entries that follow, as if a leader had sent them. Otherwise no lost
- * entry can have been committed. Adopting entries that the node never had does no harm, because the result equals a log
- * that another member has, and the node has not acknowledged those entries.
+ * this node's last entry, the node adopts the entries that follow, as if a leader had sent them. If it does not, none
+ * of the entries in the batch can have been committed. Adopting entries that the node never had does no harm, because
+ * the result equals a log that another member has, and the node has not acknowledged those entries.
  *
- * If some members do not reply in time, a quorum must be enough. Otherwise, after a power failure has torn the logs,
- * the cluster could not start while one member is down. With a quorum, data is lost only if two faults coincide: the
- * batch was acknowledged and then damaged just before the power failure, *and* none of the other members that had the
- * batch replies.
+ * If some members do not reply in time, a quorum must be enough. Otherwise, after a power failure has interrupted a
+ * write on every member, the cluster could not start while one member is down. When only a quorum replies, data is lost
+ * only if two faults coincide: the batch was acknowledged and then damaged just before the power failure, *and* none of
+ * the other members that had the batch replies.
  *
  * The node cannot adopt entries that the other members have compacted. If those members elect a leader, the node starts
- * with an empty directory. Otherwise they need this node's vote, so it drops the batch. This has the same risk as
- * above: data is lost only if the batch was acknowledged and damaged, *and* a later election leaves out every member
- * that still has the batch.
+ * with an empty directory. If they cannot elect one without this node's vote, the node drops the batch and starts. This
+ * has the same risk as above: data is lost only if the batch was acknowledged and damaged, *and* a later election
+ * leaves out every member that still has the batch.
  *
  * *Term and vote.* A candidate makes its term durable before it requests votes (Figure 2, "Candidates"; thesis section 3.8). So
  * this node has not voted in a term above the highest term that any other node knows. The node continues in that term
@@ -192,7 +198,7 @@ export function settleUncertainTail(damaged: DamagedLog, reports: readonly LogRe
 export function isMissingCompacted({ missing, reports }: RepairRound): boolean {
   const lastMissing = missing.at(-1)?.[1] ?? 0;
   return reports.some(({ logs: [terms = []], held }) => {
-    // The terms start with that of the last compacted entry.
+    // A report's terms start at the member's last compacted entry.
     const compactedIndex = terms[0]?.first ?? 0;
     let heldUpTo = compactedIndex;
     for (const { first, last } of held) if (first <= heldUpTo + 1) heldUpTo = Math.max(heldUpTo, last);

@@ -7,7 +7,7 @@ import type { Clock } from "../ports/clock.ts";
 
 /**
  * Returns a function that calls `read` and caches its promise, so that concurrent callers share one call. The cached
- * promise expires `lifetimeMs` after it settles. A null result is not cached.
+ * promise expires `lifetimeMs` after it settles. If `read` returns null instead of a promise, nothing is cached.
  */
 export function cachedFor<Value>(
   lifetimeMs: number,

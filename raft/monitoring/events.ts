@@ -142,7 +142,10 @@ export class EventLog {
     else this.#emit(key, event, message, 1);
   };
 
-  /** Reports the repeated events whose last report is a minute old. Call it periodically. */
+  /**
+   * Reports each event that has occurred again since its last report, once that report is a minute old. Call it
+   * periodically.
+   */
   flush(): void {
     const nowMs = this.#options.clock.monotonicMs();
     for (const [key, { atMs, event, message, count }] of this.#reported) {
@@ -195,7 +198,7 @@ export interface ConsoleLogOptions {
   readonly level?: EventLevel | undefined;
 }
 
-// An unknown format means "text", and an unknown level means "info".
+// An unknown string causes a warning, not an error. An unknown format then means "text", and an unknown level "info".
 const isString = (value: unknown): boolean => typeof value === "string";
 const consoleLogCheck = new OptionsCheck<ConsoleLogOptions>(TypeError, {
   format: new TolerantKind(["text", "json"], isString),

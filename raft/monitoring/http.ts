@@ -59,7 +59,7 @@ function text(status: number, body: string): Response {
 
 /** An HTTP server that runs until it is disposed of. */
 export interface HttpServer extends AsyncDisposable {
-  /** From now on, closes new connections while `count` connections are open. */
+  /** Limits the server to `count` open connections. Further connections are closed immediately. */
   limitConnections(count: number): void;
   /** The listening address, `HOST:PORT`; if port 0 was requested, it contains the assigned port. */
   readonly address: string;
@@ -85,7 +85,8 @@ export async function serveHttp(
     outgoing.end(method === "HEAD" ? undefined : await response.text());
   });
   return await new Promise((resolve, reject) => {
-    // Later errors are failures to accept a connection, which must not crash the process.
+    // The handler stays registered after the server is listening. Errors are then failures to accept a connection,
+    // which would crash the process without a handler.
     server.on("error", (error) => {
       reject(new Error(`Cannot serve HTTP on ${address}: ${describeListenError(error, host)}`, { cause: error }));
     });

@@ -2,7 +2,7 @@
  * The metrics of a node. Each is defined once, with a name and unit that follow the Prometheus conventions. The
  * Prometheus endpoint, the OpenTelemetry export and the table in `docs/monitoring.md` all use these definitions.
  *
- * Recording is cheap and performs no I/O. It takes one addition, and a histogram also searches its sixteen buckets.
+ * Recording is cheap and performs no I/O. It costs one addition, plus a search through sixteen buckets for a histogram.
  *
  * @module
  */
@@ -220,12 +220,12 @@ export interface LatencyFigures {
   readonly maxMs: number;
 }
 
-/** The one-minute window consists of slices; the oldest slice is dropped as a whole. */
+/** {@link RecentDurations} divides its one-minute window into slices, and drops the oldest slice as a whole. */
 const slices = 6;
 const sliceMs = 10_000;
 /**
- * Bin bounds grow by a factor of 2 ** binExponent, starting at {@link firstBoundMs}. They cover 0.01 ms to about 15
- * minutes.
+ * {@link RecentDurations} counts durations in bins. Their upper bounds grow by a factor of 2 ** binExponent, starting
+ * at {@link firstBoundMs}. They cover 0.01 ms to about 19 minutes.
  */
 const binExponent = 1 / 4;
 const firstBoundMs = 0.01;

@@ -1,6 +1,7 @@
 /**
  * Applies committed entries to the state machine in order, and restores snapshots at their place in that order. Entries
- * are applied in short slices, so that a long backlog does not delay heartbeats.
+ * are applied in small groups, called *slices*, with a check of the clock after each slice, so that a long backlog does
+ * not delay heartbeats.
  *
  * @module
  */
@@ -39,8 +40,8 @@ export class ApplyQueue {
   #last: EntryId;
   #configuration: Configuration;
   /**
-   * Whether the queue has stopped at a version that this node does not support. The remaining entries stay in the log
-   * for a newer release.
+   * Whether the queue has stopped at a cluster version that this node does not support. The remaining entries stay in
+   * the log, and are applied once the node runs a newer release.
    */
   #isStopped: boolean;
 
@@ -61,7 +62,9 @@ export class ApplyQueue {
     return { last: this.#last, configuration: this.#configuration };
   }
 
-  /** Returns {@link applied} for a snapshot taken now. `index` is the index that the caller believes to be applied. */
+  /**
+   * Returns {@link applied} as the metadata of a snapshot taken now. Throws unless `index` is the last applied index.
+   */
   appliedAt(index: LogIndex): SnapshotMeta {
     const { applied } = this;
     invariant(!this.isRestoring, "cannot take a snapshot while another one is being restored");
@@ -77,7 +80,10 @@ export class ApplyQueue {
     return this.#last.index;
   }
 
-  /** The last entry that a read will see. During a restore, this is the last entry of the snapshot being restored. */
+  /**
+   * The last entry that a read will see. Reads wait for a restore, so during a restore this is the snapshot's last
+   * entry.
+   */
   get readable(): EntryId {
     return this.#target ?? this.#last;
   }

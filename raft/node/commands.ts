@@ -3,16 +3,17 @@
  *
  * | the command is | outcome if its node stops now |
  * |---|---|
- * | queued: waiting for the next turn, for an election to end, or for room in the log quota | certainly not done |
+ * | queued: waiting for the next batch, for an election to end, or for the log quota to admit it | certainly not done |
  * | in the log, in a slot identified by index *and* term | unknown: another node may have it and become leader |
  *
  * The entry applied at a slot's index decides the outcome. If that entry has the slot's term, the command was executed.
- * Otherwise it never will be. The slot is also lost if an entry with a later term is applied at an earlier index. The
- * slot's own index may then stay empty forever.
+ * Otherwise it never will be: its slot is *lost*. A command also fails if an entry with a later term is applied at an
+ * earlier index. This second rule is needed because the log may never grow as far as the slot's own index.
  *
  * Nothing else decides the outcome, because a later leader may still commit an entry of a deposed leader, even an entry
- * that was truncated on this node. Callers therefore wait until their timeout, and are not notified afterwards. There
- * are two exceptions, in which a caller gets an unknown outcome immediately:
+ * that was truncated on this node. So while neither rule applies, a caller waits until its timeout and gets an unknown
+ * outcome. It is not notified of the real outcome later. There are two exceptions, in which a caller gets an unknown
+ * outcome immediately:
  *
  * - This node loses its quorum, and the caller can retry on another node.
  * - This node receives a snapshot that covers the caller's slot. A snapshot contains the state but not the results.
@@ -34,8 +35,8 @@ export type SubmitCallback<Result> = (outcome: SubmitOutcome<Result>) => void;
 /** The outcome of a proposal, for a program that applies log entries itself. */
 export type ProposeOutcome =
   /**
-   * Appended to the leader's log as this entry. The command is lost if an entry of another term is committed at its
-   * index.
+   * Appended to the leader's log as this entry. The command is never executed if an entry of another term is committed
+   * at its index.
    */
   | { readonly kind: "accepted"; readonly entry: EntryId }
   /** The command was not appended on any node. `leader` is the node to ask instead, if known. */
@@ -58,8 +59,8 @@ interface Submitted<Result, Command> {
   /** The command as stored in the log. */
   readonly encoded: Uint8Array;
   /**
-   * The decoded command, if the caller has it. Passing it implies that the caller is serving a client that can retry on
-   * another node.
+   * The decoded command, if the caller has it. Passing it also marks the caller as one that serves a client, which can
+   * retry on another node; see {@link Commands.cutOff}.
    */
   readonly command: Command | undefined;
   /** When it was submitted, and when it times out, in monotonic milliseconds. */
@@ -108,7 +109,7 @@ export class Commands<Result, Command = never> {
   /** Commands in the log, grouped by the term in which this node proposed them; usually one term. No group is empty. */
   readonly #terms = new Map<Term, Slots<Result, Command>>();
   #sweep: Timer | null = null;
-  /** When the entries that are being applied were received, in monotonic milliseconds. */
+  /** When the node started to apply the current slice of entries, in monotonic milliseconds. See {@link begin}. */
   #executedMs = 0;
 
   /** `durations` records how long commands take. */
@@ -145,8 +146,8 @@ export class Commands<Result, Command = never> {
   }
 
   /**
-   * Proposes queued commands in order until `quotaBytes` are used up; the last command may exceed the quota. Returns an
-   * upper bound on the bytes that the proposed commands occupy in the log.
+   * Proposes queued commands in order. `quotaBytes` is how much the log may grow now; the last command may exceed it.
+   * Returns an upper bound on the bytes that the proposed commands occupy in the log.
    */
   append(core: Pick<Raft, "propose">, clusterTimeMs: number, quotaBytes: number): number {
     const proposed: { readonly command: Submitted<Result, Command> | Proposed; readonly outcome: ProposalOutcome }[] =
@@ -176,7 +177,10 @@ export class Commands<Result, Command = never> {
     return usedBytes;
   }
 
-  /** Refuses the commands that were already queued at the previous call. A leader calls this at regular intervals. */
+  /**
+   * Refuses, as "overloaded", the commands that have been queued since before the previous call. A leader calls this
+   * once per election timeout.
+   */
   refuseOverdue(): void {
     const overdue = this.#waiting.splice(0, this.#overdue);
     this.#overdue = this.#waiting.length;
@@ -190,7 +194,9 @@ export class Commands<Result, Command = never> {
     return this.#terms.get(term)?.get(index)?.command;
   }
 
-  /** Called before a slice of entries is applied. Reads the clock once for the whole slice. */
+  /**
+   * Called before a group of entries (a slice) is applied. Reads the clock once, for the durations of all its commands.
+   */
   begin(): void {
     if (this.#durations !== undefined && this.#terms.size > 0) this.#executedMs = this.#clock.monotonicMs();
   }
@@ -209,7 +215,10 @@ export class Commands<Result, Command = never> {
     }
   }
 
-  /** Records that the entry applied at `index` has `term` and is not a command. */
+  /**
+   * Records that an entry that is not a command was applied at `index` with `term`. Fails the commands whose slots are
+   * lost as a result.
+   */
   taken(index: LogIndex, term: Term): void {
     for (const [proposedIn, slots] of this.#terms) {
       if (proposedIn < term) this.#failSuperseded(proposedIn, slots);
@@ -220,7 +229,7 @@ export class Commands<Result, Command = never> {
   /**
    * Fails all slots of `term`. Called when an entry of a later term is committed at or before the first of these slots.
    * Terms never decrease along a log, so no log can contain both that entry and one of these commands. A node whose log
-   * lacks the committed entry never becomes leader (paper section 5.4.3).
+   * lacks the committed entry never becomes leader (paper section 5.4.3), so these commands can never be committed.
    */
   #failSuperseded(term: Term, slots: Slots<Result, Command>): void {
     this.#terms.delete(term);

@@ -1,6 +1,6 @@
 /**
- * The context that the components of a node share, and the context that the components of a replicated state machine
- * share.
+ * Shared dependencies: {@link NodeContext} for the components of a node, and {@link MachineContext} for the components
+ * of a replicated state machine.
  *
  * @module
  */
@@ -22,9 +22,9 @@ export interface NodeContext extends Pick<RaftNodeOptions, "id" | "storage" | "c
   readonly raft: Raft;
   /** Sends a message to a peer. */
   readonly send: (message: PeerMessage) => void;
-  /** Passes an event to the core, in the next turn. */
+  /** Queues an event, which the node passes to the core in its next turn. */
   readonly enqueue: (event: RaftEvent) => void;
-  /** Schedules a turn of the driver loop. */
+  /** Schedules a turn: one pass of the node's loop, which hands all queued events and commands to the core. */
   readonly wake: () => void;
   /** Stops the node permanently after a fatal error. */
   readonly fail: (error: unknown) => void;

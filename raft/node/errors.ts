@@ -35,7 +35,7 @@ export type NotDoneReason =
 
 /** Why it is unknown whether a command was executed. */
 export type UnknownReason =
-  /** The caller's timeout expired before the command's entry was known to be committed or lost. */
+  /** The caller's timeout expired before the command's entry was known to be committed or replaced by another entry. */
   | "timeout"
   /** The leader lost its quorum. It may never learn the outcome. */
   | "noQuorum"
@@ -50,7 +50,7 @@ export type UnknownReason =
 export type SubmitOutcome<Result> =
   /** The command was committed, and executed on this node. */
   | { readonly kind: "done"; readonly result: Result }
-  /** The command was not executed and never will be. `leader` may accept a retry. */
+  /** The command was not executed and never will be. It can be retried at `leader`. */
   | { readonly kind: "notDone"; readonly reason: NotDoneReason; readonly leader: NodeId | null }
   /** The command may have been executed already, or may be executed later. */
   | { readonly kind: "unknown"; readonly reason: UnknownReason };

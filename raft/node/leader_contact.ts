@@ -55,8 +55,8 @@ export class LeaderContact {
    * Whether the state at `applied` includes everything that was committed when this node first heard from a leader
    * after startup.
    *
-   * A new leader knows its commit index only once an entry of its own term is committed (thesis section 6.4), so such
-   * an entry must be applied too.
+   * The commit index that a new leader sends may be too low until an entry of its own term is committed (thesis section
+   * 6.4). So `applied` must also have reached that leader's term.
    */
   hasCaughtUp(applied: EntryId): boolean {
     const first = this.#firstHeard;

@@ -7,9 +7,10 @@
  * need no disk, so they continue.
  *
  * A leader with a full disk refuses new commands. A leader may be unable to write a batch, because its disk is full or
- * because the write takes {@link maxWriteTimeouts} election timeouts. If a quorum has stored that batch, the leader
- * transfers leadership to a voter in that quorum. Otherwise it remains leader. Voters with full disks cannot store a
- * vote, so stepping down would leave the cluster without a leader and unable to serve reads.
+ * because the write takes {@link maxWriteTimeouts} election timeouts. If a quorum of other voters has stored that
+ * batch, the leader transfers leadership to one of them. Otherwise it remains leader, because the other voters' disks
+ * may be full too. Such voters cannot store a vote, so stepping down would leave the cluster without a leader and
+ * unable to serve reads.
  *
  * @module
  */
@@ -35,7 +36,10 @@ export class LogWriter {
   #writing: Promise<void> | null = null;
   /** Election timeouts since #batch was submitted. */
   #timeouts = 0;
-  /** When the latest write started, in monotonic milliseconds, and after how long it is next reported as stalled. */
+  /**
+   * When the latest write started, in monotonic milliseconds, and the age at which that write is next reported as
+   * stalled.
+   */
   #startedMs = 0;
   #reportAfterMs = stalledMs;
   #isFull = false;
@@ -87,7 +91,7 @@ export class LogWriter {
   #reportStall(): void {
     const { clock, tell } = this.#node;
     const tookMs = clock.monotonicMs() - this.#startedMs;
-    // The first tick may follow a pause of the whole process, which is not the disk's fault.
+    // Do not report at the write's first tick. The whole process may have been paused, which is not the disk's fault.
     if (this.#timeouts < maxWriteTimeouts || tookMs < this.#reportAfterMs) return;
     this.#reportAfterMs = tookMs + stalledRepeatMs;
     tell?.(
@@ -101,8 +105,8 @@ export class LogWriter {
     const { storage, fail, clock } = this.#node;
     this.#startedMs = clock.monotonicMs();
     this.#reportAfterMs = stalledMs;
-    // Start the write one microtask later. Sockets also write in a microtask, and a blocking disk must not delay the
-    // messages that were just sent.
+    // Start the write one microtask later. The messages that were just sent reach their sockets in a microtask too, and
+    // must get there first, because a disk write may block the event loop.
     this.#writing = Promise.resolve().then(() => storage.write(batch)).then(
       () => {
         this.#writing = null;
@@ -118,7 +122,8 @@ export class LogWriter {
 
   #written({ messagesAfterPersist, last }: PersistBatch): void {
     const { send, enqueue, tell, clock } = this.#node;
-    // An fsync on a fast disk blocks the event loop, so if it hangs, this is the first chance to report it.
+    // While the disk is fast, fsync is called synchronously. If such a call hangs, no tick runs, so this is the first
+    // chance to report the delay.
     const tookMs = clock.monotonicMs() - this.#startedMs;
     if (tookMs >= stalledMs) tell?.("diskSlow", `A write to the log has finished after ${Math.round(tookMs / 1000)} s`);
     if (this.#isFull) tell?.("roomAgain", "The disk has free space again");

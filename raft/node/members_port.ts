@@ -58,12 +58,16 @@ export interface ReadableState {
 export interface MembersPort {
   /**
    * Resolves once the node belongs to a cluster. Until then the node neither sends nor receives messages. The value is
-   * the cluster's first entry if the node's log may lack that entry, and null otherwise. A rejection stops the node.
+   * entry 1 of the cluster's log, which holds the initial configuration, if the node may still have to append that
+   * entry. Otherwise it is null. A rejection stops the node.
    */
   readonly entered: Promise<ConfigurationEntry | null>;
   /** A message for operators: what the node is waiting for and what to do next. Empty for an active member. */
   readonly waiting: string;
-  /** Whether a successor cluster has replaced this node's cluster. If so, the node serves no requests. */
+  /**
+   * Whether this node's cluster was replaced by a successor, that is, by a cluster recovered or restored from its data.
+   * If so, the node serves no requests.
+   */
   readonly isContinued?: boolean;
   /** Called once with the node, before it runs. */
   attach(node: ManagedNode): void;
@@ -72,9 +76,9 @@ export interface MembersPort {
   /** Called once per election timeout. */
   tick(): void;
   /**
-   * Raises the cluster version if all members support `version`, and have supported it at every call during the last
-   * `understoodForMs` (default 0). Resolves to null on success, otherwise to the reason for the failure. See
-   * `core/version.ts`.
+   * Raises the cluster version to `version` if all members support it. With `understoodForMs` (default 0), call this
+   * method repeatedly: it succeeds only once every call for that many milliseconds has found that all members support
+   * the version. Resolves to null on success, otherwise to the reason for the failure. See `core/version.ts`.
    */
   raiseVersion(version: number, understoodForMs?: number): Promise<VersionObstacle | null>;
 }

@@ -43,7 +43,7 @@ import type { StorageStatus } from "../storage/storage.ts";
 /** Time, in milliseconds, for which the state machine may run before the node yields to the event loop. */
 const applySliceMs = 5;
 
-/** Delay, in milliseconds, before commands that exceeded the log quota are retried. */
+/** Delay, in milliseconds, before commands that exceeded the log quota (the limit on the log's growth) are retried. */
 const paceMs = 5;
 
 /**
@@ -159,7 +159,8 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
       (message) => this.#deliver(message),
       (peer) => this.#enqueue({ type: "peerGone", peer }),
     );
-    // Discard overdue ticks: they must not count towards the election timeout.
+    // Restart the ticker to discard the ticks that became due while the node waited for its cluster. They must not
+    // count towards the election timeout.
     this.#ticker.stop();
     this.#ticker.start();
     this.#isParticipating = true;
@@ -211,7 +212,10 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
     return this.#contact.hasCaughtUp(this.#applyQueue.readable) && (this.#options.members?.waiting ?? "") === "";
   }
 
-  /** The cluster version in the latest configuration. Subsequent entries use no feature of a higher version. */
+  /**
+   * The cluster version in the latest configuration. Entries after that configuration use no feature of a higher
+   * version.
+   */
   get clusterVersion(): number {
     return this.#raft.log.configuration.version;
   }
@@ -251,7 +255,8 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
     const index = this.#state === "running" && !this.isOutdated
       ? this.#raft.leaseIndex(this.#options.clock.monotonicMs())
       : null;
-    // A snapshot that is being restored covers committed entries that are not applied yet.
+    // This also covers a restore in progress: until it ends, the applied index is below the snapshot's committed
+    // entries.
     if (index === null || index > this.#applyQueue.appliedIndex) return this.readIndex(callback, timeoutMs);
     callback({ kind: "ready", index });
   }
@@ -297,7 +302,7 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
     timer.cancel();
   }
 
-  /** The metadata of a snapshot taken now. `appliedIndex` is the index that the caller believes to be applied. */
+  /** Returns the metadata of a snapshot taken now. Throws unless `appliedIndex` is the last applied index. */
   snapshotMetaAt(appliedIndex: LogIndex): SnapshotMeta {
     return this.#applyQueue.appliedAt(appliedIndex);
   }
@@ -433,8 +438,8 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
   wake(): void {
     if (this.#isTurnDue || this.#state !== "running") return;
     this.#isTurnDue = true;
-    // Callers that keep submitting from microtasks would starve timers and sockets, so let timers and sockets run
-    // first.
+    // A turn is normally a microtask, so callers that keep submitting from microtasks could starve timers and sockets.
+    // If the tick timer is already late, let timers and sockets run first.
     if (this.#ticker.isOverdue()) this.#turnLater();
     else queueMicrotask(() => this.#turn());
   }
@@ -458,12 +463,13 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
       let deadlineMs: number | null = null;
       do {
         while (this.#raft.hasReady()) this.#processReady(this.#raft.takeReady());
-        // A follower acknowledges new entries before it applies older entries, because callers are waiting for the
-        // acknowledgement. It applies the older entries in the turn after the write, or in an earlier turn if the disk
-        // is slow.
+        // A follower that has started a write in this turn applies nothing in this turn. Applying would delay the write
+        // and its acknowledgement, for which the leader's callers are waiting. The committed entries are applied in the
+        // next turn: usually when the write completes, or earlier if the disk is slow.
         const { writing } = this.#writer;
         isDeferred = this.#raft.role !== "leader" && writing !== null && writing !== writingBefore;
-        // Most turns apply nothing, and reading the clock costs as much as such a turn.
+        // Read the clock only if there is something to apply. Most turns apply nothing, and reading the clock would
+        // double their cost.
         if (this.#applyQueue.hasWork && !isDeferred) {
           this.#applyQueue.run(deadlineMs ??= clock.monotonicMs() + applySliceMs);
         }
@@ -515,7 +521,7 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
       const outcome = this.#raft.propose(command, clusterTimeMs, elapsedMs);
       if (typeof outcome === "string") return outcome;
       this.#timestamps.appended(outcome.term);
-      // The other commands of this turn have the same timestamp.
+      // The other commands of this turn have the same timestamp as this one, so they record no elapsed time.
       elapsedMs = undefined;
       return outcome;
     };
