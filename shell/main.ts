@@ -17,7 +17,10 @@ import { exitOnSignalAsInit } from "./process/signals.ts";
 import { runProgram } from "./program.ts";
 import type { ScriptName } from "./scripts.ts";
 
-/** The bundle's entry points for child processes, selected by the URL fragment; see `scripts.ts`. */
+/**
+ * The entry points of child processes and threads. When Balsa is bundled into a single file, they all run that file,
+ * and the URL fragment selects the entry point, as in `balsa.js#node_process`. See `scripts.ts`.
+ */
 const parts: Readonly<Record<ScriptName, () => Promise<never> | void>> = {
   node_process: runNodeProcess,
   coordinator_process: runCoordinatorProcess,

@@ -105,7 +105,7 @@ export async function runProgram(
 
 /**
  * Returns the words that make the parser show help, or null if `line` does not ask for help. Other flags and settings
- * are left out, because the parser rejects them next to `--help`.
+ * are left out, because the parser does not accept them together with `--help`.
  */
 function helpWords(root: Parser, line: CommandLine): string[] | null {
   if (asksForHelp(line) || line.names.length + line.rest.length === 0) return [...line.names, "--help"];

@@ -39,7 +39,7 @@ export const localNodeCommands: readonly ShellCommand[] = [
   },
 ];
 
-/** Returns the shell's nodes. Throws unless `id` is one of them. */
+/** Returns the nodes that this shell has started. Throws unless `id` is one of them. */
 function nodesWith({ localNodes }: ShellContext, verb: string, id: string): LocalNodes {
   if (localNodes === undefined) {
     throw new UsageError(`Cannot ${verb} ${id}: only the shell of balsa start controls its nodes`);

@@ -79,7 +79,7 @@ export const memberCommands: readonly ShellCommand[] = [
 
 /** Default timeout, in milliseconds, for listing the members. It is longer than an election takes. */
 const listTimeoutMs = 5_000;
-/** Interval, in milliseconds, between the notices that say what a change is waiting for. */
+/** Interval, in milliseconds, between the notices that say what a membership or leader change is waiting for. */
 const noticeMs = 1_000;
 
 /**
@@ -104,7 +104,7 @@ async function printStatus(context: ShellContext, flags: Flags): Promise<void> {
   await checkMembers(context);
 }
 
-/** Fails unless there is a leader that hears from every member. */
+/** Fails unless there is a leader and it has heard from every member within the last election timeout. */
 async function checkMembers(context: ShellContext): Promise<void> {
   const { members } = await listMembers(context);
   const silent = members.filter(({ isHeard }) => !isHeard).map(({ name, address }) => `${name} at ${address}`);

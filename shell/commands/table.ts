@@ -1,6 +1,6 @@
 /**
- * The table of cluster commands and prompt commands. The line parser, one-shot commands, completion and help are
- * derived from it.
+ * The table of the commands that the interactive prompt accepts. Most of them also run as one-shot commands, such as
+ * `balsa get KEY`. The parsers, completion and help are derived from this table.
  *
  * @module
  */
@@ -86,8 +86,8 @@ export function usageOf({ usage, arguments: given = "" }: ShellCommand): string 
 }
 
 /**
- * Prints a line for each command. If `name` is given, it prints only the commands that begin with those words. If
- * exactly one command matches, it prints that command's full help.
+ * Prints a line for each command. If `name` is given, it prints only the commands whose names begin with the words in
+ * `name`. If exactly one command matches, it prints that command's full help.
  */
 function printHelp(context: ShellContext, flags: Flags, name: string | undefined): void {
   const { output } = context;
@@ -128,7 +128,10 @@ function printHelp(context: ShellContext, flags: Flags, name: string | undefined
   output.result(`${columns < Infinity ? "" : "\n"}Quote arguments that contain spaces: put greeting "hello world"`);
 }
 
-/** Returns whether `topic` is the start of the command's name, or the name and an action, as in "lease grant". */
+/**
+ * Returns whether `topic` selects the command. A topic may be the first words of the command's name, such as "member"
+ * for "member add". It may also be the name followed by one of the command's `choices`, such as "lease grant".
+ */
 function isAbout({ name, choices = {} }: ShellCommand, topic: string): boolean {
   return `${name} `.startsWith(`${topic} `) ||
     Object.values(choices).flat().some((word) => topic === `${name} ${word}`);

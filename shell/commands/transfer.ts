@@ -41,14 +41,14 @@ export const transferCommands: readonly ShellCommand[] = [
 ];
 
 /**
- * The number of keys per import batch, and the maximum number of batches in flight. Their product matches the number of
- * calls that a Clerk sends concurrently.
+ * The number of keys per import batch, and the maximum number of batches in flight. Their product, 2048, is the maximum
+ * number of calls that a Clerk (Balsa's client) has in flight.
  */
 const batchKeys = 256;
 const maxBatches = 8;
 /**
- * Maximum total length of the values in a batch. The limit is needed because the client of a sharded store sends all
- * in-flight batches to the groups concurrently.
+ * Maximum total length of the values in a batch. The client of a sharded store sends all in-flight batches to the
+ * replica groups at once, so without this limit, large values could overload a group's servers.
  */
 const maxBatchLength = 512 * 1024;
 
@@ -59,7 +59,7 @@ const maxBatchLength = 512 * 1024;
 async function exportKeys(context: ShellContext, flags: Flags): Promise<void> {
   const prefix = flags.text("prefix") ?? "";
   const { output, clerk } = context;
-  // A progress bar must not be mixed with keys on the same terminal.
+  // Show a progress bar on standard error only if the keys go to a file or a pipe. On one terminal, the two would mix.
   const isShown = output.isAttended && !output.isTerminal;
   const total = isShown ? await call(context, "export", prefix, (options) => clerk.count({ prefix, ...options })) : 0;
   let [exported, openKvKeys] = [0, 0];
@@ -79,12 +79,15 @@ async function exportKeys(context: ShellContext, flags: Flags): Promise<void> {
   if (isShown) output.control(clearLine);
   const others = openKvKeys === 0 ? "" : `, and ${counted(openKvKeys, "Deno.openKv key")}`;
   if (output.isAttended) output.note(`${counted(exported, "key")} exported${others}`);
-  // With a prefix, the leased keys may all be outside it.
+  // The warning counts the leased keys of the whole store. Skip it with a prefix, which may exclude all of those keys.
   const mayLackTtls = !hasTtls && prefix === "";
   if (mayLackTtls && exported > 0 && !output.isClosed) await warnAboutLeases(context);
 }
 
-/** Warns if the store has keys with a lease. Servers of release 0.1 do not say which keys these are. */
+/**
+ * Warns if the store has keys with a lease although the export contains no TTLs. This happens with servers of release
+ * 0.1, which do not report the TTLs of keys.
+ */
 async function warnAboutLeases(context: ShellContext): Promise<void> {
   const count = await call(context, "export", "", (options) =>
     context.clerk.countLeased(options).catch((error) => {
@@ -192,7 +195,7 @@ class Puts {
   done = 0;
   /** Errors of failed batches. */
   readonly failures: unknown[] = [];
-  /** Puts the keys, and counts those that expire. */
+  /** Writes the keys with their TTLs, and counts the keys that will expire. */
   readonly ttls: ImportTtls;
   readonly #context: ShellContext;
   #batch: ImportedKey[] = [];
@@ -224,14 +227,17 @@ class Puts {
     }
   }
 
-  /** Returns whether a put of this key is queued or in flight. Two puts of the same key must stay in order. */
+  /**
+   * Returns whether a put of this key is queued or in flight. If so, another put of the key has to wait, so that the
+   * two are applied in order.
+   */
   #has(name: string): boolean {
     return this.#names.has(name) || [...this.#inFlight.values()].some((names) => names.has(name));
   }
 
   /**
-   * Sends the current batch. Then waits until fewer than `maxBatches` batches are in flight and no batch contains the
-   * key `name`.
+   * Sends the current batch. Then waits until fewer than `maxBatches` batches are in flight and none of them contains
+   * the key `name`.
    */
   async #next(name: string): Promise<void> {
     this.#send();

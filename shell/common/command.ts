@@ -50,7 +50,7 @@ export interface Command<Context> {
   readonly options?: readonly Option[];
   /** Options that the command's subcommands inherit. */
   readonly sharedOptions?: readonly Option[];
-  /** Completion values for `<level:string:NAME>`, keyed by NAME. */
+  /** The values that tab completion offers. An argument declared as `<level:string:NAME>` gets `choices[NAME]`. */
   readonly choices?: Readonly<Record<string, readonly string[]>>;
   /** Examples for `--help`. Each has a title and a command line. */
   readonly examples?: readonly (readonly [title: string, line: string])[];

@@ -2,7 +2,8 @@
  * The ways in which a command can fail: the usage is wrong (exit code 2), the command was not carried out (exit code
  * 1), the outcome is unknown (exit code 3), or Balsa has a bug. A stack trace is shown only for a bug.
  *
- * This module imports nothing of the shell, because node processes use it as well.
+ * Node processes use this module too. It imports no other module of the shell, so that they do not load the shell's
+ * dependencies.
  *
  * @module
  */
@@ -75,7 +76,10 @@ function isOutcomeUnknown(error: unknown): boolean {
   return ("code" in error && error.code === "unknown") || ("outcome" in error && error.outcome === "unknown");
 }
 
-/** Returns ` did you mean "NAME"?` for the closest known name, or "" if more than a third of `length` differs. */
+/**
+ * Returns ` did you mean "NAME"?` for the name in `known` that is closest to `name`. Returns "" if even that name is
+ * too different: the edit distance may be a third of `length`, or 1 for a short name.
+ */
 export function didYouMean(name: string, known: Iterable<string>, length: number = name.length): string {
   let [nearest, fewest] = ["", Math.max(1, Math.floor(length / 3)) + 1];
   for (const candidate of known) {

@@ -39,8 +39,8 @@ function writeAll(stream: { writeSync(bytes: Uint8Array): number }, text: string
 }
 
 /**
- * Writes to standard error. A write error, for example from a full disk, is ignored, because only results have to be
- * delivered.
+ * Writes to standard error. A write error, for example from a full disk, is ignored: a lost message should not fail a
+ * command that can still deliver its results.
  */
 function writeNote(text: string): void {
   try {

@@ -47,7 +47,8 @@ export function width(text: string): number {
 export function renderTable(headers: readonly string[], rows: readonly (readonly string[])[], colors: Palette): string {
   const alignRight = headers.map((header) => header.startsWith(">"));
   const titles = headers.map((header) => colors.faint(header.replace(/^>/, "")));
-  // A left-aligned last column needs no padding. It is not measured, because it may hold large values.
+  // A left-aligned last column needs no padding. Its width is not computed, because that would be slow for large
+  // values.
   const padded = titles.slice(0, alignRight.at(-1) ? undefined : -1);
   const widths = padded.map((title, column) => Math.max(width(title), ...rows.map((row) => width(row[column] ?? ""))));
   const renderRow = (row: readonly string[]): string =>
@@ -162,7 +163,10 @@ export function renderStatus(reports: readonly ServerReport[], colors: Palette, 
   return [...up.length === 0 ? [] : [isTooWide ? table(true) : full], ...down, ...problems].join("\n");
 }
 
-/** Returns the longest prefix of an uncoloured line that fits in `columns`. Only that prefix is measured. */
+/**
+ * Returns the longest prefix of an uncoloured line that fits in `columns`. It does not scan the rest of the line, which
+ * may be very long.
+ */
 export function clip(line: string, columns: number): string {
   // No character is wider than two columns.
   if (2 * line.length <= columns) return line;
@@ -200,7 +204,10 @@ function renderVersion({ version, clusterVersion }: ReachableServer): string {
   return clusterVersion < version ? `${version}, uses ${clusterVersion}` : String(version);
 }
 
-/** Formats the version of a `replicate()` program, followed by the version of the state if that differs. */
+/**
+ * For a node that runs a `replicate()` program, formats the program's `version` option. If the stored state has a
+ * different version, that version follows.
+ */
 function renderProgram({ program }: ReachableServer): string {
   if (program === undefined) return "";
   const { version, stateVersion } = program;
@@ -208,7 +215,7 @@ function renderProgram({ program }: ReachableServer): string {
 }
 
 function renderRole(report: ReachableServer, colors: Palette): string {
-  // A failed node still reports its last role.
+  // A failed node still reports its last role, which would be misleading, so show its state instead.
   if (report.state !== "running") return colors.bad(report.state);
   return report.role === "leader" ? colors.good(report.role) : report.role;
 }
@@ -225,8 +232,8 @@ export function clusterProblems(reports: readonly ServerReport[]): string[] {
   if (up.length === 0 && isRefused) return ["A server is running, but refuses this client."];
   if (up.length === 0) return ["No server answers; is the cluster running?"];
   const problems = [...clustersOf(up), ...up.flatMap(problemsOf)];
-  // The leader may not be among these servers, so rely on what the followers report. A node in the "waiting" state
-  // reports its own reason.
+  // The leader may not be among these servers, so rely on what the followers report. If all nodes are in the "waiting"
+  // state, omit the "No leader" message, because each node already reports what it is waiting for.
   const hasLeader = up.some(({ state, leader }) => state === "running" && leader !== null);
   if (!hasLeader && up.some(({ state }) => state !== "waiting")) {
     problems.push("No leader: a majority of the nodes must be up and connected before the cluster can answer.");
@@ -296,8 +303,8 @@ export function renderValue(value: string | Uint8Array): string {
 
 /**
  * Formats a key or value as a field of machine-readable output. A string that contains one of the `separators` would
- * look like several lines or fields, so it is quoted as JSON. A string that could be mistaken for the result of such
- * quoting is also quoted. Other strings are unchanged.
+ * look like several lines or fields, so it is quoted as JSON. A string that already looks like such a quoted string is
+ * quoted too, so that a script can tell the two apart. Other strings are unchanged.
  */
 export function renderField(text: string, separators: RegExp): string {
   return isAmbiguous(text, separators) ? JSON.stringify(text) : text;
@@ -332,7 +339,9 @@ export function renderForTerminal(value: string): string {
 
 // Shard assignments.
 
-/** Formats a line for each group and each pending transfer. With `withEach`, adds a line for each shard. */
+/**
+ * Formats a line for each replica group and each pending shard transfer. With `withEach`, adds a line for each shard.
+ */
 export function renderShards(
   configuration: ShardConfiguration,
   reports: readonly GroupReport[],
@@ -359,7 +368,7 @@ export function renderShards(
   return parts.join("\n");
 }
 
-/** Formats a line for each pending transfer, plus advice where an operator must intervene. */
+/** Formats a line for each pending shard transfer, plus advice where an operator must intervene. */
 export function waitingText(waits: readonly GroupWait[]): string {
   const silent = new Set(waits.flatMap((wait) => wait.silent ?? []));
   const advice = [...silent].map((group) =>
@@ -376,7 +385,7 @@ export function waitingText(waits: readonly GroupWait[]): string {
   return [...texts, ...advice].join("\n");
 }
 
-/** Describes the data that is lost if a group is given up. */
+/** Describes the data that is lost if an operator abandons `group` with `balsa shards give-up`. */
 export function lossText(group: number, losses: readonly ShardLoss[]): string {
   const lines: string[] = [];
   const add = (shards: readonly ShardLoss[], text: string): void => {

@@ -30,7 +30,10 @@ export interface CallOptions {
   readonly signal?: AbortSignal;
 }
 
-/** The part of a Clerk that `get`, `put` and `append` use. The interface is small so that tests can fake it. */
+/**
+ * The part of a Clerk (Balsa's client) that `get`, `put` and `append` use. The interface is small so that tests can
+ * fake it.
+ */
 export interface Store {
   /** Returns the value and the version of `key`. A missing key has the value "" and the version 0. */
   get(key: string, options?: CallOptions & { readonly consistency?: Consistency }): Promise<ReadResult>;
@@ -47,7 +50,7 @@ export interface Store {
 /** The part of a `MembersClient` that commands use. The type is small so that tests can fake it. */
 export type MemberCalls = Pick<MembersClient, "list" | "add" | "remove" | "move" | "lead">;
 
-/** Options for one call to a {@link MemberCalls} method: the call's limits and progress callbacks. */
+/** Options for one call to a {@link MemberCalls} method: its timeout, abort signal and progress callbacks. */
 export type MemberCallOptions = Omit<MembersClientOptions, "network" | "clock" | "clusterName">;
 
 /** The part of a `TokensClient` that commands use. The type is small so that tests can fake it. */
@@ -70,8 +73,8 @@ export interface ShellContext {
   /** Creates an access token client for one call. */
   readonly tokens: () => TokenCalls;
   /**
-   * Requests the status of every server, and reports servers that cannot be reached as down. `timeoutMs` starts when a
-   * server's name has been resolved.
+   * Requests the status of every server, and reports servers that cannot be reached as down. `timeoutMs` applies to
+   * each server, and does not include the DNS lookup.
    */
   readonly askServers: (signal: AbortSignal, timeoutMs?: number) => Promise<readonly ServerReport[]>;
   /** Receives results and messages. */
@@ -90,7 +93,7 @@ export interface ShellContext {
   showTime: boolean;
   /** Duration of the last successful call in milliseconds. */
   lastCallMs: number;
-  /** Set by `exit`: the shell exits after the current line. */
+  /** Whether the shell exits after the current line. Set by `exit`, and by a termination signal during `lock`. */
   isLeaving: boolean;
 }
 
@@ -108,8 +111,8 @@ export interface ShellCommand extends Command<ShellContext> {
 }
 
 /**
- * Timeout, in milliseconds, for polling the servers' status while a call waits. It is shorter than the one-second
- * interval between notices.
+ * Timeout, in milliseconds, for polling the servers' status while a call waits. The notice about a waiting call is
+ * updated once a second, and the poll must finish before the next update.
  */
 const statusTimeoutMs = 800;
 
@@ -198,7 +201,7 @@ function reasonOf(error: unknown, address: string): string {
 /** The user cancelled the call with Ctrl-C. */
 export class Interrupted extends CommandFailed {}
 
-/** The name of the command that makes a call; `read` stands for the lease queries. */
+/** The name of the command that makes a call; `read` stands for the commands that read a lease or a TTL. */
 type Verb =
   | "get"
   | "put"

@@ -1,5 +1,5 @@
 /**
- * Selects a part of a `replicate()` state by its path, and formats it as JSON.
+ * Selects a part of the object that `replicate()` replicates (the state) by a path, and formats that part as JSON.
  *
  * @module
  */
@@ -9,7 +9,9 @@ import { CommandFailed, UsageError } from "./failure.ts";
 
 /** One step of a path. */
 export interface PathStep {
-  /** The keys that the step can mean, the preferred one first: `.7` may be the key "7" or the key 7 of a map. */
+  /**
+   * The keys that the step can mean, the preferred one first: `.7` may be the string key "7" or a map's number key 7.
+   */
   readonly keys: readonly (string | number)[];
   /** The path up to and including this step, for messages. */
   readonly path: string;
@@ -102,8 +104,9 @@ function isMap(value: unknown): value is Map<unknown, unknown> | ReplicatedMap<s
 
 function scalarJson(value: unknown): string {
   if (value instanceof Uint8Array) return `"${encodeHex(value)}"`;
-  // `JSON.stringify` would print NaN as null, and so hide the bug that has stored it.
+  // `JSON.stringify` would print NaN as null, which would hide the application bug that stored the NaN.
   if (typeof value === "bigint" || (typeof value === "number" && !Number.isFinite(value))) return `"${value}"`;
-  // It also leaves DEL and the C1 control characters, which a terminal may obey.
+  // `JSON.stringify` does not escape DEL and the C1 control characters. Escape them, because a terminal may act on
+  // them.
   return JSON.stringify(value ?? null).replace(/\p{Cc}/gu, (control) => `\\u00${control.charCodeAt(0).toString(16)}`);
 }

@@ -79,7 +79,8 @@ const commandLineOnly = new Set([
 
 /**
  * Normalizes the words typed at the prompt. `known` holds the command names, such as "member" and "member list". The
- * command name is case-insensitive. A pasted prompt or a leading `balsa` is removed.
+ * command name is case-insensitive. A leading `$`, `balsa>` or `balsa`, as in a line pasted from the documentation, is
+ * removed.
  */
 export function normalizeWords(words: readonly string[], known: ReadonlySet<string>): readonly string[] {
   const [first = "", ...rest] = words;

@@ -1,6 +1,6 @@
 /**
  * Shows what a call is waiting for. On a terminal, the notice is a temporary line. Otherwise, a line is written to
- * standard error whenever the call starts waiting for a different kind of reason.
+ * standard error whenever the kind of cause changes, for example from an unreachable server to an election.
  *
  * @module
  */
@@ -33,7 +33,7 @@ export function describeWaiting(state: ClientWaiting, reports: readonly ServerRe
     const next = "forward the leader's port as well, or run this command where all nodes can be reached";
     return { kind: "unreachable", text: `Waiting for the leader: ${state.detail}; ${next}` };
   }
-  // A node that is still bootstrapping has no peers yet.
+  // A node that is still bootstrapping reports no peers, so count at least the nodes that answered.
   const members = Math.max(up.length, ...up.map((report) => report.peers.length + 1));
   const majority = Math.floor(members / 2) + 1;
   const answering = `${up.length} of ${members} nodes ${up.length === 1 ? "answers" : "answer"}`;
@@ -86,7 +86,7 @@ export class WaitingNotice {
     const hasChanged = cause.kind !== this.#cause?.kind;
     this.#cause = cause;
     if (this.#output.isTerminal) {
-      // Only the current line can be cleared.
+      // Only the current line can be cleared, so the notice is clipped to keep it from wrapping.
       const text = `${Math.round(waitedMs / 1000)} s (Ctrl-C cancels): ${cause.text}`;
       const notice = clip(text, this.#output.columns - 1);
       // Replace the previous notice: carriage return, then clear to the end of the line.

@@ -109,7 +109,7 @@ interface DemoNode {
   server: KvServer | null;
 }
 
-/** Five nodes and the twenty links between them. */
+/** Five nodes and the twenty links between them, one from each node to each other node. */
 export class DemoCluster implements AsyncDisposable {
   /** Names of the nodes. */
   readonly ids: readonly string[];
@@ -161,7 +161,7 @@ export class DemoCluster implements AsyncDisposable {
       peers: node.peers,
       dataDir: `${this.#directory}/${id}`,
       clusterName: "demo",
-      // The tour causes failures on purpose, and explains them itself.
+      // Log only errors. The demo causes failures on purpose and explains them itself, so warnings would be noise.
       onEvent: consoleLog({ level: "error" }),
     });
   }
@@ -176,8 +176,9 @@ export class DemoCluster implements AsyncDisposable {
 
   /** Returns a Clerk that connects to the nodes `ids`, or to all nodes by default. */
   clerk(ids: readonly string[] = this.ids): Clerk {
-    // A server redirects clients to the leader's address as that server knows it, which is a proxied link that may be
-    // cut. The attempt timeout can be short, because on loopback a server that does not respond in that time is down.
+    // A follower redirects a client to the address at which the follower itself reaches the leader. That address is a
+    // proxy whose link may be cut, in which case the attempt times out. The timeout can be short, because on loopback a
+    // reachable server responds well within it.
     return new Clerk(ids.map((id) => `127.0.0.1:${this.#node(id).port}`), {
       attemptTimeoutMs: 400,
       timeoutMs: Infinity,

@@ -60,7 +60,7 @@ export class Narrator {
   }
 }
 
-/** Timeout for every expected event, in milliseconds. */
+/** How long a chapter waits for an expected event, such as an election, in milliseconds. */
 const timeoutMs = 8000;
 
 /** The arguments of a chapter. */

@@ -8,7 +8,10 @@ import { globSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 
-/** Returns the files that the patterns (`*`, `?`, `[…]`, `**`) match, each once, sorted by name. */
+/**
+ * Returns the files that the patterns (`*`, `?`, `[…]`, `**`) match, without duplicates. The matches of each pattern
+ * are sorted by name.
+ */
 export function findInputs(patterns: readonly string[]): InputFile[] {
   const found = new Set<string>();
   for (const pattern of patterns) {
@@ -104,8 +107,11 @@ export function checkOutput(output: string): string {
 }
 
 /**
- * Creates the work directory, which must not exist yet. This requirement also prevents two concurrent runs with the
- * same output. Then renames an empty directory to the output path, to check that the job's final rename will work.
+ * Creates the work directory, which must not exist yet. Its name is derived from the output directory, so two
+ * concurrent runs cannot use the same output.
+ *
+ * A finished job publishes its output by renaming a directory to the output path. This function tries that rename with
+ * an empty directory, so that a failure shows before the job runs.
  */
 export function makeWorkDirectory(path: string, outputDirectory: string): void {
   try {

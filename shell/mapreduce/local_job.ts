@@ -31,8 +31,8 @@ import type { Output } from "../common/output.ts";
 import { renderBar } from "../common/render.ts";
 
 /**
- * Detects that no worker is requesting tasks. A job on shared coordinators may be waiting for workers that someone else
- * must start.
+ * Detects that no worker is requesting tasks. This matters if the job was submitted to coordinators that were already
+ * running: the job may then depend on workers that someone else must start.
  */
 class SilentWorkers {
   readonly #timeoutMs: number;
@@ -118,8 +118,8 @@ export interface LocalJobOptions {
 /** Polling interval for the job's status, in milliseconds. */
 const pollMs = 100;
 /**
- * Maximum number of input files for which workers get read permission individually. If there are more files, workers
- * get permission for the files' directories instead.
+ * Maximum number of input files that are listed one by one in the workers' `--allow-read` flag. If there are more
+ * files, workers get permission for the files' directories instead.
  */
 const maxListedInputs = 64;
 /** Timeout, in milliseconds, for loading a job's module and its imports. */
@@ -296,7 +296,7 @@ export class LocalJob implements AsyncDisposable {
         job: this.job,
         exitWhenIdle: true,
       },
-      // The coordinators record the problem, so the next status reports it.
+      // `onProblem` is not called here. The coordinators record the worker's exit, and the next job status reports it.
       onLost: (worker, how) => void this.#notify({ kind: "gone", worker, message: how }),
     });
   }
@@ -314,7 +314,7 @@ function workerAccess(
   const isListed = (path: string): boolean => inputs.length <= maxListedInputs && !path.includes(",");
   const listedInputs = inputs.map(({ path }) => isListed(path) ? path : dirname(path));
   return {
-    // The job may consist of several modules.
+    // The job's module may import its neighbours, so its whole directory is readable.
     read: [...listedInputs, ...read, ...(isLocal ? [dirname(fileURLToPath(url))] : [])],
     write: [workDirectory, outputDirectory],
     importHosts: [...importHosts, ...(isLocal ? [] : [url.host])],
@@ -322,8 +322,9 @@ function workerAccess(
 }
 
 /**
- * Returns whether the job maps lines instead of whole files. Rejects with {@link JobError} if the module is not a job.
- * The module is untrusted, so it is loaded in another process.
+ * Returns whether the job exports `mapLine`, which is called per line, rather than `map`, which gets a whole file.
+ * Rejects with {@link JobError} if the module is not a job. The module is untrusted, so it is loaded in another
+ * process.
  */
 async function mapsLines(module: string, access: WorkerAccess, signal: AbortSignal | undefined): Promise<boolean> {
   const timeout = AbortSignal.timeout(loadTimeoutMs);

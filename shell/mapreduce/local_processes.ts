@@ -74,7 +74,7 @@ export class LocalCoordinators implements AsyncDisposable {
       return coordinators;
     } catch (error) {
       await coordinators[Symbol.asyncDispose]();
-      // The data directories record the addresses, which differ in the next attempt.
+      // Remove the data directories: they record this attempt's addresses, and the next attempt chooses new ports.
       await Deno.remove(options.directory, { recursive: true }).catch(() => {});
       throw new CommandFailed(`Cannot start a coordinator: ${error instanceof Error ? error.message : error}`);
     }
@@ -117,7 +117,7 @@ export class LocalCoordinators implements AsyncDisposable {
   }
 }
 
-/** Number of workers that may be lost in a row, with no progress in between, before the job fails. */
+/** The job fails when this many workers have died in a row without the job making progress. */
 const maxLossesInARow = 20;
 
 /** Options of {@link LocalWorkers}. */
@@ -134,7 +134,7 @@ interface LocalWorkersOptions {
   readonly logFile: string;
   /** Called with each line that the job's code writes. */
   readonly onOutput: (line: string) => void;
-  /** Called with the worker's name and the reason when a worker is lost. */
+  /** Called with the worker's name and the reason when a worker dies, that is, exits with a non-zero code. */
   readonly onLost: (worker: string, how: string) => void;
 }
 
@@ -142,7 +142,7 @@ interface LocalWorkersOptions {
 export class LocalWorkers implements AsyncDisposable {
   /** Resolves when a worker exits because no task is left. */
   readonly firstDone: Promise<void>;
-  /** Resolves to an explanation when too many workers were lost in a row. */
+  /** Resolves to an explanation when too many workers have died in a row. */
   readonly fatalError: Promise<string>;
   readonly #options: LocalWorkersOptions;
   readonly #children = new Set<Child<WorkerSettings>>();
@@ -164,14 +164,14 @@ export class LocalWorkers implements AsyncDisposable {
     return [...this.#children].map(({ pid }) => pid);
   }
 
-  /** Resets the count of lost workers. Call it when the job makes progress. */
+  /** Resets the count of workers that have died in a row. Call it when the job makes progress. */
   progressed(): void {
     this.#losses = 0;
   }
 
   /**
    * Kills the workers immediately. A graceful stop could hang, because the job's code may be blocking the thread.
-   * Incomplete attempts are discarded anyway.
+   * Killing does no harm, because the output of an unfinished task is discarded anyway.
    */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#isStopping = true;
@@ -199,7 +199,10 @@ export class LocalWorkers implements AsyncDisposable {
   }
 }
 
-/** Returns whether a worker's exit code means that the job's code blocked the process or got it killed. */
+/**
+ * Returns whether a worker's exit code means that the job's code blocked the worker, or that a signal killed the
+ * worker, for example because it ran out of memory.
+ */
 export function isKilledByJob(code: number): boolean {
   return code === exitStuck || code > 128;
 }

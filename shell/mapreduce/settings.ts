@@ -54,7 +54,7 @@ export interface WorkerAccess {
   readonly importHosts: readonly string[];
 }
 
-/** The inputs that determine a worker's heap size. */
+/** The quantities that determine a worker's heap size. */
 interface WorkerLoad {
   /** Size in bytes of the largest file that `map` receives as one string; 0 if the job maps lines. */
   readonly largestTextBytes: number;
@@ -62,12 +62,14 @@ interface WorkerLoad {
   readonly bufferBytes: number;
 }
 
-/** A worker's base heap size, in MiB. It covers the code, and one block for each file in a merge. */
+/**
+ * A worker's base heap size, in MiB. It covers the code, and the read buffers of the intermediate files being merged.
+ */
 const idleHeapMebibytes = 40;
 /**
- * Size of V8's semi-space for short-lived objects, in MiB. V8 uses three times this amount. V8's default would make a
- * worker use more memory than necessary. Half of this value would make a worker slower by a sixth, because more objects
- * would be copied twice.
+ * Size of V8's semi-space for short-lived objects, in MiB. V8's young generation takes three times this amount. With
+ * V8's default, a worker would use more memory than necessary. With 8 MiB, it would be slower by a sixth, because the
+ * garbage collector would have to copy more objects twice.
  */
 const semiSpaceMebibytes = 16;
 
@@ -76,8 +78,9 @@ const semiSpaceMebibytes = 16;
  * grows to this size. The size should therefore be no larger than the load requires.
  */
 export function heapMebibytesFor({ largestTextBytes, bufferBytes }: WorkerLoad): number {
-  // A string with characters beyond Latin-1 takes two bytes per character, and `map` may allocate as much again. The
-  // buffer size is only an estimate. Including garbage, the buffer takes twice that size.
+  // The file counts four times: a string with characters beyond Latin-1 takes two bytes per character, and `map` may
+  // allocate as much again. The buffer for map output counts twice: `bufferBytes` is only an approximate limit, and
+  // does not include garbage.
   const loadMebibytes = (4 * largestTextBytes + 2 * bufferBytes) / 1024 / 1024;
   return idleHeapMebibytes + Math.ceil(loadMebibytes);
 }

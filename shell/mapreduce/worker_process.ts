@@ -16,8 +16,8 @@ import { scriptAt } from "../scripts.ts";
 
 /**
  * Executes tasks until no tasks are left or the worker is asked to stop. When the worker is stopped, it does not wait
- * for the job's code, which may run for a long time. The incomplete attempt is discarded, and another worker repeats
- * the task.
+ * for the job's code, which may run for a long time. The output of the unfinished task is discarded, and another worker
+ * repeats the task.
  */
 async function work(settings: WorkerSettings): Promise<void> {
   const { worker } = settings;
@@ -42,7 +42,8 @@ async function work(settings: WorkerSettings): Promise<void> {
 async function untilStopped(): Promise<void> {
   const stopped = Promise.withResolvers<void>();
   Deno.addSignalListener("SIGTERM", stopped.resolve);
-  // The terminal sends these signals to the whole process group. The parent handles them.
+  // The terminal sends these signals to the whole process group. Ignore them here, because the parent handles them and
+  // stops its workers itself.
   for (const signal of ["SIGINT", "SIGHUP"] as const) Deno.addSignalListener(signal, () => {});
   await Promise.race([stopped.promise, untilInputEnds()]);
 }

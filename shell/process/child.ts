@@ -1,6 +1,6 @@
 /**
- * The processes that the shell starts: nodes, coordinators and workers. No child outlives the shell, because the shell
- * holds each child's standard input open, and a child exits when its standard input closes.
+ * The processes that the shell starts: nodes, coordinators and workers. No child outlives the shell, because each child
+ * exits when its standard input closes. That input is a pipe from the shell, which closes when the shell exits.
  *
  * @module
  */

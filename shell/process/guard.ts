@@ -1,7 +1,7 @@
 /**
- * The guard of a program that runs under `runGuarded`: a small shell script in a separate session. It receives a
- * deadline, and kills the program unless the deadline is extended in time. It also terminates the program when this
- * process exits.
+ * The guard is a watchdog for a user's program that runs under `runGuarded`. It is a small shell script in a separate
+ * session. It receives a deadline, and kills the program unless the deadline is extended in time. It also terminates
+ * the program when this process (`balsa`) exits.
  *
  * @module
  */
@@ -12,9 +12,10 @@ import { throughShell } from "./environment.ts";
 import { ignoredSignals } from "./signals.ts";
 
 /**
- * The script that starts the program. It waits until a file named after its own process id exists, and then execs the
- * program given in its arguments. The program therefore never runs before the guard knows its process id and this
- * process is listening for signals. If this process dies first, the guard removes the directory, and the script exits.
+ * The script that starts the program. It waits until the guard's temporary directory contains a file named after the
+ * script's process id. Then it execs the program, which keeps that id. {@link Guard.letRun} creates the file, so the
+ * program runs only once the guard can find it and `balsa` is listening for signals. If `balsa` dies before that, the
+ * guard removes the directory, and the script exits.
  *
  * `$0` is that directory, `$1` is the program's name, and the remaining arguments are the command line to exec.
  */
@@ -26,15 +27,15 @@ exec "$@"
 `;
 
 /**
- * The guard's script. It reads one command per line. A command is a signal to send, the number of seconds until the
- * program is killed, or `dismissed`.
+ * The guard's script. It reads one command per line from standard input. A signal name makes it send that signal to the
+ * program. A number sets the deadline to that many seconds from now. `dismissed` makes the guard exit.
  *
  * The script takes three arguments: the directory that holds the program's process id, the word `group` if the program
  * leads a process group, and the initial deadline in seconds.
  *
  * The script uses only POSIX features, except for fractional `sleep` and `pgrep`, both of which macOS supports. On
- * Linux, it reads a process's children from `/proc`. The guard is not a child of this process, so it survives if the
- * process tree is killed.
+ * Linux, it reads a process's children from `/proc`. The script puts the guard in the background and exits. The guard
+ * is thus no descendant of `balsa`, and survives if the process tree of `balsa` is killed.
  */
 const guardScript = `
 children() { cat "/proc/$1/task/"*/children 2>/dev/null || pgrep -P "$1"; }
@@ -77,7 +78,10 @@ guard "$@" <&3 3<&- &
 /** Prints the name of a tool that the scripts need and that is missing. */
 const checkScript = `for tool in cat ls rm sleep; do command -v $tool >/dev/null || { echo $tool; break; }; done`;
 
-/** Where the guard's directory is created, in order of preference. `/dev/shm` is writable under a read-only root. */
+/**
+ * Where the guard's directory is created, in order of preference. `/dev/shm` is writable even if the root file system
+ * is read-only.
+ */
 const directoryPlaces: readonly Deno.MakeTempOptions[] = [{}, { dir: "/var/tmp" }, { dir: "/dev/shm" }];
 
 /** The resources of a running guard. */
@@ -144,7 +148,8 @@ export class Guard {
 
   #invocation(program: string, args: readonly string[]): ReturnType<typeof throughShell> {
     if (this.#parts === null) return { words: [program, ...args], env: {} };
-    // A signal that has a listener here is no longer ignored in a child process, as nohup requires it to be.
+    // The program must ignore the signals that `balsa` was started to ignore, such as SIGHUP under nohup. A child
+    // process does not inherit that setting once `balsa` listens for the signal, so `trap` restores it.
     const traps = ignoredSignals().map((signal) => `trap '' ${signal.slice("SIG".length)};`).join("");
     const { words, env } = throughShell([program, ...args]);
     return { words: ["sh", "-c", traps + startScript, this.#parts.directory, program, ...words], env };

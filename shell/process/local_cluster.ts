@@ -23,18 +23,18 @@ export function startNode(settings: NodeSettings, onLost?: (child: NodeChild) =>
 const firstSearchedPort = 22_000;
 const searchedPorts = 10_000;
 /**
- * Offset at which the next port search starts. It is random rather than derived from the process id, because Web
- * Workers share a process id.
+ * Offset from `firstSearchedPort` at which the next search for a free port starts. The initial offset is random. If it
+ * were derived from the process id, all Web Workers of a process would try the same ports.
  */
 let searched = Math.floor(Math.random() * searchedPorts);
 
 /**
- * Returns `count` free loopback ports, counting up from `firstPort`. If a port is in use, another free port is chosen
- * instead.
+ * Returns `count` free loopback ports, counting up from `firstPort`. If one of these ports is in use, or if `firstPort`
+ * is 0, it searches for a free port instead.
  *
- * Child processes bind the ports some time after the search has found them. The search therefore stays below the
- * ephemeral range (32768 and up on Linux), where an outgoing connection may take a free port at any moment. Each
- * process and each Web Worker starts its search at a random port, so that concurrent searches do not collide.
+ * A chosen port must stay free until a child process binds it. The search therefore avoids the ephemeral range (32768
+ * and up on Linux), where an outgoing connection may take a free port at any moment. Each process and each Web Worker
+ * starts its search at a random port, so that concurrent searches do not collide.
  */
 export function choosePorts(firstPort: number, count: number): number[] {
   const held: Deno.Listener[] = [];
@@ -50,7 +50,7 @@ export function choosePorts(firstPort: number, count: number): number[] {
   }
 }
 
-/** How often a start is attempted if other processes keep taking the chosen ports. */
+/** Maximum number of attempts to start if other processes keep taking the chosen ports. */
 const maxStartAttempts = 3;
 
 /**
@@ -167,7 +167,8 @@ export class LocalCluster implements AsyncDisposable, LocalNodes {
         isInsecure: false,
         tls: options.tls,
         http: `127.0.0.1:${pages[index]}`,
-        // The API asks for no client certificate, so it would open a cluster that was meant to need one.
+        // With TLS, the HTTP API stays off. It asks for no client certificate, so it would let clients bypass the
+        // cluster's certificate check.
         api: options.tls === undefined ? { listen: `127.0.0.1:${apis[index]}` } : undefined,
       }, options.onLost)
     );
@@ -240,7 +241,7 @@ interface LocalShardsOptions {
   readonly nodes: number;
   /** Number of shards, if the data directory is new. */
   readonly shardCount: number;
-  /** Whether the store must have hash tags; see `ShardControllerOptions.hashTags`. */
+  /** Whether keys with the same `{tag}` must share a shard; see `ShardControllerOptions.hashTags`. */
   readonly hashTags?: boolean;
   /** The access token that is used to add the groups, if the store requires one. */
   readonly token?: string | undefined;
@@ -340,7 +341,7 @@ export class LocalShards implements AsyncDisposable {
     const hasJoined = (group: number): boolean => Object.hasOwn(configuration?.groups ?? {}, group);
     const joining = [...this.groups].filter(([group]) => !hasJoined(group))
       .map(([group, children]) => [group, children.map((child) => child.settings.listen)]);
-    // Even without groups, a join checks that the store has the requested hash tags.
+    // If hash tags were requested, call `join` even with no group to add: it checks that the store has them enabled.
     if (joining.length > 0 || this.#options.hashTags) await controller.join(Object.fromEntries(joining));
     return await controller.settled();
   }

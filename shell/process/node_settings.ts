@@ -180,7 +180,8 @@ export function nodeCommandLine(settings: NodeSettings): string[] {
     netPermission(settings),
     `--allow-read=${pathList([...directories, ...Object.values(settings.tls ?? {})])}`,
     `--allow-write=${pathList(directories)}`,
-    // The node warns before the disk is full, and keeps its quota within a container's memory limit.
+    // The node needs `statfs` to warn before the disk is full, and `systemMemoryInfo` to keep the store's quota within
+    // a container's memory limit.
     "--allow-sys=statfs,systemMemoryInfo",
   ];
   return runScript("node_process", [...nodeFlags, ...permissions], toArguments(settings));
@@ -198,11 +199,11 @@ function pathList(paths: readonly string[]): string {
 /**
  * Flags for `deno run`.
  *
- * By the time a value is overwritten, it is in V8's old generation, so only a major collection frees it. By default, V8
- * collects when the heap has grown to three or four times the size that it had after the last collection. With that
- * default, a node that overwrote a million keys of 100 bytes used 1.25 GiB of memory for 0.45 GiB of data. These flags
- * limit the growth to 50%. They also set an initial heap size of 192 MiB, so that V8 does not collect constantly while
- * the state is small. With the flags, the same node used 0.7 GiB at the same speed.
+ * By the time a stored value is overwritten, it has moved to V8's old generation, so only a major garbage collection
+ * frees it. By default, V8 collects when the heap has grown to three or four times the size that it had after the last
+ * collection. With that default, a node that overwrote a million keys of 100 bytes used 1.25 GiB of memory for 0.45 GiB
+ * of data. These flags limit the growth to 50%. They also set an initial heap size of 192 MiB, so that V8 does not
+ * collect constantly while the state is small. With the flags, the same node used 0.7 GiB at the same speed.
  *
  * By default, V8 fully optimizes a function only after 3,000 calls, so a node that served one put at a time was still
  * slow after 20 s. A threshold of 300 calls reduces the latency of such puts by 20%, and the nodes' CPU time by 25%.
@@ -210,8 +211,8 @@ function pathList(paths: readonly string[]): string {
  * Programs that embed a node must pass the flags themselves.
  *
  * The code cache is disabled, because V8 uses cached code only if it was compiled with the same flags. The shell runs
- * with different flags than its nodes, so they would overwrite each other's cached code at every start. That would cost
- * more than the cache saves.
+ * with different flags than its nodes, so the shell and the nodes would overwrite each other's cached code at every
+ * start. That would cost more than the cache saves.
  */
 export const nodeFlags: readonly string[] = [
   "--v8-flags=--heap-growing-percent=50,--initial-heap-size=192,--invocation-count-for-turbofan=300",
@@ -224,7 +225,7 @@ const loopbackHosts = ["127.0.0.1", "localhost", "[::1]"];
 /**
  * Returns the network permission of a local node. The permission covers loopback and the hosts in the node's settings.
  * It allows every port on those hosts, because members may join later on other ports. Other hosts are not needed,
- * because nodes on other machines could not reach this node anyway.
+ * because a local node listens only on loopback, so nodes on other machines could not reach it anyway.
  */
 export function netPermission({ listen, advertise = listen, peers = {}, join = [], shards }: NodeSettings): string {
   const addresses = [listen, advertise, ...Object.values(peers), ...join, ...shards?.controllers ?? []];

@@ -4,17 +4,17 @@
  * running.
  *
  * **Without a terminal** (systemd, cron, a script), the program leads its own process group, and this process forwards
- * signals to that group. Background processes count as part of the program, so the program counts as running until the
- * whole group has exited.
+ * signals to that group. The program counts as running until the whole group has exited, including any background
+ * processes that it started.
  *
  * **With a terminal**, the program stays in this process's group. Otherwise the program could not read the terminal,
- * and Ctrl-C would not reach a calling script. Ctrl-C reaches the program directly; other signals are forwarded to the
- * program and its descendants.
+ * and Ctrl-C would not reach a script that has called `balsa`. Ctrl-C reaches the program directly; other signals are
+ * forwarded to the program and its descendants.
  *
  * **On Windows**, there are no process groups and no signals to forward, so the program's process tree is terminated.
  *
- * **If this process dies** or is suspended, it cannot terminate anything. A guard (`guard.ts`) therefore runs alongside
- * it. Where that is impossible, the user is warned.
+ * **If this process dies** or is suspended, it cannot terminate anything. A separate watchdog process, the guard
+ * (`guard.ts`), then terminates the program. If no guard can be started, the user is warned.
  *
  * @module
  */
@@ -41,7 +41,10 @@ export interface RunOptions {
   readonly note: (text: string) => void;
 }
 
-/** A program's lease. The program gets SIGTERM when a fifth of the lease is left, and SIGKILL when a tenth is left. */
+/**
+ * The lease on the resource that is held for the program. The program gets SIGTERM when a fifth of the lease is left,
+ * and SIGKILL when a tenth is left.
+ */
 interface Lease {
   /** The lease duration in milliseconds. */
   readonly durationMs: number;
@@ -89,7 +92,8 @@ export async function runGuarded(program: string, args: readonly string[], optio
     const { code, signal } = await child.status;
     if (guard.isProgramMissing()) throw missingError(program);
     const isLeaseExpiring = watch.hasSentSigterm || (code !== 0 && isExpiring(watch.lease));
-    // Background processes ignore Ctrl-C, so send them SIGTERM if a signal has terminated the program.
+    // If a signal has terminated the program, send SIGTERM to its background processes. They ignore Ctrl-C, so they
+    // might otherwise keep running.
     if (signal !== null) guard.send("SIGTERM");
     if (hasGroup) await untilGroupEnds(child.pid, () => options.note(`${program} ${leftBehind}`));
     return { code, isLeaseExpiring };
@@ -181,7 +185,10 @@ const noticeDelayMs = 1_000;
  */
 const reapTimeoutMs = 3_000;
 
-/** Resolves when the process group is empty. Calls `onWaiting` once if a process is still running after {@link noticeDelayMs}. */
+/**
+ * Resolves when the process group is empty, or has had only zombies for {@link reapTimeoutMs}. Calls `onWaiting` once
+ * if a process is still running after {@link noticeDelayMs}.
+ */
 async function untilGroupEnds(group: number, onWaiting: () => void): Promise<void> {
   for (let [ranMs, endedMs] = [0, 0]; endedMs < reapTimeoutMs;) {
     const left = stateOf(group);

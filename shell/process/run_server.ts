@@ -88,13 +88,14 @@ async function runOnce(
   if (stop.aborted) ended.resolve(null);
   const options = serverOptions(settings, ended.resolve);
   const { api, shards } = settings;
-  // The API is imported only on demand, so that other commands start no slower.
+  // The HTTP API is imported only on demand, so that loading it does not slow down commands that do not use it.
   const starting = api === undefined
     ? start(options)
     : import("../../kv/http/node.ts").then(({ startWithApi }) =>
       startWithApi({ ...api, controllers: shards?.controllers, emit }, options, start)
     );
-  // Startup can take a long time, because a node with a damaged directory first searches for a leader.
+  // Startup can take a long time, because a node with a damaged data directory first searches for a leader. After a
+  // request to stop, wait at most `startTimeoutMs` for the startup to finish.
   let isStarting = true;
   const started = starting.finally(() => isStarting = false);
   await Promise.race([started, ended.promise.then(() => waitMs(startTimeoutMs))]);

@@ -1,10 +1,11 @@
 /**
  * How `balsa` reacts to termination signals.
  *
- * A command with nothing to clean up has no listener, so a signal ends it even while it is blocked on a full pipe. Other
- * commands listen through this module, which handles three special cases:
+ * A command with nothing to clean up installs no signal listener. A listener cannot run while the command is blocked on
+ * a full pipe, whereas the signal's default action ends the process even then. Other commands listen through this
+ * module, which handles three special cases:
  *
- * - **PID 1** has no default reaction to a signal, and Deno crashes when it tries to fall back on one.
+ * - **PID 1**: signals have no default action in this process, and Deno crashes when it tries to trigger one.
  * - **nohup**: Deno stops ignoring SIGHUP as soon as any signal has a listener.
  * - **Windows** lacks some signals.
  *
@@ -22,8 +23,10 @@ const listening = new Set<{ readonly signal: Deno.Signal }>();
 let ignored: readonly Deno.Signal[] | null = null;
 
 /**
- * Returns those of SIGHUP and SIGINT that this process was started to ignore, by `nohup` or by `&` in a script. The
- * first call asks a child process, which inherits that state, so it must precede the first listener.
+ * Returns the signals that this process was started to ignore: SIGHUP under `nohup`, and SIGINT after `&` in a script.
+ *
+ * A child process inherits ignored signals, so the first call tests whether a child survives each signal. That call
+ * must come before any signal listener is added, because a listener changes what the child inherits.
  */
 export function ignoredSignals(): readonly Deno.Signal[] {
   if (ignored !== null) return ignored;
@@ -44,7 +47,7 @@ function isSurvived(signal: Deno.Signal): boolean {
 function ignore(): void {}
 
 function addListener(signal: Deno.Signal, listener: () => void): boolean {
-  // Adding the same function again has no effect.
+  // Under nohup, an empty listener keeps SIGHUP ignored. Adding `ignore` more than once has no effect.
   if (ignoredSignals().includes("SIGHUP")) Deno.addSignalListener("SIGHUP", ignore);
   try {
     Deno.addSignalListener(signal, listener);
@@ -83,7 +86,10 @@ export function onTermination(onSignal: (exitCode: number) => void): Disposable 
   return listen(endingSignals(), (signal) => onSignal(exitCodes[signal]));
 }
 
-/** In the first process of a container, exits on each termination signal for which no command is listening. */
+/**
+ * If this process is PID 1, as in a container, makes it exit on a termination signal unless a command is listening for
+ * that signal.
+ */
 export function exitOnSignalAsInit(): void {
   if (Deno.pid !== 1) return;
   for (const signal of endingSignals()) {
@@ -112,7 +118,10 @@ export class Termination implements Disposable {
     return this.#exitCode;
   }
 
-  /** Returns the error with which the command ends after a signal. `outcome` says what became of its work. */
+  /**
+   * Returns the error with which the command ends after a signal. `outcome` tells the user what happened to the
+   * command's work.
+   */
   failure(outcome: string): CommandFailed {
     return new CommandFailed(`Interrupted: ${outcome}`, this.#exitCode);
   }
@@ -122,13 +131,15 @@ export class Termination implements Disposable {
   }
 }
 
-/** Time, in milliseconds, that interrupted work gets to clean up, in case a disk hangs. */
+/**
+ * Time, in milliseconds, that interrupted work gets to clean up. The limit lets the command exit even if a disk hangs.
+ */
 const cleanUpTimeoutMs = 30_000;
 
 /**
  * Runs work that must clean up after a termination signal, such as work that writes a file. When its `AbortSignal`
- * fires, `run` must undo its work and reject; the command then fails with `outcome` as the explanation. If the work
- * completes regardless, its result counts.
+ * fires, `run` must undo its work and reject; the command then fails with `outcome` as the explanation. If `run`
+ * resolves despite the signal, its result is returned as usual.
  */
 export async function interruptible<Result>(
   outcome: string,

@@ -36,7 +36,8 @@ export class LineRunner {
 
   /**
    * Runs `line` and returns the exit code that it would have as a one-shot command. `place` identifies the line in
-   * error messages; it is empty at the prompt. For `isComplete`, see {@link tokenize}.
+   * error messages; it is empty at the prompt. If `isComplete` is true, an unclosed bracket is an ordinary character
+   * rather than the start of a JSON value.
    */
   async run(line: string, place = "", isComplete = false): Promise<number> {
     const tokens = tokenize(line, isComplete);
@@ -102,8 +103,8 @@ function usageHint(words: readonly string[]): string {
 const maxLineBytes = 16 * 1024 * 1024;
 
 /**
- * Runs the shell without a terminal. Every line of `input` is run, even after a line has failed. If any line failed, it
- * returns {@link exitUnknown} or {@link exitFailed}.
+ * Runs the shell without a terminal. Every line of `input` is run, even after a line has failed. Returns {@link
+ * exitUnknown} if the outcome of any line is unknown, and otherwise {@link exitFailed} if any line failed.
  */
 export async function runBatch(context: ShellContext, input: ReadableStream<Uint8Array>): Promise<number> {
   const runner = new LineRunner(context);
@@ -142,7 +143,8 @@ async function* commandsOf(
   let [linesRead, lineNumber] = [0, 1];
   for await (const line of eachLine(input, { maxLineBytes })) {
     linesRead++;
-    // JSON cannot continue with a command, and scripts for release 0.1 have lines such as `append list [`.
+    // Scripts for release 0.1 have lines such as `append list [`, where the bracket is a plain value. If the next line
+    // starts with a command name, that line cannot be JSON, so the line with the bracket is run on its own.
     if (joiner.unfinished !== "" && !joiner.unfinished.trimEnd().includes("\n") && startsWithCommand(line)) {
       yield { text: joiner.take().trimEnd(), lineNumber, hasOpenBracket: true };
       lineNumber = linesRead;

@@ -110,8 +110,8 @@ function takesValue(command: Parser, flag: string): boolean {
 }
 
 /**
- * Returns whether `flag` takes a value in this command or any subcommand. A flag such as `--servers` may precede its
- * command's name.
+ * Returns whether `flag` takes a value in this command or any subcommand. Subcommands matter because a flag may come
+ * before the name of its command, as in `balsa --servers HOST:PORT get KEY`.
  */
 function takesValueBelow(command: Parser, flag: string): boolean {
   return takesValue(command, flag) || command.getCommands(true).some((below) => takesValueBelow(below, flag));
@@ -140,12 +140,12 @@ export function revealWords(message: string): string {
 /**
  * Returns the words to pass to the parser.
  *
- * An option with an empty value, which an unset shell variable can cause, is rejected. Without its value, the option
- * would mean something else, often "all keys".
+ * An option with an empty value is rejected, because the cause may be an unset shell variable. For example, `--prefix
+ * "$UNSET"` would select all keys.
  *
- * In commands that operate on keys, arguments that look like options are marked as values. These are the words after a
- * lone `--`, and the words with a single dash that are not short options (`-green`, `-17`). Words with two dashes
- * remain options, so that the parser reports a misspelt option.
+ * In commands that operate on keys, arguments that look like options are marked as values with {@link hideWord}. These
+ * are the words after a lone `--`, and words such as `-green` or `-17`, which have a single dash but are not short
+ * options. Words with two dashes remain options, so that the parser reports a misspelt option.
  */
 export function markValues({ command, names, rest }: CommandLine): string[] {
   // The argument of `balsa call` may be a negative number.
@@ -169,7 +169,7 @@ export function markValues({ command, names, rest }: CommandLine): string[] {
     if (given === "") {
       throw new UsageError(`Cannot use ${flag}: its value is empty; leave ${flag} out, or give it a value`);
     }
-    // The parser would take the next option for the value, as in `del --prefix --json`.
+    // If the value is missing, the parser would mistake the next option for the value, as in `del --prefix --json`.
     if (value.length === 0 && given?.startsWith("--") && (given === "--" || isOption(command, given))) {
       throw new UsageError(`Missing value for option "${flag}": if ${given} is the value, write ${flag}=${given}`);
     }
