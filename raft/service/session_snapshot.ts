@@ -1,8 +1,8 @@
 /**
- * The format in which sessions are stored.
+ * The snapshot format of the client sessions, which deduplicate retried commands.
  *
- * A snapshot consists of a sequence of frames (`raft/encoding/snapshot_frames.ts`), followed by the inner machine's
- * bytes:
+ * A snapshot consists of a sequence of frames (`raft/encoding/snapshot_frames.ts`), followed by the snapshot of the
+ * inner machine (the state machine that executes the commands):
  *
  * | frame | item |
  * |---|---|
@@ -10,7 +10,7 @@
  * | sessions, any number | `[id, lastActiveMs, lowestSerial, count, (serial, result) × count, id, …]`. The least recently used session comes first. A session may span frames. |
  *
  * Each result is stored as a byte string that holds its encoding. The byte string is empty if the command was executed
- * but its result was lost.
+ * but its result was lost, for example because the result could not be encoded.
  *
  * @module
  */
@@ -27,7 +27,7 @@ import { TokenTable } from "./tokens.ts";
 
 const magic = "balsa-sessions";
 const formatVersion = 1;
-/** The format version that includes tokens. A node that does not support tokens must refuse this format. */
+/** The format version that includes access tokens. A node that does not support tokens must refuse this format. */
 const tokensVersion = 2;
 /** The format that includes the id of the last speculative entry. It requires cluster version 4. */
 const changesFormat = 3;
@@ -125,8 +125,8 @@ export function* sessionFrames<Result>(
 }
 
 /**
- * Encodes a result. If encoding fails, returns an empty array. Such a result has already made its request fail, and
- * must not also make every later snapshot fail.
+ * Encodes a result. If encoding fails, returns an empty array. A result that cannot be encoded has already made its
+ * request fail. It stays in the session, so throwing here would make every later snapshot fail, too.
  */
 function encodeResult<Result>(result: Result | null, shape: Shape<Result>, writer: CborWriter): Uint8Array {
   writer.reset();
@@ -194,7 +194,7 @@ const sessionFields = [
 export class SessionAssembler<Result> {
   readonly #sessions: SessionTable<Result | null>;
   readonly #shape: Shape<Result>;
-  /** The first fields of the session that is being read. */
+  /** The values of {@link sessionFields} that have been read so far for the current session. */
   #numbers: number[] = [];
   #results: (readonly [serial: number, result: Result | null])[] = [];
   /** The serial number of the result that the next field holds, or 0 if the next field is not a result. */
@@ -205,7 +205,7 @@ export class SessionAssembler<Result> {
     this.#shape = shape;
   }
 
-  /** Whether all sessions are complete. */
+  /** Whether the fields so far end at a session boundary. */
   get isComplete(): boolean {
     return this.#numbers.length === 0;
   }

@@ -1,13 +1,14 @@
 /**
  * The session table, which deduplicates retried commands (Raft thesis, section 6.3).
  *
- * A client opens a session with a command. Each later command carries the session's id, a serial number, and the lowest
- * serial number whose result the client has not received. Serial numbers start at 1. The table keeps the results from
- * that lowest number on, so a retried command gets the stored result instead of running again.
+ * A client opens a session by sending an `open` command. Each later command carries the session's id, a serial number,
+ * and the lowest serial number whose result the client has not received. Serial numbers start at 1. The table keeps the
+ * results from that lowest number on, so a retried command gets the stored result instead of running again.
  *
  * The table depends only on the log, so all replicas expire the same sessions at the same command. All times are in
- * cluster time. Sessions expire when they have been idle for too long or when the table is full, and the least recently
- * used session expires first. An expired session never executes a command again.
+ * cluster time, which is the latest timestamp of any applied log entry. Sessions expire when they have been idle for
+ * too long or when the table is full, and the least recently used session expires first. An expired session never
+ * executes a command again.
  *
  * @module
  */
@@ -137,9 +138,9 @@ export class Session<Result> {
   }
 
   /**
-   * Stores the result of `serial`, which must be at least `lowestSerial`. A serial number never has two results. If an
-   * old log entry executes a serial number twice, the session keeps whichever of the two results a replica of release
-   * 13b5482 would return.
+   * Stores the result of `serial`, which must be at least `lowestSerial`. The session stores at most one result per
+   * serial number. A log entry from release 13b5482 may execute a serial number twice. The session then keeps the
+   * result that a replica of that release would return, so that all replicas give the same answer.
    */
   keep(serial: number, result: Result): void {
     if (this.#serial === serial) return;
@@ -219,7 +220,7 @@ export class SessionTable<Result> {
     while (this.#oldest !== null && clusterTimeMs - this.#oldest.lastActiveMs > this.#idleMs) {
       this.#remove(this.#oldest);
     }
-    // Never evict the newest session: its client may be about to request results.
+    // Never evict the most recently used session: its client may be about to request results.
     while (this.#oldest !== null && this.#oldest !== this.#newest && this.#bytes > this.#maxResultBytes) {
       this.#remove(this.#oldest);
     }
@@ -262,8 +263,8 @@ export class SessionTable<Result> {
   }
 
   /**
-   * Copies all sessions eagerly, because they are mutated in place. This takes about 20 ns per session, or a few
-   * milliseconds for 200,000 sessions.
+   * Copies all sessions for a snapshot. The copy cannot be made lazily, because later commands mutate the sessions.
+   * This takes about 20 ns per session, or a few milliseconds for 200,000 sessions.
    */
   freeze(): FrozenSessions<Result> {
     let length = 0;

@@ -1,6 +1,6 @@
 /**
  * A node's status as clients see it. It is encoded as a CBOR map with the properties of {@link ServiceStatus}, where
- * `peers` is an array of `[id, connected, address]`. Later versions may add properties, so readers skip unknown
+ * `peers` is an array of `[id, connected, address]`. Later releases may add properties, so readers skip unknown
  * properties.
  */
 import { nameOf } from "../core/types.ts";
@@ -33,7 +33,7 @@ export interface ServiceStatus {
   readonly clusterName: string;
   /** The cluster's id. It is empty if the node is not in a cluster. */
   readonly clusterId: string;
-  /** The member id that is stored in the node's data directory. */
+  /** The node's Raft id, which is stored in its data directory. A new directory gets a new id under the same name. */
   readonly memberId: string;
   /**
    * The node's state, normally "running". It is "waiting" if the node is not a member of a cluster yet, and "stopped"
@@ -43,9 +43,9 @@ export interface ServiceStatus {
   readonly state: string;
   /** Why the node is waiting and what to do next, as a message for operators; empty if it is not waiting. */
   readonly waiting: string;
-  /** The latest version that the node supports; see `core/version.ts`. */
+  /** The latest cluster version that the node supports; see `core/version.ts`. */
   readonly version: number;
-  /** The version that the cluster uses. */
+  /** The cluster version that is in effect. */
   readonly clusterVersion: number;
   /** "follower", "preCandidate", "candidate" or "leader". */
   readonly role: string;
@@ -140,7 +140,7 @@ export function statusToCbor(status: ServiceStatus): CborValue {
   return { ...status, peers: status.peers.map(({ id, connected, address }) => [id, connected, address]) };
 }
 
-/** Values for properties that a node of an earlier version does not send. */
+/** Values for properties that a node of an earlier release does not send. */
 const defaults: ServiceStatus = {
   id: "",
   clusterName: "",
@@ -198,7 +198,7 @@ interface AskStatusOptions {
   readonly clusterName: string;
   /** Timeout in milliseconds. It applies separately to connecting and to waiting for the answer. */
   readonly timeoutMs: number;
-  /** A separate timeout for the DNS lookup, in milliseconds. By default, the lookup counts as connecting. */
+  /** A separate timeout for the DNS lookup, in milliseconds. By default, it is part of the time to connect. */
   readonly lookupTimeoutMs?: number | undefined;
   /** Aborts the request. */
   readonly signal: AbortSignal;

@@ -1,10 +1,10 @@
 /**
  * Access tokens, which define the rights of callers. They are part of every replicated machine's state, so all nodes
- * have the same tokens, and a node uses the same state to authorize a call and to answer it.
+ * have the same tokens, and a call is authorized against the same version of the state on which it runs.
  *
  * A token is a string, `NAME.SECRET`. The secret is 256 random bits in hexadecimal. The cluster stores only the SHA-256
- * hash of the secret, and does not see the secret itself when the token is created. While a cluster has no tokens,
- * every client that can connect has full access.
+ * hash of the secret, and the command that adds a token contains only that hash. While a cluster has no tokens, every
+ * client that can connect has full access.
  *
  * | command | bytes |
  * |---|---|
@@ -30,7 +30,7 @@ export interface TokenRights {
   readonly read: boolean;
   /** Whether the token allows commands. Note that the results of commands also reveal some of the state. */
   readonly write: boolean;
-  /** Whether the token allows changing members and tokens, and taking snapshots. */
+  /** Whether the token allows changing members and tokens, and downloading snapshots (backups). */
   readonly admin: boolean;
   /** Restricts reads and writes to keys with this prefix; null for all keys. */
   readonly prefix: string | null;
@@ -132,7 +132,7 @@ export function exposureProblem(addresses: readonly string[], tls: TlsOptions | 
 }
 
 /**
- * Creates a token for the cluster at `addresses`. Returns the token's secret string and the command that adds the
+ * Creates a token for the cluster at `addresses`. Returns the token as `NAME.SECRET`, and the command that adds the
  * token. If validation fails, returns the problem instead.
  */
 export function newToken(

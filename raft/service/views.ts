@@ -4,9 +4,9 @@
  * chunks form a snapshot (`raft/node/state_machine.ts`) of the state at the time of the first request. The chunks of a
  * partial view come from `ServedMachine.excerpt`.
  *
- * Opening a view is cheap, because its bytes are encoded on demand. But while a view is held, values that are
- * overwritten or deleted stay in memory. So a node holds only a few views, and releases idle ones. A lost chunk cannot
- * be requested again: the client must start over.
+ * Opening a view is cheap, because its bytes are encoded on demand. But until the node releases the view, values that
+ * are overwritten or deleted stay in memory. So a node holds only a few views, and releases idle ones. Each chunk is
+ * sent only once, so a client that misses one must start over.
  *
  * @module
  */
@@ -54,7 +54,7 @@ interface ViewsOptions<Query> {
   readonly take: (query: Query | undefined) => TakenView | null;
 }
 
-/** The parts of a snapshot view that {@link Views} uses. */
+/** A newly opened view. Its bytes are the `header`, followed by the chunks of the `source`. */
 export type TakenView = Pick<SnapshotView, "header" | "source">;
 
 interface HeldView {
@@ -164,7 +164,7 @@ interface FetchOptions {
   readonly clock: Clock;
   /** The cluster's name; any name is accepted if omitted. */
   readonly clusterName?: string;
-  /** An access token with the `admin` right. See `ServiceClientOptions.token`. */
+  /** An access token. A view of the whole state requires the `admin` right. See `ServiceClientOptions.token`. */
   readonly token?: string | undefined;
   /**
    * Returns the body of a request for the next chunk of a view. The id 0 opens a new view. Defaults to
@@ -176,8 +176,8 @@ interface FetchOptions {
   /** Aborts the fetch. */
   readonly signal?: AbortSignal | undefined;
   /**
-   * Returns the request for the next chunk of a partial view (see `excerptRequest`). The id 0 opens a new view. Nodes
-   * that do not support such requests send the whole state.
+   * Returns the request for the next chunk of a partial view (see `excerptRequest`). The id 0 opens a new view. A node
+   * that does not support partial views is asked for the whole state instead.
    */
   readonly excerpt?: (view: number) => BodyWriter;
 }

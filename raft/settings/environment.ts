@@ -26,7 +26,7 @@ export interface EnvNodeOptions extends NodeOptions {
 }
 
 const requiredNames = ["id", "listen", "data"];
-/** The settings in which `10_000` is a number. Elsewhere, as in a name, it must stay as it was written. */
+/** The numeric settings, in which `10_000` is read as 10000. Other settings, such as a name, keep such text as is. */
 const numericNames = ["maxConnections", "maxRaftState", "upgradeAfter", "backupEvery", "backupKeep"];
 
 /**
@@ -57,7 +57,7 @@ export function nodeFromEnv(env: Readonly<Record<string, string | undefined>> = 
       token: flags.text("token") ?? undefined,
       onEvent: log && consoleLog(log),
     };
-    // An undefined property would override a default that precedes these options in a spread.
+    // Omit undefined properties, which would override the defaults in `{ ...defaults, ...nodeFromEnv() }`.
     const given = Object.entries(options).filter(([, value]) => value !== undefined);
     return Object.fromEntries(given) as unknown as EnvNodeOptions;
   } catch (error) {
@@ -65,7 +65,10 @@ export function nodeFromEnv(env: Readonly<Record<string, string | undefined>> = 
   }
 }
 
-/** Reads each variable by name, so that a program needs permission only for `BALSA_*`. */
+/**
+ * Reads each variable by name instead of listing the environment, so that a Deno program needs `--allow-env` only for
+ * `BALSA_*`.
+ */
 function flagsFrom(env: Readonly<Record<string, string | undefined>>): Flags {
   const given: Record<string, string | boolean> = {};
   for (const name of [...settingNames, "token", "insecure"]) {
@@ -100,7 +103,7 @@ export function readVariable(name: string, value: string | undefined): SettingVa
   });
 }
 
-/** Parses a boolean setting. `place` names it in the error message. */
+/** Parses a boolean setting. `place` names the setting in the error message. */
 export function readSwitch(place: string, value: string): boolean {
   if (value === "true" || value === "1") return true;
   if (value === "false" || value === "0") return false;

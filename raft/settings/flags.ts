@@ -1,5 +1,5 @@
 /**
- * Typed access to parsed flags, and amounts with units.
+ * Provides typed access to parsed flags, and parses amounts with units, such as `5s` or `32MiB`.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import { UsageError } from "./usage_error.ts";
 export class Flags {
   readonly #given: ReadonlyMap<string, unknown>;
 
-  /** `given` is the object that the parser passes to an action. */
+  /** `given` is an object of option values by camel-case name, as the command-line parser produces it. */
   constructor(given: unknown) {
     this.#given = new Map(typeof given === "object" && given !== null ? Object.entries(given) : []);
   }
@@ -100,7 +100,7 @@ export function dashed(name: string): string {
 
 /** The units in which an amount can be written. */
 export interface Scale {
-  /** Each unit's factor, relative to the unit that the program uses. */
+  /** The size of each unit in the scale's smallest unit. For example, `s` is 1,000 in a scale of milliseconds. */
   readonly units: Readonly<Record<string, number>>;
   /** The unit of a number without a suffix. */
   readonly plain: string;
@@ -126,8 +126,8 @@ const sizes = {
 /** Durations in milliseconds; a plain number means milliseconds. */
 export const milliseconds: Scale = { units: times, plain: "ms", examples: "500ms, 5s or 2m" };
 /**
- * Durations, converted to milliseconds. A plain number means seconds. This scale is for options that have always taken
- * seconds.
+ * Durations, converted to milliseconds. A plain number means seconds. This scale is for options in which a plain number
+ * must keep that meaning for compatibility.
  */
 export const seconds: Scale = { units: times, plain: "s", examples: "30s or 2m" };
 /** Durations in days. */

@@ -1,15 +1,19 @@
 /**
- * Warnings about plain numbers that were probably meant in a larger unit. `--upgrade-after 60` means 60 ms. Such
- * numbers stay valid, because scripts rely on them.
+ * Warnings about plain numbers (numbers without a unit) that were probably meant in a larger unit. For example,
+ * `--upgrade-after 60` means 60 ms, but the user probably meant 60 s. Such numbers stay valid, because scripts rely on
+ * them.
  *
  * @module
  */
 import { dashed, type Flags } from "./flags.ts";
 
-/** The unit of a plain number, the unit that the user may have meant, and the number from which there is no doubt. */
+/**
+ * When to warn about an option. `plain` is the unit that a plain number has, and `meant` is the unit that the user may
+ * have meant. Only numbers less than `below` cause a warning.
+ */
 type Doubt = readonly [plain: string, meant: string, below: number];
 
-/** The doubtful amounts, by option name. */
+/** The options that can cause a warning. */
 const doubts = {
   upgradeAfter: ["ms", "s", Infinity],
   backupEvery: ["ms", "s", Infinity],
@@ -19,7 +23,7 @@ const doubts = {
   maxRaftState: ["B", "MiB", 1_000],
 } as const satisfies Record<string, Doubt>;
 
-/** Returns the warning, if any, about `text` as an amount of the given kind. `what` names it in the message. */
+/** Returns the warning, if any, about the value `text` of the option `kind`. `what` names the option in the message. */
 export function missingUnit(what: string, text: string, kind: keyof typeof doubts): string[] {
   const [plain, meant, below] = doubts[kind];
   const number = Number(text.replaceAll("_", ""));

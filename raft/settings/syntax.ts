@@ -1,6 +1,6 @@
 /**
- * The syntax of settings: TOML (toml.io) without tables for the file, and Docker Compose's rules for `.env` files for
- * environment variables.
+ * The syntax of settings. The settings file is TOML (toml.io) without tables. The values of environment variables
+ * follow the rules that Docker Compose uses for `.env` files.
  *
  * A TOML library cannot be used, because the file also allows strings without quotes, such as `id = n1`. Such a value
  * extends to the end of the line, or to a `#` that follows a space.

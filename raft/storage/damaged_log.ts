@@ -1,25 +1,27 @@
 /**
  * Salvages the readable parts of a damaged log, so that other members only have to supply the missing entries.
  *
- * Each record has its own checksum and the number of its batch, so the reader can continue past damage. It determines:
+ * The log is written in *batches*: groups of records that share one fsync and end with a *commit record* (`wal.ts`). A
+ * separate file, the *sync marker*, records the number of the last batch that was fsynced, but may lag behind. Each
+ * record has its own checksum and the number of its batch, so the reader can continue past damage. It determines:
  *
  * - *Which batches were durable.* A batch was durable if the sync marker records that batch or a later one, if the
  *   batch is complete, or if it is the first batch of a segment. It was also durable if a record of a later batch
- *   exists, because batch n + 1 is written only after batch n is durable. If the sync marker records the last durable
- *   batch, any bytes after that batch are an unfinished write. Otherwise these bytes are *uncertain*: they may have
- *   been acknowledged, and may hold a term and a vote.
+ *   exists, because batch n + 1 is written only after batch n is durable. Bytes may follow the last batch that is known
+ *   to be durable. If the sync marker records exactly that batch, these bytes are an unfinished write. Otherwise they
+ *   are *uncertain*: they may have been acknowledged, and may hold a term and a vote.
  * - *Which entries are still valid after a hole.* A hole is an unreadable part of the log. It may hide a batch that
  *   truncated the log at any index, so the entries read before the hole are set apart as a *former* log, and reading
- *   starts over. A later commit record or the sync marker supplies the last entry, term and vote. Each former log is
- *   then compared with the final log by the rule in `known_log.ts`, as if it belonged to another node. The entries of a
- *   former log are valid up to the index where it agrees with the final log.
+ *   continues with an empty log. A later commit record or the sync marker supplies the last entry, term and vote. Each
+ *   former log is then compared with the final log, using Raft's Log Matching property (`known_log.ts`). The entries of
+ *   a former log are valid up to the last index at which the two logs provably agree.
  *
  * If the last hole hides the end of the log or hides the term and vote, the missing entries cannot be identified and
  * the directory cannot be repaired: see `raft/members/`.
  *
  * Reading modifies no file. Once no entry is missing, {@link writePatchedLog} replaces the log. It writes the whole log
- * to a new segment, `wal-….tmp`, fsyncs and renames that file, and fsyncs the directory. The new segment is numbered so
- * that there is a gap after the old segments. Recovery reads only the newest run of consecutive segments (`wal.ts`), so
+ * to a new segment, `wal-….tmp`, fsyncs and renames that file, and fsyncs the directory. The new segment skips one
+ * number: after segment 7 comes segment 9. Recovery reads only the newest run of consecutive segments (`wal.ts`), so
  * after the rename it ignores the old segments. A crash before the rename leaves the damaged log unchanged, and the
  * repair starts over. A crash after the rename leaves the patched log, and possibly the old segments. Old segments that
  * were not yet renamed to `damaged-…` are deleted on the next open.
@@ -76,9 +78,12 @@ export interface DamagedLog {
   readonly hardState: HardState;
   /** The id of the log's last entry. The entry itself may be missing. */
   readonly last: EntryId;
-  /** The part of the log that is known for certain. */
+  /** The entries that the log certainly contained, as indexes and terms. */
   readonly log: KnownLog;
-  /** The state of the log before each hole. These logs are kept separately because a hole may hide a truncation. */
+  /**
+   * The log as it was before each hole (unreadable part). These logs are kept separately because a hole may hide a
+   * truncation.
+   */
   readonly former: readonly KnownLog[];
   /** All intact entries of `log` and `former`. */
   readonly entries: EntryPool;
@@ -117,7 +122,8 @@ export async function readDamagedLog(fileSystem: FileSystem): Promise<DamagedLog
 
 async function readOrThrow(fileSystem: FileSystem): Promise<DamagedLog | null> {
   const names = await fileSystem.list();
-  // The meta file is lost, or the node crashed after setting it aside and before creating a new one (`directory.ts`).
+  // The meta file is lost, or the node renamed it to `damaged-…` and crashed before creating a new one
+  // (`directory.ts`).
   if (!names.includes(metaName)) return null;
   const { meta } = await readMeta(fileSystem);
   const syncMarker = await readSyncMarker(fileSystem, names, meta.memberId);
@@ -134,7 +140,8 @@ async function readOrThrow(fileSystem: FileSystem): Promise<DamagedLog | null> {
   const end = replay.end(syncMarker);
   if (end === null) return null;
   const { log, former, entries } = replay;
-  // The snapshot's last entry was committed. Comparing terms shows whether the damaged log contained that entry.
+  // The snapshot's last entry was committed, so treat it as one more log, with a single entry. Comparing the logs then
+  // shows whether the damaged log contained that entry.
   const { index, term } = snapshot.last;
   const committed = KnownLog.of(index === 0 ? [] : [{ term, first: index, last: index }], index);
   propagateTerms([log, ...former, committed]);
@@ -223,7 +230,10 @@ class RecordFinder {
     this.places.push({ file, offset, found });
   }
 
-  /** Determines the file id of a segment from its header, the previous segment, or the sync marker. */
+  /**
+   * Returns a segment's file id, which every record of the segment carries, or null if it is unknown. The id is taken
+   * from the segment's header, derived from the previous segment, or taken from the sync marker.
+   */
   #fileId(number: number, bytes: Uint8Array): Uint8Array | null {
     const first = readRecord(bytes, preambleBytes, preambleBytes, null);
     if (first.kind === "record" && first.record.type === recordTypes.segmentHeader) {
@@ -325,7 +335,8 @@ export function missingEntries(
   const { index, term } = snapshot.last;
   const missing: [LogIndex, LogIndex][] = [];
   if (last.index <= index) return missing;
-  // The snapshot's last entry also counts as missing, unless the log is known to have contained it.
+  // The later entries can be kept only if the log continues the snapshot. So the snapshot's last entry also counts as
+  // missing, unless the log is known to have contained it.
   const from = index > 0 && log.terms.get(index) !== term ? index : index + 1;
   for (let at = from; at <= last.index; at++) {
     const known = log.terms.get(at);

@@ -1,6 +1,6 @@
 /**
- * Opens a data directory. No file is modified until the owner has been checked, the snapshots, log and sync marker have
- * been read, and the state has been rebuilt.
+ * Opens a data directory. No file is modified until three steps have succeeded: checking which node owns the directory;
+ * reading the snapshots, log and sync marker; and rebuilding the state from them.
  *
  * ```text
  * lock                process id of the lock holder; locked while the directory is open
@@ -59,8 +59,9 @@ export interface OpenOptions {
   /** The metrics in which the storage records its measurements. */
   readonly metrics?: NodeMetrics;
   /**
-   * If true, opening fails with the code "uncertain" when the last write is torn and may have been acknowledged. Other
-   * members may be able to resolve the uncertainty. A single-member cluster has no choice but to drop the write.
+   * If true, opening fails with the code "uncertain" when the last write is torn and may have been acknowledged. The
+   * caller can then try to recover the write from other members. A single-member cluster has no choice but to drop the
+   * write.
    */
   readonly refusesUncertainTail?: boolean;
   /**
@@ -70,7 +71,7 @@ export interface OpenOptions {
   readonly acceptsCopy?: boolean;
   /**
    * If true, no node can open the created directory until {@link finishRestoring} is called. The files of an earlier,
-   * interrupted restore are overwritten.
+   * interrupted restore are deleted.
    */
   readonly isRestoring?: boolean;
   /** Segment sizes of the log. Only tests need to change the defaults. */
@@ -84,8 +85,8 @@ export interface Recovery {
   /** Damaged snapshots whose state could be rebuilt from the log. */
   readonly damagedSnapshots: readonly string[];
   /**
-   * Whether the sync marker confirmed the last batch. If not, a dropped torn tail may have been acknowledged; see
-   * `sync_marker.ts`.
+   * Whether the sync marker recorded the log's last complete batch (the records of one fsync). If it did not, the
+   * dropped write in `torn` may have been acknowledged; see `sync_marker.ts`.
    */
   readonly isConfirmed: boolean;
 }
@@ -148,8 +149,8 @@ export async function openDirectory(
       onSyncMarkerFailure,
     );
     const snapshots = new SnapshotStore(fileSystem, meta.memberId, found.intact);
-    // Rewrite the meta file if it was copied and still records the identity of the original file, or if one of the two
-    // halves of the file is damaged.
+    // Rewrite the meta file of an accepted copy, so that the directory no longer counts as a copy. Also rewrite the
+    // file if one of its two redundant halves is damaged.
     if (foundMeta.isCopy || !foundMeta.isWhole) await writeMeta(fileSystem, meta);
     const entries: readonly Entry[] = state.suffix.map(({ entry }) => entry);
     return {
@@ -239,8 +240,8 @@ export async function readDirectory(fileSystem: FileSystem, meta: Meta): Promise
 type Owner = Pick<OpenOptions, "fileSystem" | "clusterName" | "newMemberId">;
 
 /**
- * Throws a `StorageError` if the meta file or the restore marker shows that a node cannot open the directory. Returns
- * the content of the meta file, or null for a new directory. Modifies no file, and is safe while a node has the
+ * Throws a `StorageError` if the `meta` file or the `restoring` file shows that a node cannot open the directory.
+ * Returns the content of the meta file, or null for a new directory. Modifies no file, and is safe while a node has the
  * directory open.
  */
 export async function checkDirectory(owner: Owner): Promise<Meta | null> {
@@ -268,8 +269,8 @@ function checkOwner(meta: Meta, { fileSystem, clusterName, newMemberId }: Owner)
 
 /**
  * Returns the error for a copied directory. A copy lacks the votes and acknowledgements that the original recorded
- * later, so running a node on the copy could lose acknowledged writes. This is true even if the copy lists no other
- * member, because members may have joined after the copy was made.
+ * later, so running a node on the copy could lose acknowledged writes. This is true even if the copy's configuration
+ * has no other member, because members may have joined after the copy was made.
  */
 function copyError(directory: string, { memberId }: Meta): StorageError {
   const name = nameOf(memberId);
@@ -375,7 +376,9 @@ async function cleanUpAfterCrash(
   await fileSystem.syncDirectory();
 }
 
-/** Prefix of the names of files that were set aside. */
+/**
+ * Prefix of the names of files that were set aside: the node ignores them, but keeps them for the operator.
+ */
 export const damagedPrefix = "damaged-";
 /** Name of the lock file. It is the only file that is never set aside, because it is in use. */
 const lockName = "lock";
@@ -389,8 +392,8 @@ export function isSetAside(name: string): boolean {
  * Renames all files of a locked directory to `damaged-LABEL-…`, so that new files can be created next to them, and
  * returns the number of renamed files. Deletes nothing. The renames are durable when the promise resolves.
  *
- * A crash may leave only some files renamed. `meta` is renamed last, so the directory keeps its identity until all
- * other files have been renamed.
+ * A crash may leave only some files renamed. `meta` is renamed last, so the directory keeps its member id and cluster
+ * until all other files have been renamed.
  */
 export async function setAside(fileSystem: FileSystem, label: string): Promise<number> {
   const names = (await fileSystem.list()).filter((name) => name !== lockName && !isSetAside(name));

@@ -2,9 +2,9 @@
  * Distinguishes a full disk from other write failures, because a write can be retried only if it failed for lack of
  * space.
  *
- * A *write* that fails for lack of space is harmless: its bytes were not synced, no message depended on them, and it
- * overwrote no durable bytes. So storage removes the partial write, by truncating the log (`wal.ts`) or deleting the
- * new file, and retries later.
+ * A *write* that fails for lack of space is harmless: its bytes were not synced, the node has sent no message that
+ * relies on them, and it overwrote no durable bytes. So storage removes the partial write, by truncating the log
+ * (`wal.ts`) or deleting the new file, and retries later.
  *
  * A failed *fsync* is fatal, even with ENOSPC (which delayed allocation makes possible): the kernel may have dropped
  * the dirty pages and may report the next fsync as successful.

@@ -40,7 +40,7 @@ export interface RecordReport {
   readonly bytes: number;
   /** The record type. */
   readonly type: string;
-  /** Number of the batch that the record belongs to. */
+  /** Number of the record's batch. A batch is a group of records that are made durable by one fsync. */
   readonly batch: number;
   /** A human-readable description of the record's content. */
   readonly content: string;
@@ -78,7 +78,7 @@ export interface RepairReport {
   readonly last: EntryId;
   /** The term and vote that are known for certain. */
   readonly hardState: HardState;
-  /** Whether more entries may have followed `last`. See {@link DamagedLog.isTailUncertain}. */
+  /** Whether acknowledged entries may have followed `last`. See {@link DamagedLog.isTailUncertain}. */
   readonly isTailUncertain: boolean;
 }
 
@@ -92,7 +92,7 @@ export interface DirectoryReport {
   readonly segments: readonly SegmentReport[];
   /** The snapshots, newest first. */
   readonly snapshots: readonly SnapshotReport[];
-  /** The last durable batch according to the sync marker; null if there is no intact marker. */
+  /** The content of the sync marker, a file that records the last durable batch; null if it is missing or damaged. */
   readonly syncMarker: { readonly batch: number; readonly last: EntryId } | null;
   /** The state from which a node would start, or null if a node cannot start from this directory. */
   readonly state: {
@@ -109,7 +109,7 @@ export interface DirectoryReport {
   readonly isConfirmed: boolean;
   /** How the directory can be repaired; null if it is intact, or if the missing entries cannot be identified. */
   readonly repair: RepairReport | null;
-  /** Files that were set aside as `damaged-…`, and files that Balsa does not recognize. */
+  /** Files that were renamed to `damaged-…`, and files that Balsa does not recognize. */
   readonly otherFiles: readonly string[];
   /** All problems; empty for an intact directory. */
   readonly problems: readonly DirectoryProblem[];

@@ -6,10 +6,11 @@
  * Other callers without a token have full access only while the cluster has no tokens. Every client may request the
  * status and the member list.
  *
- * **A node checks a call against the state in which the call runs.** A query is checked when it is answered. A command
- * is checked by the leader, once the leader has applied all entries from before its term. So an acknowledged token
- * change applies to every later write, and to every later read except a stale read. A lagging node checks a stale read
- * against its own copy of the tokens, and answers from a state that is no newer than that copy.
+ * **A node checks a call against the tokens in the replicated state on which the call runs.** A query is checked when
+ * it is answered. A command is checked by the leader, once the leader has applied all entries from before its term. So
+ * an acknowledged token change applies to every later write, and to every later read except a stale read. A lagging
+ * node checks a stale read against its own copy of the tokens, so it may accept a token that has been removed. But its
+ * data lags just as much, so the answer contains nothing that was written after the removal.
  *
  * @module
  */
@@ -102,8 +103,8 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
       const refusal = this.#checkCommand(command);
       return refusal === null ? served.submit(command, entry, callback) : callback({ kind: "done", result: refusal });
     }
-    // Refuse here instead of passing the command on, because the node might become the leader and run the command
-    // unchecked.
+    // Refuse here instead of leaving that to `served`. The node might become the leader in the meantime, and `served`
+    // would then run the command unchecked.
     if (!isLeader && !node.isElecting) {
       return callback({ kind: "notDone", reason: "notLeader", leader: node.activeLeader });
     }
@@ -125,7 +126,10 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
     });
   }
 
-  /** Returns a refusal if the caller lacks `right`, otherwise null. A null element of `items` accesses no keys. */
+  /**
+   * Returns a refusal if the caller lacks `right`, otherwise null. `items` are the commands or queries whose keys must
+   * be within the token's prefix. If `items` is null, the prefix is not checked. A null element accesses no keys.
+   */
   authorize(right: Right, items: readonly (Command | Query | null)[] | null): Refusal | null {
     const message = this.#denialOf(right, items);
     return message === null ? null : { kind: "forbidden", message };
@@ -146,7 +150,7 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
   }
 
   /**
-   * Whether this leader has applied all entries of earlier terms. If so, it has applied every change that was
+   * Whether this leader has applied all entries of earlier terms. If so, it has applied every token change that was
    * acknowledged before its term.
    */
   get #isCurrent(): boolean {
@@ -190,7 +194,10 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
     return isInScope ? null : `the token ${token.name} is only for keys that begin with ${JSON.stringify(prefix)}`;
   }
 
-  /** An item whose scope cannot be determined is outside every prefix. */
+  /**
+   * Returns the keys and key prefixes that an item accesses. Returns an empty array if they cannot be determined, in
+   * which case every token with a prefix is refused.
+   */
   #scopeOf(item: Command | Query): readonly string[] {
     try {
       return this.machine.protocol.scopeOf?.(item) ?? [];
@@ -200,8 +207,8 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
   }
 
   /**
-   * Adds authorization to views. A view of the whole state is a backup, so it requires the `admin` right. A view of the
-   * part that a query selects requires the same rights as that query.
+   * Adds authorization to views, which are point-in-time copies of the state. A view of the whole state is a backup, so
+   * it requires the `admin` right. A view that is limited by a query requires the same rights as that query.
    */
   #checkedViews(views: Pick<Views<Query>, "first" | "next">): Pick<Views<Query>, "first" | "next"> {
     const refusalOf = (query: Query | undefined): Refusal | null =>
@@ -214,7 +221,7 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
 
   /**
    * Answers a long-poll query only if the caller is still authorized when the answer becomes available. Otherwise the
-   * caller retries and is refused.
+   * reply is "unavailable", so the caller retries, and the retry is refused as forbidden.
    */
   #checkedWaiting(waiting: Waiting<Query, Answer>): Waiting<Query, Answer> {
     const mayRead = (query: Query): boolean => this.#checkQueries([query]) === null;

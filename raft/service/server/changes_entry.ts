@@ -1,5 +1,6 @@
 /**
- * The log entries of speculative execution (`speculation.ts`). They require cluster version 4.
+ * The log entries of speculative execution (`speculation.ts`), in which the leader runs commands on a copy of the state
+ * and replicates only the resulting changes. These entries require cluster version 4.
  *
  * ```text
  * entry = [6, id]                                           begin: the leader copies the state as of this entry
@@ -13,21 +14,21 @@
  * ```
  *
  * Every replica, including the leader, replays the changes. `id` is a random number. `after` is the id of the previous
- * entry, which produced the state from which this entry was computed. A counter would not work as an id, because a
- * leader computes entries before earlier entries are committed. If the earlier entries were lost, two different states
- * would have the same counter value.
+ * entry, and so identifies the state on which the leader computed the changes. A counter would not work as an id,
+ * because a leader computes entry n + 1 before entry n is committed. If entry n were lost and another entry got the
+ * same number, entry n + 1 would be replayed on the wrong state.
  *
  * **Exactly-once execution is enforced here**, using only the state and the entry. An entry takes effect if `after` is
  * the id of the last entry that took effect, and none of the new entry's commands has run before
  * ({@link matchesSessions}). Otherwise the entry is *void*: it changes nothing on any replica, and the leader runs the
  * entry's commands again. So even a leader with an outdated view of the state cannot make a command take effect twice.
  *
- * An entry of kind 5 is checked only against the sessions, not for duplicates within itself. A leader that ran release
- * 13b5482 could put the same command into such an entry twice. The entry still takes effect, because its changes were
- * acknowledged. Replicas report the duplicate.
+ * A leader that ran release 13b5482 could put the same command into one entry of kind 5 twice. Such an entry still
+ * takes effect, because its changes were acknowledged to clients. Replicas only report the duplicate.
  *
- * An entry from before cluster version 4 contains commands that every replica executes. It resets the last id to 0, so
- * later changes take effect only after another `begin` entry.
+ * An entry from before cluster version 4 contains commands that every replica executes. Executing them makes the
+ * leader's copy outdated. So replicas then reset the id of the last entry to 0, and later changes take effect only
+ * after another `begin` entry.
  *
  * @module
  */
@@ -97,8 +98,8 @@ export type LogCommand<Command, Result> = SessionCommand<Command> | SpeculativeE
 const writer = new CborWriter(4096);
 
 /**
- * Encodes the commands in the log. These are speculative entries, and client commands in the form in which they were
- * received.
+ * Encodes the two kinds of commands in the log: speculative entries, and clients' commands. A client's command has the
+ * same encoding in the log as in the request.
  */
 export class LogCodec<Command, Result> implements CommandCodec<LogCommand<Command, Result>> {
   readonly #protocol: CommandCodec<SessionCommand<Command>>;
@@ -182,9 +183,11 @@ export function hasRun(sessions: KnownSessions, session: number, serial: number)
 }
 
 /**
- * Whether an entry is consistent with the sessions. This requires that none of its commands has run before, and that
- * every batch without results fails {@link isAccepted}. It is harmless if a session has expired since the leader
- * checked it, because the leader would have seen any earlier result.
+ * Whether an entry is consistent with the sessions. None of the commands that it executes may have run before. Also, a
+ * batch without results means that the leader rejected the batch, so {@link isAccepted} must reject it here, too.
+ *
+ * A batch with results passes even if its session has expired since the leader ran the batch. That is safe: the session
+ * still existed when the leader checked it, so the leader skipped any command that had run before.
  */
 export function matchesSessions(sessions: KnownSessions, batches: readonly ExecutedBatch<unknown>[]): boolean {
   /** The highest `lowestSerial` of each session in the earlier batches of this entry. */

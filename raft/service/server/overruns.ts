@@ -1,21 +1,27 @@
 /**
  * Keeps a slow command from deposing one leader after another.
  *
- * A command blocks its leader's heartbeats. A run that outlasts the election timeout is an *overrun*: its entry is
- * probably lost, and the next leader gets the same task. The log cannot record this, because the node is no longer the
- * leader when it finds out. So each node lists its own overruns in its status, and leaders ask for them.
+ * Only the leader runs commands, on a speculative copy of the state (`speculation.ts`). A *task* is a piece of the
+ * application's code that runs on this copy: a client's command, a timer or a migration. While a task runs, the leader
+ * sends no heartbeats. A run that outlasts the election timeout is an *overrun*: the leader is probably deposed before
+ * it can commit the result, and the next leader gets the same task. The log cannot record an overrun, because the node
+ * is no longer the leader when the run ends. So each node lists its own overruns in its status, and leaders ask for
+ * them.
  *
- * 1. A leader runs nothing on a new speculative copy until a majority of the voters have reported their overruns. After
- *    an overrun it needs a new copy, which only a leader can get.
+ * 1. A leader runs nothing on a new speculative copy until a majority of the voters have reported their overruns. A
+ *    node drops its copy after an overrun. To create a new copy it must commit an entry, which a deposed leader cannot
+ *    do.
  * 2. A task that has overrun on this node, or on two others, is refused. The refusal is its result, and goes through
  *    the log like any other. So a refused task has not taken effect, and never will.
- * 3. A task that has overrun on one other node waits for the remaining voters, because one of them may be running it.
- *    Then it gets a second run: the first one may have been slow only because its machine was paused.
+ * 3. A task that has overrun on one other node waits until the remaining voters have reported, because one of them may
+ *    be running it right now. Then the task gets a second run: the first run may have been slow only because its host
+ *    was paused.
  *
- * So two runs of a task are on different nodes. With up to four voters every majority includes one of the two, and there
- * is no third run. With five voters, the other three can start a third run while both are still blocked. A node that
- * restarts forgets its overruns, and one that stays silent for too long is ignored. Neither affects exactly-once
- * execution, which `changes_entry.ts` enforces.
+ * So a task normally overruns at most twice, on two different nodes. With up to four voters, every majority includes
+ * one of those two nodes, so there is no third run. With five voters, the other three can start a third run while the
+ * two nodes are still blocked. A task can also run again if a node restarts, which erases its overruns, or if the
+ * leader stops waiting for a silent voter. None of this affects exactly-once execution, which `changes_entry.ts`
+ * enforces.
  *
  * @module
  */
@@ -23,7 +29,7 @@ import type { Tell } from "../../monitoring/events.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import type { ServiceStatus } from "../status.ts";
 
-/** Duration from which a run is reported, in milliseconds. */
+/** A run that takes at least this many milliseconds causes a `commandSlow` event. */
 const slowMs = 100;
 /** How long a node lists an overrun, in milliseconds, and how many it lists. */
 const retentionMs = 600_000;
@@ -50,7 +56,7 @@ export class Overruns {
   readonly #own = new Map<string, { readonly durationMs: number; readonly atMs: number }>();
   /** For each task, the duration of its overrun on each node that has reported one. */
   #reported = new Map<string, number[]>();
-  /** Null unless answers are awaited. */
+  /** Aborts the status requests to the other voters. Null unless this node is waiting for their answers. */
   #survey: AbortController | null = null;
   #timer: Timer | null = null;
   /** How many more answers make a majority. */
@@ -89,10 +95,13 @@ export class Overruns {
     return durationMs >= Math.min(slowMs, this.#options.electionTimeoutMs);
   }
 
-  /** Reports a slow run, and returns whether it was an overrun. `id` is null if the task cannot be recognized again. */
+  /**
+   * Reports a slow run, and returns whether it was an overrun. `id` identifies the task. It is null for a task without
+   * an identity, whose overrun is then not listed.
+   */
   record(id: string | null, name: string, durationMs: number): boolean {
     const { clock, electionTimeoutMs, emit } = this.#options;
-    // Equal messages are reported only once a minute.
+    // Round the duration so that repeated events have equal messages, which are reported only once a minute.
     const roundedMs = Number(durationMs.toPrecision(durationMs < 1000 ? 1 : 2));
     emit?.(
       "commandSlow",
@@ -129,7 +138,7 @@ export class Overruns {
     };
     const update = (): void => {
       if (pending === 0 || (this.#missingAnswers <= 0 && this.#reported.size === 0)) return this.stop();
-      // A voter that is running a reported task needs about as long as the first one did.
+      // A silent voter may be running a reported task, which will take about as long as the reported overrun did.
       const limitMs = Math.min(2 * (electionTimeoutMs + longestMs), maxSurveyMs);
       this.#timer?.cancel();
       this.#timer = clock.after(startedMs + limitMs - clock.monotonicMs(), giveUp);
@@ -164,7 +173,9 @@ export class Overruns {
   }
 }
 
-/** Earlier releases list no overruns, and a malformed list counts as empty. */
+/**
+ * Returns the overruns in a voter's status. Returns none if the list is malformed, or missing as in earlier releases.
+ */
 function overrunsIn(figures: Figures | null): (readonly [id: string, durationMs: number])[] {
   try {
     const listed = new Map<unknown, unknown>(JSON.parse(String(figures?.overruns ?? "[]")));

@@ -1,10 +1,11 @@
 /**
  * Answers clients' requests to a node.
  *
- * Any node can hold a long-poll query until the node has an answer. Before the query starts waiting, a leader must
+ * Any node can hold a long-poll query until an answer is available. Before the query starts waiting, a leader must
  * confirm that this node has applied everything that was committed when the query arrived. So a partitioned node delays
- * a client by at most one long poll. The node refuses the next query, and the client tries another node. An answer that
- * is already available needs no confirmation from a leader, because it comes from committed state.
+ * a client by at most one long poll: the node gets no confirmation for the client's next query and refuses it, and the
+ * client tries another node. An answer that is already available needs no confirmation from a leader, because it comes
+ * from committed state.
  *
  * @module
  */
@@ -46,7 +47,9 @@ export interface Served<Command, Result, Query, Answer> {
   status(): ServiceStatus;
   /** Adds answered commands or queries to the status. */
   readonly countCalls?: ((count: number) => void) | undefined;
-  /** Views of the state, for backups and exports. Undefined if the backend is only a part of a machine. */
+  /**
+   * Point-in-time copies of the state, for backups and exports. Undefined if the backend is only a part of a machine.
+   */
   readonly views?: Pick<Views<Query>, "first" | "next"> | undefined;
 }
 
@@ -54,8 +57,8 @@ type Respond = (reply: CborValue | BodyWriter) => void;
 type Request<Command, Query, Kind> = Extract<ServiceRequest<Command, Query>, { readonly kind: Kind }>;
 
 /**
- * Answers a request by calling `respond` once, either now or later. The function may call `hold` before it responds
- * (see `RpcHandler`).
+ * Answers a request by calling `respond` once, either now or later. If a long-poll query has to wait, the function
+ * first calls `hold`, which exempts the request from the limit on requests in flight (see `RpcHandler`).
  */
 export function answerRequest<Command, Result, Query, Answer>(
   served: Served<Command, Result, Query, Answer>,
@@ -85,7 +88,7 @@ export function answerRequest<Command, Result, Query, Answer>(
 
 /**
  * Returns the reply to an invalid request. A follower redirects the client instead of rejecting the request, because
- * the leader may run a later version that understands the request.
+ * the leader may run a later release that understands the request.
  */
 export function refusalOfInvalid(
   message: string,
@@ -142,7 +145,11 @@ function execute<Command, Result, Query, Answer>(
   });
 }
 
-/** Returns the reason for refusing commands that must not raise the cluster version, or null. */
+/**
+ * Returns why a request must be refused at the current cluster version, or null. A command that needs a later cluster
+ * version normally makes the leader raise the version. But if clients can do without the command (`hasFallback`), it is
+ * refused instead, so that a downgrade stays possible.
+ */
 function prematureIn<Command, Result, Query, Answer>(
   command: SessionCommand<Command>,
   { machine: { protocol }, node: { clusterVersion } }: Served<Command, Result, Query, Answer>,
@@ -166,7 +173,7 @@ function read<Command, Result, Query, Answer>(
     if (outcome.kind === "notDone") return respond(refusalToCbor(served.refusal(outcome.reason, outcome.leader)));
     if (outcome.kind === "failed") return respond(failWith(outcome.error));
     if ("kind" in outcome.answer) return respond(refusalToCbor(outcome.answer));
-    // This code runs within a turn of the node, and an uncaught exception would stop the node.
+    // The node calls this callback while it processes its events, so an uncaught exception would stop the node.
     try {
       answered(outcome.answer);
     } catch (error) {

@@ -45,12 +45,14 @@ export interface ServiceRules<Command, Query>
   extends Partial<Pick<AccessOptions<Command, unknown, Query, unknown>, "tokens" | "rights">> {
   /**
    * Time, in milliseconds, for which all members must have supported speculative execution before the cluster uses it.
-   * Applies only to a machine whose commands run only on the leader. Defaults to 0.
+   * In speculative execution, only the leader runs commands (`speculation.ts`). This option is ignored for a machine
+   * whose commands run on every replica. Defaults to 0.
    */
   readonly upgradeAfterMs?: number | undefined;
   /**
    * Validates a request. Returns the reason for refusing it, or null to accept it. If the reason is a string, the
-   * request is permanently rejected as invalid. `clientVersion` is the version in the client's hello.
+   * request is permanently rejected as invalid. `clientVersion` is the version that the client announced when it
+   * connected.
    */
   readonly objection?: (request: ServiceRequest<Command, Query>, clientVersion?: number) => Refusal | string | null;
 }
@@ -148,7 +150,8 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
     options: ServiceOptions,
     rules: ServiceRules<Command, Query> = {},
   ): Promise<Service<Command, Result, Query, Answer>> {
-    // A machine that has `repeat` but not `running` can still replay a log that has speculative entries.
+    // `running` lets the leader create speculative entries, and `repeat` replays them. A machine with only `repeat`
+    // needs `SpeculativeSessions` too, because its log may contain such entries.
     const isSpeculative = machine.running !== undefined || machine.repeat !== undefined;
     const sessions: AnySessions<Command, Result, Query, Answer> = isSpeculative
       ? new SpeculativeSessions(machine)
@@ -299,7 +302,8 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
 
   /**
    * If this node is the leader, proposes a command that does not come from a client, for example to expire keys. The
-   * command may be lost. `onEnded` is called when the proposal completes, whatever the outcome.
+   * command may never be committed, and is not retried. `onEnded` is called when the proposal completes, whatever the
+   * outcome.
    */
   propose(command: Command, onEnded: () => void): void {
     const plain = { kind: "plain", commands: [command] } as const;
@@ -308,8 +312,9 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
 
   /**
    * Runs a command that does not come from a client on the leader's speculative state. Resolves to its result once that
-   * is committed, or to null if the command was refused or its outcome is unknown. The command is never encoded, so the
-   * cluster's version must allow speculative execution.
+   * is committed, or to null if the command was refused or its outcome is unknown. Call this only if the cluster
+   * version allows speculative execution. An older cluster would put the command itself into the log, and this method
+   * does not encode the command.
    *
    * @internal
    */
@@ -340,7 +345,8 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
 
   /**
    * The addresses at which this process reaches its own node. The bound address is not enough with TLS, because the
-   * certificate may name only the advertised host. A wildcard matches every certificate.
+   * certificate may name only the advertised host. A wildcard address such as 0.0.0.0 is enough, because the host name
+   * check is skipped for it.
    *
    * @internal
    */
@@ -387,12 +393,15 @@ function excerptOf<Query>(
 export type ServiceOptions =
   & NodeOptions
   & {
-    /** The token that the node's own clients present if there are no node certificates; see `TokensClient`. */
+    /**
+     * The access token for the clients that this node creates. They need it only if no certificate identifies them as a
+     * node; see `TokensClient`.
+     */
     readonly token?: string | undefined;
   }
   & Pick<MachineOptions<never, unknown>, "maxRaftState" | "timeoutMs" | "onStatus" | "onStopped">;
 
-/** The kinds of {@link ServiceOptions}. */
+/** The expected type of each of the {@link ServiceOptions}, for validation at run time. */
 export const serviceKinds: Kinds<ServiceOptions> = {
   ...nodeKinds,
   token: "string",
@@ -414,7 +423,7 @@ export interface RequestHandler<Request> {
   onStatus(): void;
 }
 
-/** The parts that differ between kinds of serving nodes. */
+/** The parts of a {@link ServingNode} that differ between a service and a shard group. */
 interface Serving<Request, Command, Result, Query, Answer, Handler extends RequestHandler<Request>> {
   /** Decodes the body of a request. */
   readonly readRequest: BodyReader<Request>;

@@ -53,13 +53,14 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
   /** The wrapped machine. */
   readonly inner: ServedMachine<Command, Result, Query, Answer>;
   readonly #options: SessionOptions;
-  /** A stored result is null if it was lost. */
+  /** A stored result is null if the command was executed but its result is missing from a restored snapshot. */
   #sessions: SessionTable<Result | null>;
   #tokens = new TokenTable();
   /** The sequence number. It increases with every command executed and every session opened. */
   #sequence = 0;
   /**
-   * Cluster time of the last command. It never decreases, even when the state moves to a group whose clock is behind.
+   * Cluster time (taken from the timestamps of log entries) of the last command. It never decreases, even if this state
+   * is a shard that moves to a Raft group whose clock is behind.
    */
   #clusterTimeMs = 0;
 
@@ -97,7 +98,10 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
     return this.#sessions.size;
   }
 
-  /** Skips all sequence numbers up to `sequence`, because commands that are now lost may have used them. */
+  /**
+   * Advances the sequence number to at least `sequence`, so that the numbers up to it are never issued. For example,
+   * commands that were lost in a disaster recovery may have used them.
+   */
   skipTo(sequence: number): void {
     this.#sequence = Math.max(this.#sequence, sequence);
   }
@@ -117,7 +121,10 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
     this.inner.skipped?.(this.#sequence);
   }
 
-  /** See `StateMachine.timeStepped`. A shard that came from another group may already be past `fromMs`. */
+  /**
+   * See `StateMachine.timeStepped`. The time of a shard that came from another Raft group may already be past `fromMs`.
+   * Its deadlines are then postponed only by the rest of the jump.
+   */
   timeStepped(fromMs: number, toMs: number): void {
     if (this.inner.postpone === undefined || toMs <= this.#clusterTimeMs) return;
     const byMs = toMs - Math.max(fromMs, this.#clusterTimeMs);
@@ -204,7 +211,9 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
     return sourceOf(this.slices());
   }
 
-  /** See `StateMachine.discard`. The tokens stay, because requests are authorized during a restore, too. */
+  /**
+   * See `StateMachine.discard`. The tokens are kept, because the node must still authorize requests during a restore.
+   */
   discard(): void {
     this.inner.discard?.();
   }
@@ -275,7 +284,10 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
     };
   }
 
-  /** Replaces the inner machine's state. No later step of a restore can throw. */
+  /**
+   * Replaces the inner machine's state. This is the last step of a restore that can throw, so a failed restore leaves
+   * the sessions unchanged.
+   */
   protected finishRestore(inner: Restoring, head: SnapshotHead): void {
     inner.end(head.sequence, 0);
   }

@@ -4,14 +4,14 @@
  * The leader keeps a speculative copy of the state, which includes uncommitted changes. All waiting requests run on
  * that copy in turn, and their changes form one log entry. When the entry is committed, all replicas, including the
  * leader, replay the entry's changes, and the leader answers the clients. Meanwhile the leader computes the next
- * entries. Reads use the committed state, so they never see uncommitted changes. Lost entries need no rollback, because
- * the leader simply drops the copy.
+ * entries. Reads use the committed state, so they never see uncommitted changes. If an entry is never committed,
+ * nothing has to be rolled back: the leader simply drops the copy.
  *
  * No failure here can make a command take effect twice, because `changes_entry.ts` decides whether an entry takes
  * effect. An entry that has no effect is called *void*. The commands of a void entry run again on a new copy.
  *
- * Commands share the thread with the heartbeats. The leader pauses between commands, and `overruns.ts` deals with a
- * single command that takes too long.
+ * No heartbeats are sent while a command runs, so the leader regularly yields to the event loop between commands.
+ * `overruns.ts` deals with a single command that outlasts the election timeout.
  *
  * @module
  */
@@ -42,8 +42,8 @@ const thresholds = defineThresholds("leaderRuns", {
   /** Maximum number of entries in flight. If the limit is 1, each entry waits until the previous entry is committed. */
   maxEntries: { normal: 16, tiny: 1 },
   /**
-   * Interval, in milliseconds, at which the speculative copy is compared with the committed state and recreated.
-   * Recreating the copy lets the two share memory again.
+   * Interval, in milliseconds, at which the speculative copy is compared with the committed state and recreated. A new
+   * copy shares memory with the committed state, so recreating it frees the data that changes have duplicated.
    */
   renewMs: { normal: 10_000, tiny: 50 },
 });
@@ -53,7 +53,11 @@ const thresholds = defineThresholds("leaderRuns", {
  * entry.
  */
 const maxMs = 5;
-/** Time after which a request is split, in milliseconds. It is longer, because the rest costs another round trip. */
+/**
+ * Once the commands of an entry have run for this many milliseconds, even the current request is cut short, and its
+ * remaining commands go into a later entry. This limit is higher than `maxMs`, because the client needs another round
+ * trip to get the remaining results.
+ */
 const splitAfterMs = 20;
 
 /** After a request has been in this many void entries, it gets an entry to itself. */
@@ -61,12 +65,12 @@ const isolateAfterRuns = 2;
 /** Maximum number of times that a request runs. If its entry is void every time, the request is refused. */
 const maxRuns = 8;
 
-/** Interval, in milliseconds, between checks of whether the replicas have compared their states. */
+/** Interval, in milliseconds, at which the leader checks whether its state is known to match that of the majority. */
 const agreementMs = 5;
 
 /** Interval, in milliseconds, between checks of whether all members support speculative entries. */
 const versionCheckMs = 5_000;
-/** Maximum time, in milliseconds, for which requests wait for the result of the first version check. */
+/** Maximum time, in milliseconds, for which requests wait for the result of the first of those checks. */
 const firstCheckTimeoutMs = 200;
 
 type ClientCommand<Command> = Extract<SessionCommand<Command>, { readonly kind: "batch" | "plain" }>;
@@ -187,7 +191,7 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
     this.#schedule();
   }
 
-  /** Runs the waiting requests at the end of this turn, so that they share an entry. */
+  /** Runs the waiting requests in a microtask, so that requests that arrive together share an entry. */
   #schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
@@ -256,8 +260,9 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
   }
 
   /**
-   * Whether this replica's state is known to match the state of the majority. Replicas that executed commands
-   * themselves may have diverged, so the leader must not run commands on its state until this check passes.
+   * Whether this replica's state is known to match the state of the majority. Before the upgrade to speculative
+   * entries, each replica executed the commands itself, so the replicas may have diverged. The leader must not compute
+   * changes from its own state until this check passes.
    */
   #isAgreed(): boolean {
     const { sessions: { compareAt, hasRunOldCommands }, replica, clock } = this.#options;
@@ -303,19 +308,22 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
         size.bytes + size.changes.length > thresholds.maxBytes;
       isFull ||= size.commands > 0 &&
         (isLarge || request.runs >= isolateAfterRuns || clock.monotonicMs() - startedMs > maxMs);
-      // The requests behind a held one wait, too, so that they keep their order.
+      // A request is held back if another node may still be running one of its commands. The requests behind it wait,
+      // too, so that they keep their order.
       isHeld ||= !isFull && this.#isHeld(speculative, request);
       if (isHeld) later.push(request);
-      // A client that has lost its connection resends commands that may still be in flight.
+      // A client that has lost its connection resends commands that may still be in flight. The resent request waits
+      // for their outcome, so that they do not run twice.
       else if (isFull || this.#isInFlight(position)) later.push(request);
       else if (commands.length === 0) callback({ kind: "done", result: { kind: "results", results: [] } });
       else {
-        // Only the log can decide that a session has expired: this leader may have been deposed without knowing it.
+        // If the session seems to have expired, do not say so yet: this leader may have been deposed without knowing
+        // it, and its sessions may be outdated. Propose a batch without results, which the replicas verify.
         const results = isAccepted(known, position) ? this.#runAll(speculative, request, size) : [];
         const [ran, rest] = split(request, results.length);
         isFull ||= rest !== null || request.runs >= isolateAfterRuns;
-        // The remaining commands must run before any other request of this client. The client will request the results
-        // of those commands later.
+        // If the request was split, its remaining commands must run before any other request of this client. The reply
+        // omits their results, which the client will request later.
         if (rest !== null && position.session > 0) later.push(rest);
         size.commands += commands.length;
         batches.push({ ...ran.position, results });
@@ -329,7 +337,11 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
     if (isFull) clock.after(0, () => this.#schedule());
   }
 
-  /** Starts an entry. Returns false if no command may run now, because of the machine or because the entry is taken. */
+  /**
+   * Starts an entry by letting the machine make the changes that must precede any command, such as a migration. Returns
+   * false if no command may run now. That is the case if another node may still be running the migration, if the
+   * machine reports a problem, or if it made changes, which are proposed as an entry of their own.
+   */
   #prepare(speculative: SpeculativeState<Command, Result>): boolean {
     const { replica: { node: { clusterVersion } }, overruns, clock } = this.#options;
     const task = speculative.state.taskOf?.(null, speculative.timeMs) ?? null;
@@ -415,7 +427,8 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
   #ran(task: RunTask | null, session: number, serial: number, durationMs: number): void {
     const { overruns } = this.#options;
     if (task === null || !overruns.isSlow(durationMs)) return;
-    // Another node may be the leader by now, and may have run the requests that are waiting here.
+    // Drop the copy if the run outlasted the election timeout. Another node may be the leader by now, and may have run
+    // the requests that are waiting here.
     if (overruns.record(idOf(task, session, serial), task.name, durationMs)) this.#speculative = null;
   }
 
@@ -441,9 +454,10 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
       this.#entries--;
       for (const request of taken) this.#removeInFlight(request);
       const results = outcome.kind === "done" && outcome.result.kind === "changes" ? outcome.result.results : undefined;
-      // Later entries that were computed on this copy will be void, too.
+      // If this entry did not take effect, later entries from the same copy will be void, so drop the copy.
       if (!results && this.#speculative === speculative) this.#speculative = null;
-      // An entry without requests prepares the copy. If the log refuses it, preparing again at once would loop.
+      // An entry without requests comes from #prepare. If the log refuses it, refuse the waiting requests, too.
+      // Otherwise they would trigger the same entry again at once, in an endless loop.
       if (taken.length === 0 && outcome.kind === "notDone") this.#refuseAll(outcome);
       for (const [at, request] of taken.entries()) {
         if (results) request.callback(outcomeOf(results[at] ?? []));
@@ -462,7 +476,10 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
     return false;
   }
 
-  /** Whether the client's in-flight requests show that it has abandoned a command. */
+  /**
+   * Whether the client has stopped waiting for a request's command at index `at`. That is so if one of the client's
+   * in-flight requests has a `lowestSerial` above the command's serial number.
+   */
   #isAbandoned({ session, firstSerial }: Request<Command, Result>["position"], at: number): boolean {
     for (const { position } of this.#inFlight.get(session) ?? []) {
       if (firstSerial + at < position.lowestSerial) return true;
@@ -502,8 +519,8 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
 
   /**
    * Handles requests while any member runs an older release. The commands themselves then go into the log, and every
-   * replica executes them. This continues for `upgradeAfterMs` after the upgrade, so that members can still be rolled
-   * back to the older release.
+   * replica executes them. This continues for `upgradeAfterMs` after the last member was upgraded, so that members can
+   * still be rolled back to the older release.
    */
   #handleOldCluster(): void {
     const { replica, clock, sessions } = this.#options;
@@ -544,7 +561,10 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
   }
 }
 
-/** Returns what identifies a task on every leader; null if nothing does. */
+/**
+ * Returns an id for a task (a command, timer or migration) that is the same on every leader. Returns null if there is
+ * none, as for a command without a session.
+ */
 function idOf(task: RunTask | null, session: number, serial: number): string | null {
   return task === null ? null : task.id ?? (session === 0 ? null : `call ${session}.${serial}`);
 }
@@ -584,7 +604,7 @@ function isRefusal(outcome: Outcome<unknown>): boolean {
     (outcome.kind === "done" && (outcome.result.kind === "expired" || outcome.result.kind === "unavailable"));
 }
 
-/** Returns a refusal that no session keeps, and after which the client tries again. */
+/** Returns a temporary refusal. It is not stored as the command's result, so the client's retry can succeed. */
 function unavailable(message: string): Outcome<never> {
   return { kind: "done", result: { kind: "unavailable", message } };
 }

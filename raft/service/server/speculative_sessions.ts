@@ -1,6 +1,9 @@
 /**
  * The replica's side of speculative execution (`speculation.ts`). It applies the entries that `changes_entry.ts`
- * defines, and tracks the upgrade from a cluster in which every replica executed the commands.
+ * defines, which hold the changes of commands that ran only on the leader.
+ *
+ * It also handles the upgrade from an older cluster version, in which the log holds the commands themselves and every
+ * replica executes them. These are called *old commands* here.
  *
  * @module
  */
@@ -27,7 +30,7 @@ export class SpeculativeSessions<Command, Result, Query, Answer>
   extends Sessions<Command, Result, Query, Answer, SpeculativeEntry<Result>> {
   /** Encodes the leader's speculative entries as well as clients' commands. */
   override readonly commandCodec: LogCodec<Command, Result> = new LogCodec(this.protocol, this.inner.protocol.result);
-  /** The id of the last speculative entry. It is reset to 0 by a command that runs on every replica. */
+  /** The id of the last speculative entry. Executing an old command resets it to 0. */
   #lastId = 0;
   /** Index of the last entry whose commands this replica executed itself. Restoring a snapshot resets it to 0. */
   #ranIndex = 0;
@@ -35,14 +38,14 @@ export class SpeculativeSessions<Command, Result, Query, Answer>
   snapshotDue = 0;
   /** See `StateMachine.compareAt`. */
   compareAt = 0;
-  /** Whether the state at the last `begin` entry was produced by commands that ran on every replica. */
+  /** Whether the state at the last `begin` entry was produced by old commands. */
   hasOldState = false;
-  /** Reports commands that an earlier release executed twice. */
+  /** Emits an event when the log or a snapshot shows that an earlier release executed a command twice. */
   emit: Tell | undefined;
 
   /**
    * Whether this replica has executed commands itself since it last restored a snapshot. If so, it may have executed
-   * them with a different version of the program than other replicas did.
+   * them with a different version of the application than other replicas did, and its state may have diverged.
    */
   get hasRunOldCommands(): boolean {
     return this.#ranIndex > 0;
@@ -65,7 +68,7 @@ export class SpeculativeSessions<Command, Result, Query, Answer>
       case "begin":
         this.advanceTime(clusterTimeMs);
         this.hasOldState = this.#lastId === 0 && this.inner.isInitialized === true;
-        // Replicas may have run old commands with different versions of the program, so compare their states before
+        // Replicas may have run old commands with different versions of the application, so compare their states before
         // running new commands.
         if (this.inner.isInitialized === true) this.compareAt = index;
         this.#lastId = command.id;
@@ -90,7 +93,7 @@ export class SpeculativeSessions<Command, Result, Query, Answer>
     return this.digestOfResults(result.results?.flat() ?? []);
   }
 
-  /** Returns the results of the entry's batches, or null if the entry is void. */
+  /** Returns the results of the entry's batches, or null if the entry is void (has no effect). */
   #applyChanges(entry: ChangesEntry<Result>, nowMs: number): (Result | null)[][] | null {
     const { id, after, changes, batches } = entry;
     const { table } = this;
@@ -105,7 +108,8 @@ export class SpeculativeSessions<Command, Result, Query, Answer>
     }
     this.#lastId = id;
     this.skipTo(context.sequence);
-    // Without a snapshot, a restart would execute the old commands again, possibly with another version of the program.
+    // Request a snapshot that covers the old commands. Otherwise a restart would execute them again, possibly with
+    // another version of the application, and these changes would be replayed on a different state.
     this.snapshotDue = this.#ranIndex;
     return batches.map(({ session: number, firstSerial, lowestSerial, results }) => {
       const session = number === 0 || results.length === 0 ? null : table.find(number, lowestSerial, nowMs);
