@@ -28,6 +28,8 @@
  *                first release (commit 88bbc65) skip this field
  * ```
  *
+ * A cluster's *predecessors* are the clusters from whose data directory or backup it was recovered or restored.
+ *
  * The hello and the helloReply are frames of at most 4096 bytes. Later versions keep all fields in place and may append
  * more fields, which older versions skip. If one side's version is too old for the other side, the newer side rejects
  * the connection. A first frame that does not begin with the magic gets no reply, because its sender does not speak
@@ -60,7 +62,7 @@ export type ConnectionRole = "peer" | "member" | "client";
 
 /** Identifies the connecting node or client, and the node that it wants to reach. */
 export interface Hello {
-  /** The version that the sender supports. */
+  /** The highest cluster version that the sender supports; see `core/version.ts`. */
   readonly version: number;
   /** The name of the intended cluster; "" for any. */
   readonly clusterName: string;
@@ -72,7 +74,7 @@ export interface Hello {
   readonly targetNodeId: NodeId;
   /** The id of the sender's cluster; "" for none. */
   readonly clusterId: string;
-  /** A random number that the sender's process chooses at each start. */
+  /** A random number that the sender chooses at each start. It distinguishes two processes with the same member id. */
   readonly run: number;
   /** The sender's address; "" if not provided. */
   readonly address: string;
@@ -85,7 +87,7 @@ export interface Hello {
 
 /** The node or client at the other end of an accepted connection. */
 export interface Caller {
-  /** The token from the caller's hello, or "" if it sent none. */
+  /** The access token from the caller's hello, or "" if it sent none. */
   readonly token: string;
   /**
    * Whether the caller is a node. This is determined from the caller's certificate, or from the caller's hello if
@@ -112,8 +114,8 @@ export const anonymousHello = {
  * - `version`: the sender's version is too old.
  * - `wrongCluster`: the receiver belongs to a different cluster.
  * - `wrongNode`: the receiver is not the intended member.
- * - `runsTwice`: the same member is also running in another process.
- * - `repairing`: the node must repair its log first.
+ * - `runsTwice`: another process with the sender's member id is already connected to the receiver.
+ * - `repairing`: the receiver must repair its log first.
  * - `malformed`: the hello has invalid fields.
  * - `tooManyConnections`: the receiver has reached its connection limit.
  * - `certificate`: the certificate is missing or invalid, or a client certificate was presented where a node
@@ -131,7 +133,7 @@ export type HelloErrorCode =
 
 /** The answer to a {@link Hello}. */
 export interface HelloReply {
-  /** The version that the replying node supports. */
+  /** The highest cluster version that the replying node supports. */
   readonly version: number;
   /** The name of the replying node's cluster. */
   readonly clusterName: string;
@@ -141,7 +143,7 @@ export interface HelloReply {
   readonly errorCode: HelloErrorCode | "" | (string & Record<never, never>);
   /** The error message; empty when accepted. */
   readonly message: string;
-  /** The id of the replying node's cluster; empty until it has joined one. */
+  /** The id of the replying node's cluster; empty until the node has joined a cluster. */
   readonly clusterId: string;
   /** The addresses of the cluster's members. The list is empty unless the reply goes to a client. */
   readonly addresses: readonly string[];

@@ -4,13 +4,16 @@
  * @module
  */
 
-/** The first four bytes of each HTTP method. As the length of a frame, each of them far exceeds the limit. */
+/**
+ * The first four bytes of each HTTP method. A valid connection never begins with them: a frame begins with its length,
+ * and these bytes would be a length far above the frame size limit.
+ */
 const methods = new Set(["GET ", "HEAD", "POST", "PUT ", "DELE", "OPTI", "PATC"]);
 
 const hint = "This is the port on which a Balsa node speaks its own protocol, not HTTP: " +
   "use the `balsa` command or a Clerk, the node's `--api` port for keys, or its `--http` port for monitoring.\n";
 
-/** Why such a connection is closed, for the log. */
+/** The reason that is logged when a connection is closed because it sent an HTTP request. */
 export const httpRefusal = "it sent an HTTP request, but this port does not serve HTTP";
 
 /** Returns the HTTP response if a connection's first bytes begin an HTTP request; otherwise null. */

@@ -19,7 +19,7 @@ export interface WireLimits {
    * for one page of a range query. Such a page can be as large as a peer frame.
    */
   readonly maxReplyFrameBytes: number;
-  /** Maximum size of a handshake frame (protocol). It applies while the sender is still unknown. */
+  /** Maximum size of a handshake frame (protocol). It applies until the handshake has identified the sender. */
   readonly maxHelloFrameBytes: number;
   /** Timeout for the handshake, counted from the moment of connecting. */
   readonly handshakeTimeoutMs: number;
@@ -34,9 +34,9 @@ export interface WireLimits {
    */
   readonly minBytesPerMs: number;
   /**
-   * The frame timeout between peers. It is short because a corrupted length makes the following frames look like the
-   * rest of one long frame, and the link then delivers nothing until the timeout expires. The timeout is still long
-   * enough to transfer the largest frame at 1.4 MB/s.
+   * The frame timeout between peers. It is short in case a frame's length prefix is corrupted. The receiver would then
+   * mistake the following frames for the rest of one long frame, and deliver nothing until the timeout expires. The
+   * timeout is still long enough to transfer the largest frame at 1.4 MB/s.
    */
   readonly peerFrameTimeoutMs: number;
   /** Idle timeout. The server disconnects a client that has sent no request for this long. */
@@ -51,16 +51,25 @@ export interface WireLimits {
    * partition heals.
    */
   readonly peerKeepaliveMs: number;
-  /** Maximum number of client connections, and of connections that are still in the handshake. */
+  /**
+   * Maximum number of client connections. The same limit applies separately to connections that are still in the
+   * handshake.
+   */
   readonly maxConnections: number;
-  /** The part of `maxConnections` that one non-loopback address may use, so that one host cannot lock out the others. */
+  /**
+   * The fraction of `maxConnections` that one non-loopback address may use, so that one host cannot lock out the
+   * others.
+   */
   readonly addressShare: number;
   /**
-   * The number of sockets that the port may have open in addition to `maxConnections`. They are for members, and for
-   * connections that are in the handshake or closing. It is at least four times `reservedConnections`.
+   * The number of sockets that the port may have open in addition to `maxConnections`. These sockets are for members,
+   * and for connections that are in the handshake or closing. The number is at least four times `reservedConnections`.
    */
   readonly spareConnections: number;
-  /** Maximum connections for each of the roles "peer" and "member". They do not count toward maxConnections. */
+  /**
+   * Maximum connections for each of the roles "peer" (Raft messages) and "member" (requests about members and their
+   * logs). These connections do not count toward `maxConnections`.
+   */
   readonly reservedConnections: number;
   /** Maximum requests in flight on one connection. At the limit, the server stops reading from that connection. */
   readonly maxInflightRequests: number;
@@ -76,7 +85,7 @@ export interface WireLimits {
    * long.
    */
   readonly stalledClientTimeoutMs: number;
-  /** How often the server checks whether a slow client has caught up. */
+  /** How often the server checks whether a slow client has read enough of its queued replies for more to be sent. */
   readonly drainPollMs: number;
   /** Maximum messages queued while a peer is being dialled. Beyond this limit, the oldest message is dropped. */
   readonly maxQueuedPeerMessages: number;
@@ -85,7 +94,7 @@ export interface WireLimits {
    * dialling drops the oldest messages.
    */
   readonly maxQueuedPeerBytes: number;
-  /** Timeout for dialling a peer. It grows while dials time out. */
+  /** Initial timeout for dialling a peer. The timeout grows if dials keep timing out. */
   readonly peerConnectTimeoutMs: number;
   /**
    * Backoff after the first failed dial. The backoff doubles with each further failure. Half of each backoff is random

@@ -30,17 +30,23 @@ export interface WireListenerOptions {
   readonly clusterName: string;
   /** This node's member id. */
   readonly nodeId: NodeId;
-  /** The version that the node supports; {@link currentVersion} by default. */
+  /** The highest cluster version that the node supports; {@link currentVersion} by default. */
   readonly version?: number;
   /** The clock for timeouts. */
   readonly clock: Clock;
   /** Limits that differ from {@link wireLimits}. */
   readonly limits?: Partial<WireLimits>;
-  /** Whether `maxConnections` was lowered because the process cannot open enough files. Messages then say so. */
+  /**
+   * Whether `maxConnections` was lowered because the process cannot open enough files. If so, messages about the limit
+   * advise raising `ulimit -n` instead of `--max-connections`.
+   */
   readonly isLimitLowered?: boolean;
   /** Returns the id of this node's cluster, or "" (the default) if it has not joined one. */
   readonly clusterId?: () => string;
-  /** Returns the predecessors of this node's cluster, or undefined (the default) if there are none. */
+  /**
+   * Returns the clusters from which this node's cluster was recovered or restored, or undefined (the default) if there
+   * are none.
+   */
   readonly origin?: () => ClusterOrigin | undefined;
   /** Returns the addresses of the cluster's members, which are sent to clients. By default, no addresses are sent. */
   readonly addresses?: () => readonly string[];
@@ -156,7 +162,7 @@ export class WireListener {
     tell?.("connectionsFull", `Reached ${this.#describe(limit, effect)}`);
   }
 
-  /** Names a limit, its effect, and how to raise it. */
+  /** Returns a message that names a limit, its effect, and how to raise the limit. */
   #describe({ role, count, host }: ReachedLimit, effect: string): string {
     const kind = role === "new" ? "connections in the handshake" : `${role} connections`;
     const limit = `the limit of ${count} ${kind}${host === undefined ? "" : ` from one address (${host})`}: ${effect}`;
@@ -165,7 +171,10 @@ export class WireListener {
     return `${limit}; raise the node's ${isLimitLowered ? "limit on open files (ulimit -n)" : "--max-connections"}`;
   }
 
-  /** Gives a connection a slot for its role. Returns the refusal if there is none. */
+  /**
+   * Counts a connection toward the connection limit of its role. Returns a refusal if that role has no slot available,
+   * otherwise null.
+   */
   #takeSlot(slot: Slot, { role }: Hello): HelloRefusal | null {
     const limit = this.#slots.move(slot, role);
     if (limit === null) return null;
@@ -263,7 +272,7 @@ export class WireListener {
 
   /**
    * Reports a refused connection. The message omits the port, so that repeated attempts from one host produce the same
-   * message, which is reported only once a minute.
+   * message. Identical messages are reported only once a minute.
    */
   #reportRefusal(remoteAddress: string, problem: string): void {
     this.#options.tell?.("connectionRefused", `Refused a connection from ${hostOf(remoteAddress)}: ${problem}`);
@@ -285,7 +294,7 @@ export class AcceptedConnection {
   readonly connection: Connection;
   /** The node or client that connected. */
   readonly caller: Caller;
-  /** The version that the other side supports. */
+  /** The highest cluster version that the other side supports. */
   readonly version: number;
   /** Limits that this side enforces. */
   readonly limits: WireLimits;
@@ -307,8 +316,8 @@ export class AcceptedConnection {
   }
 
   /**
-   * Starts receiving. While `isBusy` returns true, this connection is not closed to free its slot. See
-   * {@link ConnectionSlots}.
+   * Starts receiving. At the connection limit, an idle connection is closed to admit a new one. This connection does
+   * not count as idle while `isBusy` returns true. See {@link ConnectionSlots}.
    */
   start(handler: ConnectionHandler, isBusy: () => boolean = () => false): void {
     this.#slot.isBusy = isBusy;

@@ -22,15 +22,15 @@
  * ```
  *
  * Message types numbered 128 or above are optional. Raft works without them, and a node skips the optional types that
- * it does not know. An optional type can therefore be added without a new protocol version. It can also be changed,
- * provided that it gets a new number.
+ * it does not know. An optional type can therefore be added without a new protocol version. The fields of an optional
+ * type can also be changed, provided that the changed type gets a new number.
  *
  * - `from` and `to` are the member ids of the sender and receiver, as strings of 1 to 64 characters.
  * - `term`, `leaderCommit`, `matchIndex` and `index` are unsigned and at most 2^52.
  * - `readRound`, `context` and offsets are unsigned and at most 2^53 - 1.
  * - `digest`, `dataChecksum` and `checksum` are unsigned and below 2^32.
  * - `dataChecksum` is the CRC-32 of `data`, as stored with the snapshot.
- * - `checksum` is the CRC-32 (as in zlib) of all preceding bytes of the item, including the item's first byte.
+ * - `checksum` is the CRC-32 (as in zlib) of all preceding bytes of the CBOR array, including the array's first byte.
  *
  * EntryId, Entry and SnapshotMeta are defined in `encoding/entry_codec.ts`. Entries have consecutive indexes, starting
  * at `prevLog.index + 1`. Their terms never decrease, and lie between `prevLog.term` and `term`. `core/message.ts`
@@ -98,7 +98,10 @@ const headerFields = 4;
 /** One writer is shared by all calls. This is safe because encoding is synchronous. */
 const sharedWriter = new CborWriter(64 * 1024);
 
-/** Caches the encoding of {@link encodedEntries}, because a leader sends the same array of entries to each follower. */
+/**
+ * Holds the encoding of {@link encodedEntries}, the array that was encoded last. The encoding is cached because a
+ * leader sends the same array of entries to each follower.
+ */
 const entriesWriter = new CborWriter(64 * 1024);
 let encodedEntries: readonly Entry[] | null = null;
 
@@ -134,12 +137,15 @@ export function decodeMessage(item: Uint8Array): PeerMessage | null {
   return message;
 }
 
-/** Memory for the command bytes of entries. Pooling works because adjacent entries have similar lifetimes. */
+/**
+ * Allocates the command bytes of entries from shared buffers. A buffer is freed only when all of its entries are, but
+ * little memory is wasted, because adjacent entries have similar lifetimes.
+ */
 const commandPool = new Pool();
 
 /**
- * Replaces the byte arrays that point into the frame with copies. Most messages contain no byte arrays, so this is
- * cheaper than copying every frame.
+ * Returns the message with copies of the byte arrays that point into its frame, so that the message stays valid when
+ * the frame's memory is reused. Most messages contain no byte arrays, so this is cheaper than copying every frame.
  */
 export function withOwnBytes(message: PeerMessage): PeerMessage {
   switch (message.type) {

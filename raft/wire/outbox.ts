@@ -7,15 +7,17 @@
  *
  * - The bytes in flight are limited to a *window* that the link can deliver in about {@link delayMs}. The rest is
  *   queued here.
- * - Queued messages are sent in parts, and short messages are interleaved with them.
+ * - A long message is split into *parts*, so that short messages can be sent between the parts.
  *
- * The link's speed is estimated from numbered pings. A ping's round-trip time shows how long the link took to deliver
- * the bytes that were in flight ahead of the ping. This is delay-based congestion control (RFC 6817, BBR). The window
- * never shrinks below {@link minWindowBytes}, because a late reply may come from a busy process instead of a slow link.
+ * The link's speed is estimated from numbered pings, which the peer echoes. A ping's round-trip time shows how long the
+ * link took to deliver the bytes that were in flight ahead of the ping. This is delay-based congestion control (RFC
+ * 6817, BBR). The window never shrinks below {@link minWindowBytes}, because a late reply may come from a busy process
+ * instead of a slow link.
  *
- * On a high-latency link most of the window is in transit, not queued. If the whole window were sent in one burst after
- * a pause, the burst would fill the link's queue for a full round trip, which may exceed an election timeout. So on
- * such a link the outbox paces its sending: it sends bursts of {@link burstMs}, with heartbeats in between.
+ * On a high-latency link most of the window is normally in transit, not waiting in a router's queue. If the whole
+ * window were sent in one burst after a pause, the burst would wait in that queue and delay heartbeats by a full round
+ * trip. That delay may exceed an election timeout. So on a high-latency link the outbox paces its sending: it sends
+ * bursts of {@link burstMs}, with heartbeats in between.
  *
  * **A heartbeat has two purposes.** It asserts leadership, and it states how far the log has been sent. The assertion
  * of leadership may overtake queued entries, but the log position must not. If the log position arrived first, a
@@ -66,8 +68,8 @@ interface Ping {
   readonly sentBytes: number;
   readonly inFlightBytes: number;
   /**
-   * Whether the window was full when the ping was sent. If it was not, the reply is no evidence that the link can carry
-   * a larger window.
+   * Whether the window was full when the ping was sent, so that messages had to wait. If it was not full, the reply is
+   * no evidence that the link can carry a larger window.
    */
   readonly isFull: boolean;
 }
@@ -83,7 +85,10 @@ interface QueuedMessage {
 
 const heartbeatKey = "heartbeat";
 
-/** Sends messages on an open connection. The peer must support version `partsVersion` or later. */
+/**
+ * Sends messages on an open connection. The peer must support numbered pings and messages in parts; see `partsVersion`
+ * in `core/version.ts`.
+ */
 export class Outbox {
   readonly #write: (frame: Uint8Array) => void;
   readonly #clock: Clock;
@@ -91,8 +96,9 @@ export class Outbox {
   /** Total size of the queued messages. */
   #waitingBytes = 0;
   /**
-   * The highest term of any message so far, or 0 before the first message. The terms of frames that were queued while
-   * dialling are unknown, so those frames are not discarded when the first message is sent.
+   * The highest term of any message so far, or 0 before the first message. A message with a higher term discards the
+   * queue. The first message is an exception, because the queue may then hold frames from the time of dialling, whose
+   * terms are unknown.
    */
   #term = 0;
   #windowBytes = minWindowBytes;
@@ -103,7 +109,7 @@ export class Outbox {
   #lastPing = 0;
   /**
    * Number of the latest ping at the time the window last shrank. The replies to that ping and to earlier pings still
-   * reflect the larger window.
+   * reflect the larger window, so they must not shrink the window again.
    */
   #lastPingBeforeShrink = 0;
   /** The value of `#sentBytes` when the last ping was sent. */
@@ -134,7 +140,8 @@ export class Outbox {
     if (this.#term > 0 && message.term > this.#term) this.#clear();
     this.#term = Math.max(this.#term, message.term);
     const key = keyOf(message);
-    // Send a ping with each heartbeat, in case an earlier ping or its reply was lost and left the window full.
+    // Only a ping reply frees space in the window, and an earlier ping or its reply may have been lost. So while
+    // messages are queued, send a ping with each heartbeat.
     const isPingDue = message.type === "AppendEntries" && message.entries.length === 0 && this.#waiting.length > 0;
     if (isPingDue) this.#ping();
     if (key === null) {
@@ -215,7 +222,8 @@ export class Outbox {
       return Infinity;
     }
     const nowMs = this.#clock.monotonicMs();
-    // The window grows to at most what the link carries in one minimum round trip plus `growthMs`.
+    // Estimate the link's rate from the window. The window grows to at most the bytes that the link carries in the time
+    // `#minRoundTripMs + growthMs`.
     const bytesPerMs = this.#windowBytes / (this.#minRoundTripMs + growthMs);
     this.#burstBytes = Math.max(0, this.#burstBytes - pacingGain * bytesPerMs * (nowMs - this.#pacedAtMs));
     this.#pacedAtMs = nowMs;

@@ -1,6 +1,7 @@
 /**
  * The outgoing link to one peer. It dials when there is a message to send, queues messages while dialling, and backs
- * off after each failure. Its dial timeout grows while dials time out. It drops messages that it cannot deliver, which is safe because Raft tolerates message loss.
+ * off after each failure. The dial timeout grows if dials keep timing out. The link drops messages that it cannot
+ * deliver, which is safe because Raft tolerates message loss.
  *
  * ```text
  * idle --send--> dialling --handshake done--> open
@@ -10,7 +11,8 @@
  * ```
  *
  * Connectivity may be asymmetric: the peer can reach this node, but this node cannot reach the peer. As long as the
- * peer's messages arrive, the backoff stays short, because a leader that gets no replies steps down.
+ * peer's messages arrive, the backoff stays short. The peer may be the leader, and would step down if a long backoff
+ * kept this node's replies from reaching it.
  *
  * @module
  */
@@ -48,7 +50,7 @@ interface PeerLinkOptions {
   readonly tell?: Tell | undefined;
   /** Called with the hello reply when the dialled node refuses the connection or is not the intended member. */
   readonly onRefused?: (reply: HelloReply) => void;
-  /** Called when {@link PeerLink.closedPort} is set. */
+  /** Called when a dial has failed because nothing listens at the address; see {@link PeerLink.closedPort}. */
   readonly onPortClosed?: () => void;
 }
 
@@ -66,7 +68,10 @@ type LinkState =
     readonly kind: "open";
     readonly connection: Connection;
     readonly sinceMs: number;
-    /** The send queue, or null if the peer's version is older than {@link partsVersion}. */
+    /**
+     * The send queue. It is null if the peer's version is older than {@link partsVersion}; frames are then written
+     * directly to the connection.
+     */
     readonly outbox: Outbox | null;
   }
   | {
@@ -88,13 +93,14 @@ const staleDialMs = 200;
 
 /**
  * Number of redials without backoff after a lost connection. An exiting process closes its connections just before it
- * closes its listening port, so a dial in between is accepted and then closed immediately.
+ * closes its listening port, so a dial in between is accepted and then closed immediately. Only a further dial finds
+ * the port closed, which shows that the peer's process has exited.
  */
 const immediateRedials = 4;
 
 /**
  * Maximum gap, in milliseconds, between a failure and the next dial of the same outage. The backoff takes at most 1 s,
- * so a longer gap means that the link was idle.
+ * so a gap above this limit means that the link had nothing to send. The next failure then starts a new outage.
  */
 const idleMs = 5_000;
 
@@ -110,8 +116,8 @@ export class PeerLink {
   /** How many of the {@link immediateRedials} are left. */
   #immediateRedials = 0;
   /**
-   * Times of the first and last failure since the peer last connected to this node, in monotonic milliseconds. Null if
-   * there was no failure.
+   * Times of the first and last failure of the current outage, in monotonic milliseconds, or null if there is no
+   * outage. An outage ends when a dial succeeds or the peer connects to this node.
    */
   #failing: { readonly sinceMs: number; readonly lastMs: number } | null = null;
   /** How old a dial must be to be restarted. */
@@ -181,7 +187,8 @@ export class PeerLink {
 
   /**
    * Dials immediately, because the peer has connected to this node and is therefore reachable again. Also restarts a
-   * stale dial, because its packets may have been lost and the operating system would take seconds to retransmit them.
+   * stale dial, because that dial's packets may have been lost and the operating system would take seconds to
+   * retransmit them.
    */
   noteAlive(): void {
     const state = this.#state;
@@ -199,8 +206,8 @@ export class PeerLink {
   }
 
   /**
-   * Called when a message from the peer arrives. Ends a backoff that has lasted at least
-   * {@link WireLimits.minReconnectMs}.
+   * Called when a message from the peer arrives. If the link has been backing off for at least
+   * {@link WireLimits.minReconnectMs}, it dials immediately.
    */
   noteHeard(): void {
     const state = this.#state;
@@ -265,7 +272,10 @@ export class PeerLink {
     );
   }
 
-  /** Grows the timeout once all addresses have timed out, so that a dead address does not delay trying the next. */
+  /**
+   * Counts a dial that timed out. The timeout grows only after each address has timed out. Otherwise one dead address
+   * would make it grow, and delay the dial to the next address.
+   */
   #noteTimeout(): void {
     if (++this.#timeouts % this.#options.addresses.length === 0) this.#timeout.grow();
   }
@@ -277,7 +287,8 @@ export class PeerLink {
     const write = (frame: Uint8Array): void => connection.send(frame);
     this.#problems.clear();
     this.#timeouts = 0;
-    // A distant peer will need the longer timeout again.
+    // Reset the timeout only if the initial timeout would have sufficed. A distant peer will need the longer timeout
+    // again.
     if (clock.monotonicMs() - state.sinceMs < limits.peerConnectTimeoutMs) this.#timeout.reset();
     this.#failing = null;
     this.#staleness.reset();
@@ -314,7 +325,8 @@ export class PeerLink {
     this.#staleness.reset();
     const { clock } = this.#options;
     const nowMs = clock.monotonicMs();
-    // After a long gap, this failure starts a new outage. The link does not dial while it has nothing to send.
+    // The link does not dial while it has nothing to send, so the peer may have been reachable during a long gap
+    // between failures. After such a gap, this failure therefore starts a new outage.
     const startedMs = this.#state.kind === "dialling" ? this.#state.sinceMs : nowMs;
     const isNew = this.#failing === null || startedMs - this.#failing.lastMs > idleMs;
     this.#failing = { sinceMs: isNew ? nowMs : this.#failing?.sinceMs ?? nowMs, lastMs: nowMs };

@@ -56,7 +56,11 @@ export interface BodyReading<Body> {
   readonly end: number;
 }
 
-/** Decodes the body at `offset` of an item. May keep the item's bytes only if `isOwn` is set. Throws {@link CborError}. */
+/**
+ * Decodes the body that starts at `offset` in `item`, the CBOR encoding of a request or reply. If `isOwn` is set, the
+ * result may point into `item`. Otherwise it must not, because the memory of `item` is reused. Throws
+ * {@link CborError}.
+ */
 export type BodyReader<Body> = (item: Uint8Array, offset: number, isOwn: boolean) => BodyReading<Body>;
 
 /** Decodes any body. Copies byte strings unless `isOwn` is set. */

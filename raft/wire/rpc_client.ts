@@ -70,7 +70,7 @@ export class RpcClient {
   readonly #connection: Connection;
   readonly #limits: WireLimits;
   readonly #calls = new NumberedSlots<PendingCall>();
-  /** Selects the reader for a reply. The reply to a cancelled call is also decoded, because it must be well-formed. */
+  /** Selects the reader for a reply. The reply to a cancelled call is also decoded, to check that it is well-formed. */
   readonly #readerOf = (id: number): BodyReader<unknown> => this.#calls.get(id)?.readBody ?? readAnyBody;
   readonly #onClosed: ((reason: string) => void) | undefined;
   /** The id of the latest request. No id in `#calls` is higher. */
@@ -145,7 +145,8 @@ export class RpcClient {
         this.#calls.take(id);
       };
     }
-    // The call is not added to `#calls`, because closing the connection would then report it as lost.
+    // The call is not added to `#calls`, because closing the connection would then give the call the outcome "lost"
+    // instead of "notSent".
     let isCancelled = false;
     queueMicrotask(() => {
       if (!isCancelled) callback({ kind: "notSent", reason: problem });

@@ -23,11 +23,11 @@ export type { Caller } from "./hello.ts";
 
 /**
  * Handles a request and calls `respond` once, now or later. `respond` does nothing if it is called again or after the
- * connection has closed. If the handler or the reply's writer throws, only this request fails; see
- * {@link RpcServerOptions.onFailure}.
+ * connection has closed. If the handler throws, or a {@link BodyWriter} passed to `respond` throws, only this request
+ * fails; see {@link RpcServerOptions.onFailure}.
  *
- * Calling `hold` before `respond` marks the request as waiting for an event. A held request does not count toward the
- * limit on requests in flight, so it cannot cause the server to stop reading.
+ * Calling `hold` before `respond` marks the request as *held*: it is waiting for an event, as in a long poll. A held
+ * request does not count toward the limit on requests in flight, so it cannot cause the server to stop reading.
  */
 export type RpcHandler<Request = CborValue> = (
   request: Request,
@@ -40,7 +40,7 @@ export type RpcHandler<Request = CborValue> = (
 export interface RpcServerConnection {
   /** The client's address, for messages and logs. */
   readonly remoteAddress: string;
-  /** Identity and token of the client. */
+  /** Identity and access token of the client. */
   readonly caller: Caller;
   /** The version in the client's hello; see `core/version.ts`. */
   readonly version?: number;
@@ -54,9 +54,9 @@ export interface RpcServerConnection {
 export interface RequestFailure<Request> {
   /** The request. */
   readonly request: Request;
-  /** The reason, truncated and safe to encode. */
+  /** The error message. It is truncated, and can always be encoded as a CBOR string. */
   readonly message: string;
-  /** The version that the client supports; see `core/version.ts`. */
+  /** The highest cluster version that the client supports; see `core/version.ts`. */
   readonly clientVersion: number;
 }
 

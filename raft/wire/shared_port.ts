@@ -78,7 +78,10 @@ export class SharedPort {
     return this.#listener?.address ?? "";
   }
 
-  /** Returns the network for the node of one cluster. */
+  /**
+   * Returns the network for the node of one cluster. A node that listens on this network receives the connections that
+   * name its cluster.
+   */
   networkOf(clusterName: string): Network {
     const { network } = this.#options;
     return {
@@ -174,7 +177,8 @@ class WaitingSocket implements Socket {
     this.#owner = handler;
     const early = this.#early;
     this.#early = new Uint8Array(0);
-    // Deliver after the turn in which the socket is handed over, but before more bytes can arrive.
+    // A microtask delivers the buffered bytes after the node has finished accepting the socket, but before more bytes
+    // can arrive.
     queueMicrotask(() => handler.data(early));
   }
 

@@ -2,15 +2,15 @@
  * The {@link Transport} of a real node. It sends to each member through a separate {@link PeerLink}, and receives on
  * the connections that the members have opened.
  *
- * A node replies to every member of its cluster, even to a member that it does not know yet. While the node was down, a
- * majority may have added a member that has since become the leader. The node reaches such a member at the address in
- * that member's hello.
+ * A node replies to every member of its cluster, even to one that is not yet in the node's own configuration. This is
+ * necessary because, while the node was down, a majority may have added a member that has since become the leader. The
+ * node reaches such a member at the address in that member's hello (its handshake frame).
  *
  * A member's process is assumed dead when it has cleanly closed its connection to this node and nothing listens at its
  * address. Neither condition suffices alone, because a node closes connections for many reasons, and a proxy may refuse
- * a dial. A firewall or a lost route does not close connections cleanly: the connections are reset or go silent. A
- * proxy that this node does not know about can still cause both conditions. For this reason, a process that was wrongly
- * assumed dead once is never assumed dead again.
+ * a dial. A firewall or a lost route cannot cause the first condition, because the connections are then reset or go
+ * silent. A proxy that this node does not know about can still cause both conditions while the process is alive. To
+ * keep this mistake from repeating, each process is assumed dead at most once.
  *
  * @module
  */
@@ -79,7 +79,7 @@ export class TcpTransport implements Transport {
    * The hello of each member that has cleanly closed its connection. An entry is removed when its member reconnects.
    */
   readonly #finished = new Map<NodeId, Hello>();
-  /** For each member, the `run` number of the process that was most recently assumed dead. */
+  /** For each member, the process that was most recently assumed dead, identified by its {@link Hello.run}. */
   readonly #dead = new Map<NodeId, number>();
   #deliver: ((message: PeerMessage) => void) | null = null;
   #onGone: ((peer: NodeId) => void) | null = null;
@@ -129,7 +129,7 @@ export class TcpTransport implements Transport {
     this.#links.get(nodeId)?.link.noteAlive();
   }
 
-  /** Returns the member if it has a connection to this node. */
+  /** Returns a member's hello and the time of its last message, if the member has a connection to this node. */
   connected(id: NodeId): ConnectedPeer | undefined {
     return this.#inbound.get(id);
   }

@@ -1,9 +1,11 @@
 /**
  * connect: a proxy for `Deno.openKv`, on the same machine as the program.
  *
- * Deno retries a write when a connection breaks or a server fails, and the protocol does not mark the write as a retry.
- * The proxy therefore must not fail independently of the program, so both run on the same machine. The proxy gives each
- * write a sequence number for deduplication, and tries the nodes in turn until the write succeeds.
+ * Deno retries a write when a connection breaks or a server fails. Its protocol does not mark the write as a retry, so
+ * the write could be applied twice. To avoid such retries, the proxy runs on the program's machine, where it is
+ * unlikely to fail or become unreachable while the program keeps running. Towards the cluster, the proxy does the
+ * retrying itself: it gives each write a sequence number for deduplication, and tries the nodes in turn until the write
+ * succeeds.
  *
  * @module
  */

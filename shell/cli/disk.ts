@@ -1,6 +1,6 @@
 /**
- * disk verify, inspect, recover and adopt: show the contents of a stopped node's data directory and any damage, and
- * carry out the recovery steps that need an operator's decision.
+ * The commands `disk verify`, `disk inspect`, `disk recover` and `disk adopt`. They show the contents of a stopped
+ * node's data directory and any damage, and carry out the recovery steps that need an operator's decision.
  *
  * @module
  */
@@ -76,8 +76,8 @@ async function verify(output: Output, flags: Flags, directories: readonly string
 }
 
 /**
- * Prints the meta file, the segments and their records, the snapshots and the sync marker. Returns {@link exitFailed}
- * if the directory is damaged.
+ * Prints the member's identity, the log segments and their records, the snapshots, and the sync marker (the file that
+ * records the last durable batch of log writes). Returns {@link exitFailed} if the directory is damaged.
  */
 async function inspect(output: Output, flags: Flags, [directory = ""]: readonly string[]): Promise<number> {
   const report = await inspectDataDirectory(directory);
@@ -185,7 +185,7 @@ async function recover(output: Output, flags: Flags, [directory = ""]: readonly 
   return exitOk;
 }
 
-/** Lets a node start on a copied directory. */
+/** Lets a node start on a copy of its data directory, which a node normally refuses to do. */
 async function adopt(output: Output, _flags: Flags, [directory = ""]: readonly string[]): Promise<number> {
   const { name, others, lastIndex } = await adoptDataDirectory(directory);
   const kept = `${directory} is now the directory of ${name}, and holds its log up to entry ${lastIndex}.`;

@@ -187,7 +187,7 @@ async function runJob(output: Output, flags: Flags): Promise<number> {
   } catch (error) {
     bar.clear();
     if (termination.signal.aborted) {
-      // The output is either complete or absent, because a single rename creates its directory.
+      // The output is either complete or absent, because the output directory is created by a single rename.
       throw termination.failure(
         hasOutput(directory) ? `the output in ${directory} was already complete` : "no output was written",
       );

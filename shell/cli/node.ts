@@ -19,7 +19,7 @@ import {
 import type { Output } from "../common/output.ts";
 import { runInForeground, serverOptions, type StartServer } from "../process/run_server.ts";
 
-/** The option of the commands that use {@link runOrCheck}. */
+/** The `--check` option, shared by the commands that start a server with {@link runOrCheck}. */
 export const checkOption: Option = [
   "--check",
   "Only check settings, certificates, directory and addresses; exit with 2 if the node could not start",

@@ -1,5 +1,7 @@
 /**
- * state and call: read the state of a `replicate()` program, and run its commands, without the program's code.
+ * The `state` and `call` commands. They work on a cluster that runs a *program*: an application's own state machine,
+ * defined with `replicate()`. `state` prints the program's state, and `call` runs one of the program's commands.
+ * Neither needs the program's code.
  *
  * @module
  */
@@ -49,7 +51,7 @@ export const replicateCommands: readonly Command<Output>[] = [
 
 type AnyProgram = Replicated<object, Record<string, ReplicatedCommand<object>>>;
 
-/** Default timeout, in milliseconds, for finding out what the cluster runs. */
+/** Default timeout, in milliseconds, for finding out whether the cluster runs a program or the key/value store. */
 const statusTimeoutMs = 10_000;
 /** Output is written in chunks of this many characters. */
 const chunkLength = 64 * 1024;
@@ -109,7 +111,10 @@ function printJson(output: Output, value: unknown): void {
   output.result(chunk);
 }
 
-/** Runs `body` with a client of the cluster's program. `action` completes "Cannot …" in error messages. */
+/**
+ * Runs `body` with a client of the cluster's program. Error messages begin with "Cannot" and `action`, as in "Cannot
+ * read the state".
+ */
 async function withProgram<Result>(
   output: Output,
   flags: Flags,
@@ -145,8 +150,8 @@ async function withProgram<Result>(
 }
 
 /**
- * Returns the first server that answers, and throws unless it runs a program. A store must never get a call, because it
- * would decode the call as a put.
+ * Returns the first server that answers, and throws unless that server runs a program. A call to a program must never
+ * be sent to a key/value store, because the store would decode the call as a put.
  */
 async function findProgram(
   { servers, clusterName = "", tls, token, timeoutMs }: ClusterTarget,

@@ -1,6 +1,7 @@
 /**
  * Reads flags from the environment and from a file: `--listen ADDRESS` may also be given as `BALSA_LISTEN` or, in the
- * `--config` file, as `listen = ADDRESS`. The command line overrides the environment, which overrides the file.
+ * `--config` file, as `listen = ADDRESS`. A flag that is given in one of these two ways is called a *setting*. The
+ * command line overrides the environment, which overrides the file.
  *
  * ```text
  * # The file is TOML (toml.io): strings, numbers, true and false, arrays of strings, comments.
@@ -9,10 +10,11 @@
  * join = ["10.0.0.2:7001", "10.0.0.3:7001"]
  * ```
  *
- * `raft/settings/syntax.ts` parses both. The quotes and the trailing comment of an environment variable are stripped, even
- * if the program that set the variable left them in.
+ * `raft/settings/syntax.ts` parses both the file and the environment variables. Some programs that load `.env` files
+ * leave quotes and trailing comments in a variable's value, so the parser strips them.
  *
- * Flags that select keys or a backup, identify a call, or accept data loss can only be given on the command line.
+ * Some flags can only be given on the command line: those that select keys or a backup, `--idempotency-key`, and
+ * `--accept-loss`. See {@link isSetting}.
  *
  * @module
  */
@@ -107,7 +109,8 @@ export function withSettings(
 
 /**
  * Adds to `message` the source of each flag that came from a setting. A flag at the start of a line is replaced by its
- * source.
+ * source, so `--data: …` becomes `BALSA_DATA: …`. For a flag elsewhere in the message, a line such as
+ * `--data is from BALSA_DATA` is appended.
  */
 export function withPlaces(message: string, places: ReadonlyMap<string, string>): string {
   const located = message.replace(
@@ -131,7 +134,8 @@ function warnOfMisspelt(names: ReadonlySet<string>, sources: SettingsSources, no
   const known = new Set([...names, "config", "lock-token"].map(variableOf));
   for (const name of sources.variables?.() ?? []) {
     if (!name.startsWith("BALSA_") || known.has(name) || /_(?:SERVICE|PORT)(?:_|$)/.test(name)) continue;
-    // The common prefix does not count, or any short name would resemble a setting.
+    // The number of typos that are tolerated grows with the length passed here. That length excludes "BALSA_", or any
+    // short name would resemble a setting.
     const hint = didYouMean(name, known, name.length - "BALSA_".length);
     if (hint !== "") note(`balsa: The variable ${name} is not a setting and has no effect;${hint}`);
   }
@@ -161,7 +165,10 @@ function allSettings(command: Parser, path: string): Set<string> {
   return new Set([...settingsOf(command, path).map(({ name }) => name), ...below]);
 }
 
-/** Matches the definitions of numeric options. Elsewhere, as in a name, `2024_01` must stay as it was written. */
+/**
+ * Matches the type definitions of numeric options. Only their values are converted from TOML number syntax, such as
+ * `10_000`, to plain digits. In other options, such as a name, `2024_01` must stay as it was written.
+ */
 const numericType = /^<(?:count|size|time)\b|:integer/;
 
 function flagOf(option: ParserOption, { items, written, place }: Setting, sources: SettingsSources): string[] {

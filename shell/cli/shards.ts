@@ -179,7 +179,7 @@ export const shardCommands: readonly Command<Output>[] = [
 /** Maximum number of shards in a store. */
 const maxShards = 4096;
 
-/** Adapts a cluster command to the sharded store. */
+/** Turns a command for a single cluster, such as `put`, into its counterpart for a sharded store, `shards put`. */
 function onShards({ name, run, ...command }: ShellCommand): Command<Output> {
   return {
     ...command,
@@ -210,7 +210,7 @@ async function controllerOf(output: Output, flags: Flags): Promise<ControllerTar
 /** Runs a controller, groups and a shell until the user exits. Returns the exit code. */
 async function start(output: Output, flags: Flags): Promise<number> {
   const [dataDir, groups] = [flags.directory("data"), flags.neededInteger("groups", 1, 64)];
-  // All servers run on this machine.
+  // No addresses are passed: all servers run on this machine, so the access token may be sent without TLS.
   const { token } = readIdentity(flags, []);
   const announcer = new Announcer((text) => output.note(text));
   await using shards = await LocalShards.start({

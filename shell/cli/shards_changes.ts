@@ -1,6 +1,8 @@
 /**
- * shards status, and the commands that reassign shards. A change is complete when the shards have moved. Until then,
- * the command reports its progress and what it is waiting for.
+ * The `shards status` command, and the commands that reassign shards. Shards are held by replica groups. The
+ * *controller* is the cluster that stores the numbered *configurations*, each of which assigns the shards to groups. A
+ * reassignment is complete when the shards have moved. Until then, the command reports its progress and what it is
+ * waiting for.
  *
  * @module
  */
@@ -27,7 +29,7 @@ export interface ControllerTarget {
   readonly timeoutMs: number | null;
   /** Number of shards, if this command creates the store; null for the default. */
   readonly shardCount?: number | null;
-  /** Whether the store must have hash tags; see `ShardControllerOptions.hashTags`. */
+  /** Whether the store must keep keys with the same `{tag}` in one shard; see `ShardControllerOptions.hashTags`. */
   readonly hashTags?: boolean;
   /** Whether the result is JSON. */
   readonly asJson: boolean;
@@ -53,10 +55,13 @@ const defaultTimeoutMs = 10_000;
 /** Polling interval, in milliseconds, while the controller recovers. */
 const recoveryPollMs = 200;
 
-/** Timeout, in milliseconds, for confirming that a departed group is no longer needed. */
+/** Timeout, in milliseconds, for confirming that no other group still needs shard data from a group that has left. */
 const neededMs = 2_000;
 
-/** Timeout, in milliseconds, for a departed group to tell the other groups which data they can delete. */
+/**
+ * Timeout, in milliseconds, for a group that has left to notify the previous owners of the shards that it fetched, so
+ * that those groups can delete their old copies.
+ */
 const releaseMs = 5_000;
 
 /** Shows the configuration, groups, sizes and pending transfers. Returns the exit code. */
@@ -77,7 +82,10 @@ export async function showShards(target: ControllerTarget, withEach: boolean): P
   });
 }
 
-/** Lists the stores that were found at the given addresses, and advises the operator what to do. */
+/**
+ * Returns the warning for controller addresses that belong to several sharded stores. It lists the stores, and advises
+ * the operator what to do. `shown` is the id of the store whose status was printed.
+ */
 function severalStoresText(stores: readonly FoundStore[], shown: string): string {
   const lines = stores.map(({ store, servers, isSuperseded }) => {
     const state = isSuperseded ? "replaced by a restored store" : store === shown ? "shown above" : "another store";
@@ -90,8 +98,8 @@ function severalStoresText(stores: readonly FoundStore[], shown: string): string
 }
 
 /**
- * Makes an empty controller fetch the configurations from the groups, and waits until the controller has the latest
- * configuration.
+ * Makes a controller that has lost its data fetch the configurations from the groups, and waits until the controller
+ * has the latest configuration.
  */
 export async function recoverController(target: ControllerTarget): Promise<void> {
   const { output, asJson } = target;
@@ -119,7 +127,10 @@ export async function recoverController(target: ControllerTarget): Promise<void>
   });
 }
 
-/** Makes a change, and waits until the shards have moved. */
+/**
+ * Changes the configuration, and waits until the shards have moved. `leaving` is the group that the change removes, if
+ * any.
+ */
 export async function changeShards(
   target: ControllerTarget,
   change: (controller: ShardController, limits: ChangeLimits) => Promise<ShardChange>,
@@ -156,7 +167,10 @@ async function isStillNeeded(controller: ShardController, group: number): Promis
   return await controller.passedOn(group, { timeoutMs: neededMs }).then(() => false, () => true);
 }
 
-/** Abandons a group. If `isLossAccepted` is false, it only prints what would be lost. Returns the exit code. */
+/**
+ * Abandons a group that has lost a majority of its servers. If `isLossAccepted` is false, only prints what would be
+ * lost. Returns the exit code.
+ */
 export async function giveUpGroup(target: ControllerTarget, group: number, isLossAccepted: boolean): Promise<number> {
   const { output, asJson } = target;
   return await withController(target, async (controller, limits) => {
@@ -231,8 +245,8 @@ async function withController<Result>(
     return await run(controller, {
       timeoutMs: timeoutMs ?? defaultTimeoutMs,
       onWaiting: (waits) => {
-        // Byte counts are left out of `kind`, so that an update that changes only the counts is shown only on a
-        // terminal.
+        // A terminal shows every update, but other outputs get a new line only when `kind` changes. Byte counts are
+        // left out of `kind`, so that they do not produce a line for each update.
         const kind = waits.map((wait) => `${wait.group} ${wait.for} ${wait.reason}`).join();
         if (waits.length > 0) show(kind, waitingText(waits).replaceAll("\n", "; "));
       },
@@ -283,10 +297,14 @@ async function existing(controller: ShardController, timeoutMs: number): Promise
   );
 }
 
-/** Returns whether some keys are unreadable or some group is not following the controller. */
+/**
+ * Returns whether the store is impaired. That is the case if all groups have left, so that no group serves the shards.
+ * It is also the case if a group does not respond, reports a problem, or has a newer configuration than the controller.
+ */
 function isImpaired({ number, abandoned }: ShardConfiguration, reports: readonly GroupReport[]): boolean {
   const isUnused = abandoned === null || abandoned.every((group) => group === 0);
   return !isUnused ||
-    // A group that has left is reported only while another group waits for its shards.
+    // A group that has left appears in `reports` only while another group waits for its shards. After that, its stopped
+    // servers do not count as an impairment.
     reports.some(({ latest }) => latest === null || latest.problem !== "" || latest.number > number);
 }

@@ -1,5 +1,6 @@
 /**
- * start and shell: open the prompt on a new local cluster, or on a running cluster.
+ * The `start` and `shell` commands. `start` runs a local cluster and opens an interactive prompt for it. `shell` opens
+ * the prompt for a cluster that is already running.
  *
  * @module
  */
@@ -32,7 +33,7 @@ export const startCommand: Command<Output> = {
   async run(output, flags) {
     const dataDir = flags.directory("data");
     const announcer = new Announcer((text) => output.note(text));
-    // All nodes run on this machine.
+    // No addresses are passed: all nodes run on this machine, so the access token may be sent without TLS.
     const { tls, token } = readIdentity(flags, []);
     const target = { timeoutMs: readTimeout(flags), tls, token, output };
     await using cluster = await LocalCluster.start({
@@ -57,8 +58,8 @@ export const shellCommand: Command<Output> = {
 };
 
 /**
- * Stops the cluster and exits on a termination signal. The returned `AbortSignal` is aborted before the cluster stops,
- * so that the prompt can close and restore the terminal mode.
+ * Installs a handler for termination signals that stops the cluster and exits. The returned `AbortSignal` is aborted
+ * before the cluster stops, so that the prompt can close and restore the terminal mode.
  */
 export function stopOnSignal(cluster: { stop(): Promise<void> }): AbortSignal {
   const leave = new AbortController();

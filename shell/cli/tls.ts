@@ -86,7 +86,7 @@ export async function makeCertificates({ directory, peers, days, signal }: Certi
       await runOpenssl(directory, ["req", "-new", ...newKey, ...subject, "-out", `${name}.csr`], "", signal);
       await runOpenssl(directory, ["x509", "-req", ...signer, "-days", `${days}`, ...files], extensions, signal);
     } catch (error) {
-      // Half a pair would make the next run fail.
+      // Remove both files, because a key without its certificate, or the reverse, would make the next run fail.
       await Promise.all(["key", "crt"].map(remove));
       throw error;
     } finally {

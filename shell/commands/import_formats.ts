@@ -11,9 +11,10 @@
  * | an object | a single JSON object that maps keys to values |
  * | CSV | two columns (RFC 4180), separated by commas or semicolons, with or without the header `key,value` |
  *
- * JSON values may be in an array or concatenated, and may span any number of lines. An unknown field causes an error
- * that names the field, because its data would be lost. Each format is recognized by its fields and their
- * types, so that a plain object may have members with the same names.
+ * JSON values may be in an array or concatenated, and may span any number of lines. An unknown field is an error,
+ * because its data would otherwise be lost. The error names the field. A format is recognized by the types of its
+ * fields as well as by their names, so that an object that maps keys to values is not mistaken for another format just
+ * because it has a key such as `flags` or `header`.
  *
  * @module
  */
@@ -64,7 +65,7 @@ export interface ImportReader {
   readonly form: string;
   /** Notes for the user about data that could not be imported. */
   readonly remarks: readonly string[];
-  /** Returns the entries that end in this line, which may have a trailing CR. Throws {@link CommandFailed}. */
+  /** Returns the entries that end in this line. The line may have a trailing CR. Throws {@link CommandFailed}. */
   read(line: string): ImportedEntry[];
   /** Returns the remaining entries. Throws {@link CommandFailed} if the file ends too early. */
   end(): ImportedEntry[];
@@ -167,7 +168,7 @@ interface ForeignForm {
   readonly matches: (members: Members) => boolean;
   /** All fields that an entry may have. */
   readonly members: readonly string[];
-  /** Fields that Balsa cannot store. Each maps to the note that is printed if an entry has that field. */
+  /** Fields that Balsa cannot store. Each field name maps to the note that is printed if an entry has that field. */
   readonly lost: Readonly<Record<string, string>>;
   readonly read: (members: Members) => { readonly key: unknown; readonly value: unknown };
 }
@@ -216,8 +217,8 @@ function isEtcdResponse(members: Members): boolean {
 /** Decodes base64 to a string if it is valid UTF-8, otherwise to bytes. Returns null if `text` is not base64. */
 function fromBase64(text: unknown): string | Uint8Array | null {
   if (typeof text !== "string") return null;
-  // `decodeBase64` rejects the line breaks that encoders insert, so they are removed. It accepts wrong padding, which
-  // indicates a truncated value, so the padding is checked here.
+  // `decodeBase64` rejects the line breaks that encoders insert, so they are removed. Wrong padding indicates a
+  // truncated value, but `decodeBase64` accepts it, so the padding is checked here.
   const digits = text.replace(/[\t\n\f\r ]/g, "");
   const isComplete = digits.endsWith("=") ? digits.length % 4 === 0 : digits.length % 4 !== 1;
   if (!isComplete || !/^[A-Za-z\d+/]*={0,2}$/.test(digits)) return null;
@@ -238,9 +239,14 @@ class JsonReader implements ImportReader {
   /** For each note about a dropped field, the number of affected entries. */
   readonly #lost = new Map<string, number>();
   readonly #remarks: string[] = [];
-  /** Entries from the line on which an array starts. They are held back, and discarded if the array is never closed. */
+  /**
+   * Entries from the first line of an array that does not end on that line. `end` returns them, unless the array is
+   * never closed. So nothing is imported from a one-line file that was truncated.
+   */
   readonly #held: ImportedEntry[] = [];
-  /** An object without a `key` field, which may be a map of keys to values. */
+  /**
+   * An object without a `key` field. If no other value follows it in the file, it is read as a map of keys to values.
+   */
   #object: RawValue | null = null;
 
   constructor(line: number) {
@@ -297,7 +303,8 @@ class JsonReader implements ImportReader {
   #etcdResponse({ kvs = [], more }: Members, { line }: RawValue): ImportedEntry[] {
     const [etcd] = foreignForms;
     if (!Array.isArray(kvs) || etcd === undefined) throw lineError(line, '"kvs" in the etcd response is not an array');
-    // etcd omits an empty value, so only a response without any value reveals the flag.
+    // Detect an export made with `--keys-only`, which omits all values. etcd also omits an empty value, so a missing
+    // value is suspicious only if no entry has one.
     if (kvs.length > 0 && kvs.every((entry) => entry?.value === undefined)) {
       throw lineError(
         line,
@@ -404,7 +411,7 @@ function keyAndValue(members: Members, { text, line }: RawValue): ImportedKey {
 
 function checkKey(key: string, line: number): void {
   if (key === "") throw lineError(line, "the key is empty");
-  // A code unit takes at most three bytes, so short keys need no encoding.
+  // A UTF-16 code unit takes at most three bytes in UTF-8, so a short key need not be encoded to check its size.
   if (3 * key.length <= maxKeyBytes || new TextEncoder().encode(key).length <= maxKeyBytes) return;
   throw lineError(line, `the key ${quote(key)} is too long; use at most ${maxKeyBytes} bytes`);
 }
@@ -471,10 +478,11 @@ class CsvReader implements ImportReader {
     this.#line++;
     if (this.#pendingLines.length === 0) this.#firstLine = this.#line;
     this.#pendingLines.push(text);
-    // Quotes come in pairs, even when escaped, so an odd number of them opens or closes a multi-line cell.
+    // A cell's quotes come in pairs, and an escaped quote is doubled. So a line with an odd number of quotes opens or
+    // closes a multi-line cell.
     if (text.split('"').length % 2 === 0) this.#isQuoted = !this.#isQuoted;
     if (this.#isQuoted) return [];
-    // A CRLF within quotes belongs to the cell (RFC 4180, section 2.6). Only the last one ends the row.
+    // A CRLF within quotes belongs to the cell (RFC 4180, section 2.6). Only the CR at the end of the row is removed.
     const row = this.#pendingLines.join("\n").replace(/\r$/, "");
     this.#pendingLines = [];
     if (this.#delimiter === "") this.#detectDelimiter(row);

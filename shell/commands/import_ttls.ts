@@ -1,6 +1,7 @@
 /**
- * Imports keys that expire. A cluster that cannot use cluster version 7 has no TTLs for keys, so there they get leases
- * that no program renews.
+ * Imports keys that expire. TTLs on keys require cluster version 7. If the cluster cannot use that version yet, each
+ * such key is instead attached to a lease that is never renewed, so the key still expires. If no lease can be granted
+ * either, the key is imported without an expiry time.
  *
  * @module
  */
@@ -30,7 +31,10 @@ export class ImportTtls {
     ];
   }
 
-  /** Starts the puts of a batch, which must fit into one lease. */
+  /**
+   * Starts the puts of a batch. If leases are needed, keys with the same TTL share one, so the batch must not have more
+   * keys than a lease can hold.
+   */
   putAll(batch: readonly ImportedKey[], options: CallOptions): Promise<unknown>[] {
     const leases = new Map<number, Promise<number | null>>();
     return batch.map(async ({ key, value, ttlMs }) => {
@@ -40,16 +44,22 @@ export class ImportTtls {
       ) {
         return void this.#expiring++;
       }
-      // If the key itself is invalid, the next put fails too, and ends the import. Other keys must still get their TTLs.
+      // Fall back to a lease. The error "invalid" means either that the cluster has no TTLs or that the key itself is
+      // invalid. In the second case the put below fails too, and ends the import. `#needsLeases` is set only after that
+      // put, so that an invalid key does not keep other keys from getting their TTLs.
       const granting = leases.get(ttlMs) ?? this.#grant(ttlMs, options);
       leases.set(ttlMs, granting);
       await this.#put({ key, value }, await granting, options);
-      // The groups of a sharded store are upgraded one by one, so another key may still get its TTL.
+      // On a single cluster, later keys skip the attempt with a TTL. On a sharded store they do not, because its groups
+      // are upgraded one by one, and another key's group may already support TTLs.
       this.#needsLeases = this.#clerk instanceof Clerk;
     });
   }
 
-  /** Returns null if this client cannot have such a lease, or none that outlasts it. */
+  /**
+   * Grants a lease and returns its id. Returns null if the TTL exceeds the maximum for leases, or if the client is not
+   * permitted to grant leases. Also returns null for a sharded store, where a lease would end when this client exits.
+   */
   async #grant(ttlMs: number, options: CallOptions): Promise<number | null> {
     if (!(this.#clerk instanceof Clerk) || ttlMs > maxTtlMs) return null;
     return await this.#clerk.grantLease(Math.max(minTtlMs, ttlMs), options).catch(nullIf("forbidden"));
@@ -60,7 +70,7 @@ export class ImportTtls {
       await this.#clerk.put(key, value, options);
       this.#permanent++;
     } else {
-      // If a short lease has already expired, so has the key.
+      // A short lease may expire before the put. The key would then have expired too, so "unknownLease" is ignored.
       await this.#clerk.put(key, value, { ...options, lease }).catch(nullIf("unknownLease"));
       this.#expiring++;
     }

@@ -229,8 +229,8 @@ async function readInput({ stdinIsFree, output }: ShellContext, isImplicit: bool
       throw new CommandFailed(`Cannot read the value: it has more than ${maxValueBytes} bytes`);
     }
   }
-  // Empty input is probably unintended. An unset shell variable expands to no argument, and most programs start child
-  // processes with empty input.
+  // Empty input is probably unintended. In `balsa put key $VALUE`, an unset variable expands to no argument, so the
+  // value is read from standard input. That input is usually empty if another program started this process.
   if (length === 0) {
     throw new UsageError('Missing argument: value; standard input is empty as well. To store an empty value, write ""');
   }

@@ -73,7 +73,8 @@ async function run(context: ShellContext, flags: Flags, words: readonly string[]
 }
 
 /**
- * Returns the cluster's Clerk. Throws for a sharded store, where a lease can be used only by the client that holds it.
+ * Returns the cluster's Clerk. Throws for a sharded store. There, a lease can be used only by the client that holds it,
+ * so a later command could not use the lease.
  */
 function clusterClerk({ clerk }: ShellContext): Clerk {
   if (clerk instanceof Clerk) return clerk;
