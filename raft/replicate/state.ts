@@ -1,7 +1,7 @@
 /**
- * The state of a program, as ordinary objects that commands change in place. A command that throws changes nothing. The
- * cost of a command depends only on what it touches. It is typically a few microseconds, whether the state has 10
- * entries or 10,000.
+ * The state of a program (an application that uses `replicate()`), as ordinary objects that commands change in place. A
+ * command that throws changes nothing. The cost of a command depends only on what it touches. It is typically a few
+ * microseconds, whether the state has 10 entries or 10,000.
  *
  * @example A command that throws
  * ```ts
@@ -27,8 +27,9 @@
  *
  * - A property that is set to undefined is deleted.
  * - Keys of Maps and members of Sets are strings, numbers and other scalars, never objects.
- * - Names such as `constructor` are ordinary keys where they are data; see `inherited.ts`.
- * - `alterations.ts` lists the values that are stored with a warning.
+ * - Names such as `constructor` are ordinary keys when used as data: `accounts[name]` is undefined for an unknown user
+ *   called "constructor". See `inherited.ts`.
+ * - Some values are accepted but behave differently once stored, and cause a warning. `alterations.ts` lists them.
  *
  * @module
  */
@@ -64,9 +65,9 @@ import { Transaction } from "./transaction.ts";
 // their history. States that differ in the order of their keys are not equal.
 //
 // The ReplicatedMaps come first, in the order in which the state contains them. Each map is a series of frames
-// (`raft/encoding/snapshot_frames.ts`) of the form `[key, value, key, value, …]`, with ascending keys. An empty frame
-// `[]` ends each map. The rest of the state follows as one value (`codec.ts`), because it has only a few thousand
-// entries.
+// (`raft/encoding/snapshot_frames.ts`) of the form `[key, value, key, value, …]`, with ascending keys. A frame with the
+// empty array `[]` ends each map, and the *end frame* (of length 0) follows the last map. Then comes the rest of the
+// state as one value (`codec.ts`). It needs no frames, because it has at most `maxEntries` entries.
 
 const thresholds = defineThresholds("stateSlices", {
   /**
@@ -83,9 +84,9 @@ export interface SlicePosition {
    * maps.
    */
   readonly map: number;
-  /** The first encoded key in that map. */
+  /** The slice starts at the first entry of that map whose encoded key is at least this string. */
   readonly key: string;
-  /** The byte offset in the rest of the state. */
+  /** For a slice that is past all maps: its byte offset in the encoded rest of the state. */
   readonly offset: number;
 }
 
@@ -124,7 +125,7 @@ export class FrozenState {
     const plain = this.#plain;
     for (let offset = from.offset; offset < plain.length;) {
       const next = { map: this.#maps.length, key: "", offset: offset + thresholds.bytes };
-      // The end frame and the first bytes after it share one position, so they must be in one slice.
+      // The end frame has no `SlicePosition` of its own, so it is part of the slice at offset 0.
       const bytes = plain.subarray(offset, next.offset);
       yield [offset === 0 ? afterEndFrame(bytes) : bytes, next.offset < plain.length ? next : null];
       offset = next.offset;
@@ -262,7 +263,7 @@ export interface ChangeRecorder extends ChangeWriter {
   readonly maxBytes: () => number;
   /** The cluster version, which decides the encoding. By default, every release can replay the changes. */
   readonly clusterVersion?: number;
-  /** Called with each value that the state does not keep as JavaScript would. */
+  /** Called with each value that behaves differently in the state than in plain JavaScript; see `alterations.ts`. */
   readonly onAltered?: (alteration: Alteration) => void;
 }
 
@@ -294,12 +295,13 @@ export class PlainState<State extends object> {
    * Runs a command on the state and returns a plain copy of its result. If the command throws, all its writes are
    * undone and the error is rethrown.
    *
-   * If `changes` is omitted, the command comes from an old log entry, and every replica runs it. In that case this
-   * method throws a {@link StateBrokenError} on a stack overflow, because the stack size depends on the host. An
-   * overflow that the command catches itself is not detected.
+   * If `changes` is omitted, the command comes from a log entry that predates cluster version 4, and every replica runs
+   * it. In that case this method throws a {@link StateBrokenError} on a stack overflow: the stack size depends on the
+   * host, so the command may have succeeded on other replicas. An overflow that the command catches itself is not
+   * detected.
    *
-   * A command that calls a method such as `hasOwnProperty` is undone and called again; see `inherited.ts`, which also
-   * needs `invocation`.
+   * State objects do not inherit methods such as `hasOwnProperty` at first. A command that calls one is undone, and
+   * runs again with that method inherited. `invocation` helps to guess which names to inherit; see `inherited.ts`.
    */
   run<Result>(command: (state: State) => Result, changes?: ChangeRecorder, invocation?: Invocation): Result {
     if (changes === undefined) return this.#run(command, new Transaction(this.entries, "oldCommand", createProxy));
@@ -330,8 +332,8 @@ export class PlainState<State extends object> {
   }
 
   /**
-   * Replays the changes that {@link run} recorded on an equal state. Returns false, and changes nothing, if they do not
-   * match this state. Throws a {@link StateBrokenError} if a digest shows that the state has diverged.
+   * Replays the changes that {@link run} recorded on an equal state. Returns false, and changes nothing, if the changes
+   * do not match this state. Throws a {@link StateBrokenError} if a digest shows that the state has diverged.
    */
   repeat(changes: Uint8Array): boolean {
     invariant(!this.#isRunning, "cannot replay changes during a command");
@@ -367,7 +369,9 @@ export class PlainState<State extends object> {
     return sizes.sort((left, right) => right[1] - left[1])[0] ?? null;
   }
 
-  /** Whether the state could have the top-level field `name`, and does not. */
+  /**
+   * Whether the top-level field `name` is missing. Always false for a state that cannot have fields, such as an array.
+   */
   lacks(name: string): boolean {
     return !Object.hasOwn(this.#root, name) && hasFields(this.#root);
   }
@@ -377,7 +381,10 @@ export class PlainState<State extends object> {
     return copyPlain(Reflect.get(this.#root, name), "state");
   }
 
-  /** Returns a view of this state with some fields of `other`. It shares the objects of both, so it is only for reads. */
+  /**
+   * Returns a view of this state in which the top-level fields `names` come from `other`. The view shares objects with
+   * both states, so it is only for reads.
+   */
   withFieldsOf(other: PlainState<State>, names: readonly string[]): PlainState<State> {
     const view = new PlainState({} as State);
     Object.assign(view.#root, this.#root);
@@ -463,8 +470,9 @@ export class PlainState<State extends object> {
 }
 
 /**
- * The built-in `structuredClone`. It rejects the proxies, views and ReplicatedMaps that a command finds in the state.
- * `cloneOfState` wraps the function so that it accepts them.
+ * The built-in `structuredClone`. It cannot clone what a command gets from the state: proxies, wrappers of Maps and
+ * Sets, and ReplicatedMaps. So during a command or read the global is replaced by `cloneOfState`, which accepts these
+ * objects.
  */
 let clone = globalThis.structuredClone;
 const cloneOfState: typeof clone = new Proxy(clone, {
@@ -481,7 +489,11 @@ const cloneOfState: typeof clone = new Proxy(clone, {
   },
 });
 
-/** Repeats a run for as long as its errors disprove guesses about inherited names. */
+/**
+ * Calls `run`. `names` guesses whether a name such as `constructor` is a data key or an inherited member (see
+ * `inherited.ts`). If `run` throws an error that a wrong guess may have caused, corrects the guess and calls `run`
+ * again.
+ */
 function untilConsistent<Result>(names: InheritedNames, run: () => Result): Result {
   let first: TypeError | null = null;
   for (;;) {
@@ -489,7 +501,8 @@ function untilConsistent<Result>(names: InheritedNames, run: () => Result): Resu
       return run();
     } catch (error) {
       if (error instanceof StateBrokenError) throw error;
-      // If withdrawing a member only causes another TypeError, then the first one was a bug in the program.
+      // After a TypeError, a name may have been changed from an inherited member to a data key. If that only led to
+      // another TypeError, the first error was a bug in the program, so report the first error.
       if (!names.correct(error)) throw error instanceof TypeError ? first ?? error : error;
       if (error instanceof TypeError && names.hasWithdrawn) first ??= error;
     }
@@ -529,7 +542,10 @@ function copyResult<Result>(result: Result): Result {
   );
 }
 
-/** Undoes a command. Throws {@link StateBrokenError} if its outcome depends on the host. */
+/**
+ * Undoes a command. Throws {@link StateBrokenError} if that fails, or if a command that every replica runs has
+ * overflowed the stack, because it may have succeeded on other hosts.
+ */
 function undo(transaction: Transaction, error: unknown): void {
   try {
     transaction.undo();

@@ -1,14 +1,17 @@
 /**
- * The copy of the state that a `connect()` client holds.
+ * The copy of the state that a `connect()` client holds. A state is identified by an *id*, which is that of the log
+ * entry that produced it. A *load* downloads the whole state in chunks.
  *
- * - The copy is always a state that the cluster once had. It changes only by applying the changes that follow its id,
- *   or by a complete load whose chunks all have the same id and match the checksum. Within one cluster the copy never
- *   goes back in time.
+ * - The copy is always a state that the cluster once had. It is updated in only two ways: by applying the changes made
+ *   since the state with its id, or by a complete load whose chunks all have the same id and match the checksum. Within
+ *   one cluster the copy never goes back in time.
  * - {@link StateCopy.update} resolves only on a complete answer to a query that was sent after the call.
- * - A caller's signal and timeout affect only that caller. One caller at a time drives the load. When that caller gives
- *   up, the next caller resumes at the same chunk. So a load may take longer than any single timeout.
- * - Only a linearizable read can make the copy reload. This happens if the copy's id is older than the node's history
- *   of changes, or if the id comes from another cluster.
+ * - A caller's signal and timeout affect only that caller. One caller at a time requests the chunks of a load. When
+ *   that caller times out or is aborted, the next caller resumes at the same chunk. So a load may take longer than any
+ *   single timeout.
+ * - The state is loaded again if a node does not know the copy's id: the id is older than the node's history of
+ *   changes, or comes from another cluster. Only the answer to a linearizable read triggers this, never the answer to a
+ *   long poll.
  * - `follow()` iterators fail when no node has answered for `timeoutMs`.
  *
  * There is one case in which a load cannot be verified: a node of release 13b5482 sends neither an id nor a checksum if
@@ -44,7 +47,7 @@ type Settings = Pick<ClientSettings, "clock" | "random" | "timeoutMs">;
 /** The signal and the deadline of one caller. */
 type Caller = ServiceCallOptions & Required<Pick<ServiceCallOptions, "sinceMs" | "timeoutMs">>;
 
-/** The position of the copy when a query was sent. */
+/** The values of the copy's `#id`, `#epoch` and `#applied` at the time a query was sent. */
 interface Origin {
   readonly id: number;
   readonly epoch: number;
@@ -70,15 +73,15 @@ export class StateCopy {
   readonly #state = new PlainState<object>({});
   /** The id of the state, or 0 if the state must be loaded. */
   #id = 0;
-  /** Incremented when the id is discarded, which invalidates the answers in flight. */
+  /** Incremented when the id is reset to 0. Changes that were requested in an earlier epoch are ignored. */
   #epoch = 0;
   /** How many changes have been applied. Used to skip changes that a concurrent answer has already delivered. */
   #applied = 0;
   #load: Load | null = null;
-  /** The number of the last load that was started, and the number of the last load that was completed. */
+  /** The {@link Load.number} of the last load that was started, and of the last load that was completed. */
   #started = 0;
   #completed = 0;
-  /** Whether a caller is driving the load. */
+  /** Whether a caller is requesting the chunks of the load. */
   #isLoading = false;
   /** Wakes the callers that are backing off or waiting for the load. */
   readonly #paused = new Set<() => void>();
@@ -117,7 +120,10 @@ export class StateCopy {
     return withPrototypes(this.#state.read(selector as (state: object) => Answer));
   }
 
-  /** Stops `follow()` iterators and wakes paused callers. Closing the client then fails those callers. */
+  /**
+   * Stops `follow()` iterators and wakes paused callers. The calls of those callers then fail, because the client is
+   * closed, too.
+   */
   close(): void {
     this.#closing.abort(new Error("the client was closed"));
     this.#following?.abort();
@@ -170,7 +176,8 @@ export class StateCopy {
     // Other answers may already have delivered some or all of these changes.
     const known = this.#applied - origin.applied;
     if (known > answer.changes.length) return answer.isLast;
-    // A mismatch means that the two answers came from different clusters that were restored from one backup.
+    // The changes that are skipped must lead to the copy's current id. If they do not, this answer and an earlier one
+    // came from different clusters that were restored from one backup.
     if ((answer.changes[known - 1]?.id ?? origin.id) !== this.#id) return false;
     for (const { id, changes } of answer.changes.slice(known)) {
       if (!this.#replay(changes)) {
@@ -198,7 +205,7 @@ export class StateCopy {
     this.#change = Promise.withResolvers();
   }
 
-  /** Continues the load until it is complete or until the caller gives up. */
+  /** Continues the load until it is complete or until the caller times out or is aborted. */
   async #drive(caller: Caller): Promise<void> {
     const pauses = new Backoff(minPauseMs, maxPauseMs, this.#settings.random);
     const completed = this.#completed;
@@ -210,7 +217,8 @@ export class StateCopy {
           ? { kind: "since", id: 0 }
           : { kind: "chunk", transfer: load.last.transfer, at: load.last.at + 1 };
         if (this.#receive(load, await this.#ask(query, caller))) continue;
-        // There is no state yet, the node has too many transfers, or the answer came from a node without this transfer.
+        // Start the load again. The cluster may have no state yet, the node may be serving too many loads, or the query
+        // may have reached a node that does not know this load's transfer id.
         this.#load = null;
         await this.#pause(caller, pauses.next());
       }
@@ -235,7 +243,7 @@ export class StateCopy {
       if (!isLast) return true;
       this.#state.restore(load.reader);
     } catch {
-      // The chunks do not fit together. The checksum would reveal this only at the last chunk.
+      // The chunks do not form a valid state. Decoding can fail before the checksum arrives with the last chunk.
       return false;
     }
     this.#load = null;
@@ -275,14 +283,14 @@ export class StateCopy {
     for (const wake of this.#paused) wake();
   }
 
-  /** See `Followed.nextChange`. */
+  /** Resolves when the copy next changes; see `Followed.nextChange` in `viewers.ts`. */
   nextChange(signal: AbortSignal): Promise<void> {
-    // Time without an active `follow()` does not count as silence.
+    // Time without an active `follow()` does not count towards the timeout for lost contact.
     if (this.#following === null) this.#answeredMs = this.#settings.clock.monotonicMs();
     const change = this.#contact.during(this.#change.promise, signal);
     change.catch(() => {
       if (this.#contact.hasWaiters) return;
-      // The answer is not needed any more, and waiting for it would keep the process alive.
+      // Nobody waits for a change any more. Abort the long poll, which would keep the process alive.
       this.#following?.abort();
       this.#following = null;
     });
@@ -294,8 +302,8 @@ export class StateCopy {
   }
 
   /**
-   * Waits for changes as long as a `follow()` is active. No timeout is needed here, because {@link #contact} detects
-   * silence.
+   * Waits for changes as long as a `follow()` is active. No timeout is needed here, because {@link #contact} fails the
+   * iterators if no node answers.
    */
   async #follow(following: AbortController): Promise<void> {
     const { clock, random, timeoutMs } = this.#settings;
@@ -311,8 +319,9 @@ export class StateCopy {
           pauses.reset();
           continue;
         }
-        // A node may lack an id that the leader has, for example after a snapshot. Before cluster version 4 there are
-        // no ids.
+        // Long polling is not possible, so pause and fall back to a linearizable read. Either the node does not know
+        // the copy's id, for example because it has restored a snapshot, or the state has no id, as before cluster
+        // version 4.
         await sleep(clock, Math.min(waitMs, answer === null ? thresholds.pollMs : pauses.next()), signal);
         await this.update({ signal, timeoutMs: Infinity });
       }
@@ -322,14 +331,14 @@ export class StateCopy {
   }
 
   /**
-   * Long-polls any node for changes. While the answer is overdue, also polls with linearizable reads, so that one dead
-   * node does not fail a `follow()`.
+   * Long-polls any node for changes. If no answer has arrived after 1.5 times `waitMs`, that node may be dead. This
+   * method then also polls with linearizable reads, so that `follow()` does not fail while other nodes answer.
    */
   async #waitForChanges(id: number, waitMs: number, signal: AbortSignal): Promise<FeedAnswer> {
     const { clock } = this.#settings;
     let timer: Timer;
     const poll = (): void => {
-      // A failure is reported as lost contact.
+      // Errors can be ignored here: if no node answers, `#contact` reports it.
       this.update({ signal }).catch(() => {});
       timer = clock.after(waitMs, poll);
     };

@@ -1,5 +1,6 @@
 /**
- * What the proxy handlers of all parts of the state have in common; see `proxies.ts`.
+ * The base class of the proxy handlers through which commands and reads access the objects of the state; see
+ * `proxies.ts`.
  *
  * @module
  */
@@ -12,7 +13,9 @@ export abstract class StateHandler<Target extends object> implements ProxyInfo {
   readonly view: Transaction;
   /** The underlying object in the state. */
   readonly target: Target;
-  /** The object's position; for an array item, the position at which the command first saw it. */
+  /**
+   * The object's path in the state. An array item keeps the index at which the command first saw it, even if it moves.
+   */
   readonly place: Place;
 
   constructor(view: Transaction, target: Target, place: Place) {
@@ -39,7 +42,10 @@ export abstract class StateHandler<Target extends object> implements ProxyInfo {
     return Reflect.getPrototypeOf(this.target) ?? (this.isOld ? null : Object.prototype);
   }
 
-  /** Whether the bugs of an earlier release must be preserved; see `TransactionKind`. */
+  /**
+   * Whether the command comes from an old log entry, and must behave as in the release that wrote it, bugs included;
+   * see `TransactionKind`.
+   */
   protected get isOld(): boolean {
     return this.view.kind === "oldCommand";
   }

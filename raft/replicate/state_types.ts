@@ -54,7 +54,8 @@ export type CopiedAnswer<Answer> = unknown extends Answer ? Answer
   : { -readonly [Key in keyof Answer]: CopiedAnswer<Answer[Key]> };
 
 /**
- * A selector, which is a function that reads the state. The type is declared as a method so that a selector can
- * annotate its parameter with a state type of its own.
+ * A selector, which is a function that reads the state. The type is declared as a method, because TypeScript checks the
+ * parameters of methods less strictly (bivariantly). A selector can therefore annotate its parameter with a state type
+ * of its own.
  */
 export type ReadFunction<State, Answer> = { look(state: ReadonlyState<State>): Answer }["look"];

@@ -1,5 +1,5 @@
 /**
- * Reads a backup of `replicate()` without the program's code.
+ * Reads the backup of a program (an application that uses `replicate()`) without needing the program's code.
  *
  * @module
  */
@@ -17,13 +17,16 @@ import { SpeculativeSessions } from "../service/server/speculative_sessions.ts";
 export interface StoredProgram {
   /** The state, as a read returns it. */
   readonly state: unknown;
-  /** The state's version, and the numbers of records beside the state. */
+  /**
+   * The program's `version` that the state was migrated to, and how many timers, effects and idempotency keys exist.
+   */
   readonly counts: Readonly<Record<"version" | "timers" | "effects" | "idempotencyKeys", number>>;
 }
 
 /**
- * Restores a backup in memory, as a node would. Returns null if it holds no state of a program. Such a state has no
- * magic number, so any state that cannot be decoded counts as that of another state machine.
+ * Restores a backup in memory, as a node would. Returns null if the backup does not hold a program's state. A program's
+ * state has no magic number to recognize it by, so a backup that cannot be decoded is assumed to belong to another kind
+ * of state machine.
  */
 export async function programIn({ chunks }: Backup): Promise<StoredProgram | null> {
   const machine = new ObjectMachine<object>({}, {});

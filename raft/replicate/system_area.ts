@@ -1,8 +1,9 @@
 /**
- * The records that `replicate()` keeps beside the program's state: its version, its schedule and its idempotency keys.
+ * The *system area*: the records that `replicate()` keeps beside the application's state. They hold the state's schema
+ * version, the pending timers and effects, and the idempotency keys.
  *
  * - The area is replicated like the state. Its writes travel in the same log entry as the changes of the command that
- *   caused them, so both commit or neither does. It is part of snapshots, backups and digests.
+ *   caused them, so both commit or neither does. The area is part of snapshots, backups and digests.
  * - It is invisible to reads, `follow()` and `connect()`, and does not count towards the state's limit on entries.
  * - It is written only from cluster version 7 on. An empty area adds nothing to an entry, a snapshot or a digest, so a
  *   program that does not use it stores the same bytes as under earlier releases.
@@ -30,7 +31,7 @@ export const systemVersion = 7;
 export const tables = {
   /** Counters, by name. */
   numbers: "n",
-  /** Top-level fields of `state()` that a command has deleted; see `program.ts`. */
+  /** Top-level fields of the initial state (the option `state`) that a command has deleted; see `program.ts`. */
   deletedFields: "d",
   /** See `schedule.ts`. */
   timers: "t",
@@ -49,7 +50,10 @@ export type Table = typeof tables[keyof typeof tables];
 export type SystemWrite = readonly [key: string, value: string | null];
 
 const writesCode = 23;
-/** The state's own snapshot starts with the length of a frame, whose first byte is 0 or 1. */
+/**
+ * The first byte of a snapshot that has a system area. A snapshot without one starts with the length of a frame, so its
+ * first byte is 0 or 1.
+ */
 const snapshotMark = 0xff;
 
 /** Approximate memory of a record besides its key and value, in bytes. */
@@ -65,7 +69,7 @@ export function sortable(number: number): string {
   return number.toString(16).padStart(12, "0");
 }
 
-/** Returns the time that follows the table's character in a key. */
+/** Returns the time in a key that starts with a table's character and a {@link sortable} time. */
 export function timeOf(key: string): number {
   return parseInt(key.slice(1, 13), 16);
 }
@@ -78,7 +82,7 @@ export class SystemArea {
   /** The number of records and their memory in bytes, by the character code of their table. */
   #counts: number[] = [];
   #bytes: number[] = [];
-  /** The writes since the last {@link flush}; null unless this is a speculative copy. */
+  /** The writes since the last {@link flush}; null unless this area comes from {@link speculativeCopy}. */
   #writes: Map<string, string | null> | null = null;
   #bufferedBytes = 0;
 
@@ -115,7 +119,7 @@ export class SystemArea {
     return this.#records.range(table, String.fromCharCode(table.charCodeAt(0) + 1));
   }
 
-  /** Returns the first keys, at most `limit`, of a table that is sorted by time, up to and including `nowMs`. */
+  /** For a table that is sorted by time, returns up to `limit` keys whose time is at most `nowMs`, earliest first. */
   due(table: Table, nowMs: number, limit: number): string[] {
     const keys: string[] = [];
     for (const [key] of this.records(table)) {
@@ -139,7 +143,7 @@ export class SystemArea {
     return this.#records.size === 0 ? stateDigest : mixWord(stateDigest, this.#digest);
   }
 
-  /** Returns a copy that buffers its writes for {@link flush}. */
+  /** Returns a copy for the leader's speculative execution. The copy also buffers its writes for {@link flush}. */
   speculativeCopy(): SystemArea {
     const copy = new SystemArea();
     copy.#records = this.#records.copy();
@@ -222,7 +226,10 @@ export function hasSystemWrites(changes: Uint8Array): boolean {
   return changes[0] === writesCode;
 }
 
-/** Separates the changes of an entry for which {@link hasSystemWrites} holds. Returns null if they are malformed. */
+/**
+ * Splits an entry's changes into the writes to the system area and the changes to the state. Requires
+ * {@link hasSystemWrites} to be true. Returns null if the changes are malformed.
+ */
 export function splitChanges(changes: Uint8Array): { writes: SystemWrite[]; ofState: Uint8Array } | null {
   try {
     const outer = new CborReader(changes, 1);
@@ -266,7 +273,7 @@ export class SystemAreaReader {
     else this.#frames.push(bytes);
   }
 
-  /** Throws if the snapshot has ended before the state. */
+  /** Throws if the snapshot had a system area but no state after it. */
   end(): void {
     if (this.#frames && !this.#hasState) throw new CborError("Cannot decode the state: the snapshot is incomplete");
   }

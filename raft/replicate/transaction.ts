@@ -5,12 +5,13 @@
  * Three things are deferred until the command has succeeded:
  *
  * - **Copying the objects that the command stores in the state.** Until then the command keeps using its own objects,
- *   so `(lists[name] ??= []).push(item)` works. The state holds an empty placeholder, and the command's object stands
- *   in for it. At the end the object is copied into the placeholder, and the command's own object is reset; see
- *   `own_objects.ts`.
- * - **Changes to Dates, Uint8Arrays and ReplicatedMaps.** The command changes a copy; see `copy.ts`.
- * - **Deletions** from objects, Maps and Sets. Restoring a key to its position among 10,000 others would require
- *   rewriting all of them. A key that is only marked as deleted keeps its position.
+ *   so `(lists[name] ??= []).push(item)` works. The state holds an empty placeholder, and reading it yields the
+ *   command's object, its *stand-in*. At the end the object is copied into the placeholder, and is then reset to the
+ *   contents that it had when it was stored; see `own_objects.ts`.
+ * - **Changes to Dates, Uint8Arrays and ReplicatedMaps.** These *opaque* objects get no proxy. The command changes a
+ *   copy instead, which is also a stand-in; see `copy.ts`.
+ * - **Deletions** from objects, Maps and Sets. Undoing a real deletion must restore the order of the keys, which means
+ *   rewriting up to 10,000 of them. So a key is only marked as deleted, and keeps its position.
  *
  * @module
  */
@@ -72,9 +73,9 @@ interface StandIn {
 /** The proxies, writes and undo log of one command or read. */
 export class Transaction implements View, Run {
   readonly kind: TransactionKind;
-  /** Decides which members of `Object.prototype` objects inherit; null if they inherit none. */
+  /** Decides which members of `Object.prototype` are visible on state objects; null if none are. */
   readonly names: InheritedNames | null;
-  /** Reports a value that the state alters; null if nobody listens. */
+  /** Reports a value that behaves differently once it is stored (see `alterations.ts`); null if nobody listens. */
   readonly report: ((alteration: Alteration) => void) | null;
   readonly #createProxy: CreateProxy;
   /** The number of properties, items and members in the whole state. */
@@ -95,11 +96,11 @@ export class Transaction implements View, Run {
   #copies: Map<object, Opaque> | null = null;
   #own: OwnObjects | null = null;
   /**
-   * Maps each large collection that the command has stored to the one that it was copied from. If that is the command's
-   * own object, which will be reset, the collection maps to itself.
+   * Storing a large collection (a ReplicatedMap) puts a copy into the state. This maps each such copy to its source. A
+   * source that did not come from the state is about to be reset, so in that case the copy maps to itself.
    */
   #sources: Map<LargeCollection, LargeCollection> | null = null;
-  /** The views of Maps and Sets that the command received; see `collection_views.ts`. */
+  /** The wrappers ("views") through which the command accesses Maps and Sets; see `collection_views.ts`. */
   #views: (readonly [object, Place])[] | null = null;
   /** See {@link onEnd}. */
   #endHandlers: (readonly [settle: () => void, close: () => void])[] | null = null;
@@ -112,7 +113,7 @@ export class Transaction implements View, Run {
    * towards the limit on the number of entries.
    */
   #detached: Set<object> | null = null;
-  /** Opaque objects of the state, each with the command's copy. */
+  /** Opaque objects of the state, each with the command's copy, which {@link commit} writes back. */
   readonly #changed: (readonly [Opaque, object])[] = [];
   /** The command's changes, in order. */
   readonly #changes: Change[] = [];
@@ -165,7 +166,7 @@ export class Transaction implements View, Run {
     if (this.#isFinishing) throw new StateError("Cannot change the state in a getter: it runs after the command");
   }
 
-  /** Makes every proxy throw from now on, and every change to a copy. */
+  /** Ends the transaction. From now on, using a proxy throws, and so does changing the copy of an opaque object. */
   close(): void {
     this.#isOpen = false;
     for (const [copy, original] of this.#copies ?? []) {
@@ -234,8 +235,9 @@ export class Transaction implements View, Run {
 
   /** The command's changes, in order; valid between {@link finish} and {@link commit}. */
   get changes(): readonly Change[] {
-    // A replaced object is diffed against the new one. The diff would be wrong if the other replicas have a different
-    // old object.
+    // When a command replaces an object, the log may hold only a diff from the `old` object. That requires `old` to be
+    // the same here as on the other replicas. It may differ if the command changed it after removing it, or if
+    // deletions are still deferred. In those cases `old` is dropped, so that no diff is used.
     const canCompare = !this.#hasChangedRemoved && this.#deleted === null;
     return canCompare ? this.#changes : this.#changes.map((change) => ({ ...change, old: undefined }));
   }
@@ -307,8 +309,8 @@ export class Transaction implements View, Run {
   }
 
   /**
-   * Saves the whole content of a container in the undo log, and removes the keys that are marked as deleted. If such a
-   * key is added again, it then becomes the container's last key.
+   * Saves the whole content of a container in the undo log, and removes the keys that are marked as deleted. If the
+   * command adds one of those keys again, the key goes to the end, as in plain JavaScript.
    */
   save(container: Container): void {
     if (this.#saved?.has(container)) return;
@@ -337,7 +339,8 @@ export class Transaction implements View, Run {
       : undefined;
     for (const [original, { value, place, isCopy }] of this.#standIns ?? []) {
       if (this.#detached?.has(original)) {
-        // The log has the placeholder, although a later write removes it.
+        // The command stored this map and removed it again, but the write that stored it is still logged. Unlike other
+        // placeholders, that of a ReplicatedMap already has its entries. Clear it to keep them out of the log.
         if (!isCopy && original instanceof ReplicatedMap) original.clear();
         continue;
       }
@@ -382,7 +385,10 @@ export class Transaction implements View, Run {
     };
   }
 
-  /** Describes the maps of the state `root`; valid between {@link finish} and {@link commit}. */
+  /**
+   * Describes the ReplicatedMaps of the state `root`, for `moved_maps.ts`; valid between {@link finish} and
+   * {@link commit}.
+   */
   mapsOf(root: object): CommandMaps {
     return {
       before: () =>

@@ -1,14 +1,16 @@
 /**
- * Sends the whole state to `connect()` clients, in chunks.
+ * Sends the whole state to `connect()` clients, in chunks. A *transfer* serves the chunks of one point-in-time (frozen)
+ * copy of the state.
  *
- * - A transfer is identified by the id of its state, or by a random number if that id is 0. So a client that switches
- *   nodes can never get chunks of a different state.
- * - A transfer starts from the current state, so a load is linearizable.
+ * - A transfer is identified by the id of its state, which is the same on all nodes. If the state has no id (id 0), a
+ *   random number is used. So a client that switches nodes can never get chunks of a different state.
+ * - A transfer starts from the current state, so loading the state is a linearizable read.
  * - All clients that load the same state share a transfer. The transfer holds the frozen state and the position of each
  *   chunk, but not the chunks themselves.
  * - The number of transfers is bounded. A new transfer never evicts a transfer that is in use. Instead, the new client
  *   is refused and retries.
- * - A chunk exceeds `chunkBytes` by at most one slice, whatever the size of the state.
+ * - A chunk exceeds `chunkBytes` by at most one slice of the encoded state (see `state.ts`), whatever the size of the
+ *   state.
  *
  * @module
  */
@@ -26,7 +28,7 @@ const thresholds = defineThresholds("transfers", {
   maxTransfers: { normal: 8, tiny: 1 },
   /**
    * Idle time, in milliseconds, after which a transfer can be evicted. It is shorter than the default call timeout, so
-   * that abandoned transfers do not make a read fail.
+   * that a client that is refused because of abandoned transfers can still succeed before its read times out.
    */
   idleMs: { normal: 8_000, tiny: 500 },
   /** Idle time, in milliseconds, after which a transfer is dropped. */
@@ -55,7 +57,10 @@ export class Transfers {
   readonly #transfers = new Map<number, Transfer>();
   /** The id of the current state. */
   #id = 0;
-  /** The key of the current state's transfer in {@link #transfers}. It may be 0 until a transfer is needed. */
+  /**
+   * The key of the current state's transfer in {@link #transfers}. If the state has no id, this is 0 until
+   * {@link start} picks a random key.
+   */
   #current = 0;
 
   /** `freeze` returns the current state, or null if the state is not initialized yet. */

@@ -1,12 +1,15 @@
 /**
- * Computes the answers for all `follow()` iterators of a node or client, which are called viewers here.
+ * Computes the values for all `follow()` iterators of a node or client. Such an iterator is called a *viewer* here. Its
+ * selector is a function that computes an *answer* from the state. An answer that differs from the previous one becomes
+ * the viewer's next *value*. A *watch* is one wait for the next change of the state.
  *
- * - A viewer that waits for a value is queued, is being served, or belongs to a watch that started before its selector
- *   last ran. So it misses no change.
+ * - A viewer misses no change. While it waits for a value, it is either queued, or being served, or part of a watch.
+ *   That watch started before the viewer's selector last ran.
  * - An answer is computed after the viewer was queued, so a viewer's values never go back in time.
- * - Queued viewers with the same selector function share one evaluation. Each gets a copy of its own.
+ * - Queued viewers with the same selector function share one evaluation. Each gets its own copy of the answer.
  * - The work yields to the event loop every few milliseconds. A single evaluation cannot be interrupted.
- * - Nothing here refers to a viewer that has ended. A viewer that was abandoned is released at the next change.
+ * - Nothing here refers to a viewer that has ended. If the application stops iterating without ending the viewer, the
+ *   viewer is released at the next change.
  *
  * @module
  */
@@ -16,7 +19,10 @@ import { encodeCopy, textOfBytes } from "./codec.ts";
 import { copyPlain, type LargeCollection, withPrototypes } from "./copy.ts";
 
 const thresholds = defineThresholds("viewers", {
-  /** Maximum number of viewers that are served without a pause. It also limits the work of their consumers. */
+  /**
+   * Maximum number of viewers that are served without a pause. This also limits how many `for await` loop bodies of the
+   * application run without a pause.
+   */
   sliceViewers: { normal: 128, tiny: 1 },
 });
 
@@ -50,11 +56,11 @@ interface Failure {
 
 type Outcome = { readonly kind: "value"; readonly value: unknown } | { readonly kind: "ended" } | Failure;
 
-/** The position of one iterator. Only {@link Viewers} changes it. */
+/** The progress of one iterator. Only {@link Viewers} changes it. */
 export class Viewer {
   readonly selector: Selector;
   readonly ended: AbortController = new AbortController();
-  /** The fingerprint of the last value; null if the next answer is a value in any case. */
+  /** The fingerprint of the last value; null if the next answer must be yielded even if it is unchanged. */
   last: string | null = null;
   /** The watch that was active when the selector last ran. */
   watch: Watch | null = null;
@@ -93,7 +99,10 @@ export class Viewers {
   readonly #queue = new Map<Selector, Set<Viewer>>();
   #watch: Watch | null = null;
   #isServing = false;
-  /** The work since the last pause. It spans several runs of {@link #serve}, which may share a turn of the event loop. */
+  /**
+   * The work since the last pause. It is counted across calls of {@link #serve}, because several calls may run in one
+   * turn of the event loop.
+   */
   #slice = { viewers: 0, ms: 0 };
 
   constructor(followed: Followed) {
@@ -103,7 +112,10 @@ export class Viewers {
     });
   }
 
-  /** Waits for `delayMs`, and then until the state is up to date. The viewer's next answer counts as new. */
+  /**
+   * Waits for `delayMs`, and then until the state is up to date. The viewer's next answer is yielded even if it is
+   * unchanged.
+   */
   async catchUp(viewer: Viewer, delayMs: number): Promise<void> {
     if (!this.#activate(viewer)) return;
     viewer.last = viewer.watch = null;
@@ -155,7 +167,7 @@ export class Viewers {
     this.#queue.set(selector, (this.#queue.get(selector) ?? new Set<Viewer>()).add(viewer));
     if (this.#isServing) return;
     this.#isServing = true;
-    // Viewers that arrive together must be queued before their selector runs.
+    // Serve in a microtask, so that viewers that arrive together are all queued first and can share an evaluation.
     queueMicrotask(() => void this.#serve());
   }
 
@@ -170,7 +182,7 @@ export class Viewers {
       for (const viewer of group) {
         group.delete(viewer);
         if (!viewer.isEnded) this.#deliver(viewer, watch, evaluation, group.size === 0);
-        // Let the consumers run, so that their time counts, too.
+        // Let the application handle the value, so that its time counts towards `sliceMs`, too.
         await undefined;
         this.#slice.ms += clock.monotonicMs() - sinceMs;
         if (++this.#slice.viewers >= thresholds.sliceViewers || this.#slice.ms >= sliceMs) {
@@ -184,7 +196,10 @@ export class Viewers {
     this.#stopIfUnused();
   }
 
-  /** ReplicatedMaps are represented by their digests, which collide with a probability of 2^-32. */
+  /**
+   * Runs a selector. In the fingerprint, ReplicatedMaps are represented by their digests, which collide with a
+   * probability of 2^-32.
+   */
   #evaluate(selector: Selector): Evaluation | Failure {
     try {
       const answer = this.#followed.read(selector);
@@ -196,7 +211,10 @@ export class Viewers {
     }
   }
 
-  /** The last viewer of a group gets the answer itself. */
+  /**
+   * Passes an evaluation to one of the viewers that share it. The last of them gets the original answer, the others get
+   * copies.
+   */
   #deliver(viewer: Viewer, watch: Watch, evaluation: Evaluation | Failure, isLast: boolean): void {
     if (evaluation.kind !== "answer") return this.#settle(viewer, evaluation);
     const { answer, fingerprint } = evaluation;
@@ -222,7 +240,7 @@ export class Viewers {
     return watch;
   }
 
-  /** A watch has a timer or a long poll, which would keep the process alive. */
+  /** Aborts the watch if it has no viewers, because its timer or long poll would keep the process alive. */
   #stopIfUnused(): void {
     if (this.#isServing || this.#watch === null || this.#watch.viewers.size > 0) return;
     this.#watch.controller.abort();

@@ -42,10 +42,10 @@
  * ```
  *
  * If results or answers are large, a reply may contain fewer of them than requested, but it always contains at least
- * one. The client then asks for the rest. If a connection closes without a reply, the client must treat this as reply
- * 2.
+ * one. The client then asks for the rest. If a connection closes without a reply, the client must treat this as reply 2
+ * (outcome unknown).
  *
- * **Routing and timeouts.** Only the leader executes commands. Other nodes send reply 1, which redirects the client to
+ * **Routing and timeouts.** Only the leader accepts commands. Other nodes send reply 1, which redirects the client to
  * the leader. Every member answers queries. For a linearizable query, a follower first gets a read index from the
  * leader. The server sets no deadline for a reply. A command is answered when a majority has it on disk, and a leader
  * that has lost its majority sends reply 2 for all pending commands when it steps down. A client should therefore give
@@ -55,8 +55,9 @@
  * has a reply. Serial numbers are 1, 2, 3 and so on in each session. Any number of batches may be in flight, as long as
  * the highest serial number is less than `lowest + 8192`. The cluster keeps a session's results from `lowest` on. A
  * session expires after an hour without a command. If there would be more than 200,000 sessions, the least recently
- * used session expires. A batch that gets reply 5 may be resent in a new session only if every earlier attempt got a
- * reply other than 2. Otherwise the batch may have been executed.
+ * used session expires. A batch that gets reply 5 (session expired) may be resent in a new session, unless an earlier
+ * attempt got reply 2 or no reply. In that case the batch may have been executed, and the new session could not
+ * deduplicate it.
  *
  * @module
  */
@@ -85,7 +86,10 @@ export type SessionCommand<Command> =
     readonly firstSerial: number;
     /** The client has the results of all commands with a lower serial number. This is at most `firstSerial`. */
     readonly lowestSerial: number;
-    /** The commands. Null replaces a command that the client abandoned while it knew that the command had not run. */
+    /**
+     * The commands. Null replaces an abandoned command: one that the client has reported to its caller as not executed,
+     * for example after a timeout.
+     */
     readonly commands: readonly (Command | null)[];
   }
   /** Commands without a session: executed each time they arrive. */
@@ -99,8 +103,9 @@ export type SessionResult<Result> =
   | { readonly kind: "results"; readonly results: readonly (Result | null)[] }
   | { readonly kind: "tokens"; readonly results: readonly TokensResult[] }
   /**
-   * The results of each batch of a speculative entry. `results` is null if the entry had no effect, in which case its
-   * commands must run again.
+   * The results of each batch of a speculative entry, which holds the changes of commands that the leader has already
+   * run (`server/changes_entry.ts`). `results` is null if the entry had no effect, in which case its commands must run
+   * again.
    */
   | { readonly kind: "changes"; readonly results: readonly (readonly (Result | null)[])[] | null }
   | { readonly kind: "expired" };
@@ -136,7 +141,8 @@ const tokensCode = 4;
 const consistencies: readonly Consistency[] = ["linearizable", "lease", "stale"];
 
 /**
- * The {@link Pool} from which encoded commands are allocated. They share a pool because the log keeps them in memory.
+ * The {@link Pool} from which encoded commands are allocated. They have a pool of their own because the log keeps them
+ * in memory. In a pool with short-lived arrays, each command would keep a mostly unused chunk alive.
  */
 export const commandPool = new Pool();
 /** A shared scratch buffer. Sharing is safe because every use is synchronous. */
@@ -204,7 +210,7 @@ export class ServiceProtocol<Command, Result, Query, Answer> implements CommandC
       const fields = reader.array();
       const code = reader.unsigned();
       if (code === executeCode && fields === 2) {
-        // The log keeps the command, so it must not share memory with a frame.
+        // The log keeps the command, so it must not share memory with the network frame in which it arrived.
         const start = reader.offset;
         const kept = isOwn ? item.subarray(start) : commandPool.copy(item, start, item.length);
         const keptReader = new CborReader(kept);
@@ -355,7 +361,10 @@ export function viewRequest(view: number): CborValue {
   return [viewCode, view];
 }
 
-/** Like {@link viewRequest}, for the part of the state that a query selects. Requires version {@link excerptsSince}. */
+/**
+ * Like {@link viewRequest}, for the part of the state that a query selects. The node must support cluster version
+ * {@link excerptsSince}.
+ */
 export function excerptRequest<Query>(view: number, query: Query, shape: Shape<Query>): BodyWriter {
   return (writer) => {
     writer.array(3);
@@ -365,5 +374,5 @@ export function excerptRequest<Query>(view: number, query: Query, shape: Shape<Q
   };
 }
 
-/** The first version that supports {@link excerptRequest}; see `core/version.ts`. */
+/** The first cluster version that supports {@link excerptRequest}; see `core/version.ts`. */
 export const excerptsSince = 6;

@@ -19,7 +19,9 @@ export type Refusal =
   | { readonly kind: "notLeader"; readonly leader: string | null; readonly address: string | null }
   /** Not executed: the session has expired. */
   | { readonly kind: "expired" }
-  /** Not executed: another group serves that part of the state, as of the configuration with this number. */
+  /**
+   * Not executed: in a sharded store, another group serves the shard, as of the shard configuration with this number.
+   */
   | { readonly kind: "elsewhere"; readonly number: number }
   /** If the kind is `unknown` or `failed`, the command may have been executed. Otherwise it was not executed. */
   | { readonly kind: MessageKind; readonly message: string };
@@ -85,8 +87,8 @@ export function itemReply<Item>(item: Item, shape: Shape<Item>): BodyWriter {
 /** The size limit of replies. */
 export const replyThresholds: { readonly bytes: number } = defineThresholds("replies", {
   /**
-   * Size limit for the results or answers in one reply, in bytes. It is an eighth of the frame limit. Once a reply
-   * reaches this size, no more items are added, and the client requests the rest.
+   * Size limit for the results or answers in one reply, in bytes. It is an eighth of the maximum size of a network
+   * frame. Once a reply reaches this size, no more items are added, and the client requests the rest.
    */
   bytes: { normal: 1024 * 1024, tiny: 16 },
 });

@@ -7,10 +7,11 @@
  * session or a lock.
  *
  * So whenever a cluster is created, restored or recovered, its sequence number jumps by an amount that grows with the
- * wall-clock time. If two clusters have gone through the same number of restores, the later cluster then issues the
- * higher numbers. This holds if the clock has not gone back and the earlier cluster averaged fewer than 64,000 commands
- * a second. Otherwise the ranges can overlap, but a collision still requires two clients with exactly the same number.
- * Clients of the current release do not depend on this scheme, because they compare cluster ids.
+ * wall-clock time. Of two clusters that have gone through the same number of restores, the one that started later
+ * therefore issues the higher numbers. This holds if the clock has not gone back and the earlier cluster averaged fewer
+ * than 64,000 commands a second. Otherwise the ranges can overlap, but a collision still requires two clients with
+ * exactly the same number. Clients of the current release do not depend on this scheme, because they compare cluster
+ * ids.
  *
  * These formulas affect the replicated state, so they must never change.
  *
@@ -31,8 +32,8 @@ const periodMs = 7 * 2 ** 39;
 
 /**
  * Minimum amount by which a restore or recovery advances the sequence number. It corresponds to a month at 100,000
- * commands a second. Skipping is necessary because clients may still be using the sequence numbers of the lost
- * commands.
+ * commands a second. Skipping is necessary because clients may still be using the sequence numbers of commands that are
+ * missing from the restored or recovered state.
  */
 export const skippedNumbers: number = 2 ** 38;
 
@@ -45,15 +46,18 @@ export function firstSequence(clusterTimeMs: number): number {
  * Returns the sequence number at which a restored or recovered state resumes. The state was saved at cluster time
  * `savedMs`, and is restored at `nowMs`.
  *
- * The result is at least {@link skippedNumbers} above `sequence`. It is also at least the first number of a new cluster
- * plus an offset. The offset is measured in steps of `2 * skippedNumbers`. It is the amount by which `sequence`
- * exceeded `firstSequence(savedMs)`, rounded to whole steps, plus one step. The offset is therefore the same for all
- * backups of a cluster, so a later restore gets higher numbers than an earlier restore.
+ * The result is the larger of two numbers. One is `sequence` plus {@link skippedNumbers}. The other is the number with
+ * which a new cluster would start now, plus an offset.
+ *
+ * The offset is a whole number of steps of `2 * skippedNumbers`. Earlier restores may have put `sequence` ahead of
+ * `firstSequence(savedMs)`. The offset is that lead, rounded to whole steps, plus one step for this restore. Because of
+ * the rounding, different backups of a cluster normally get the same offset. The result then depends only on the time
+ * of the restore, so a later restore gets higher numbers than an earlier one.
  */
 export function sequenceAfterLoss(sequence: number, savedMs: number, nowMs: number): number {
   const step = 2 * skippedNumbers;
   const steps = 1 + Math.max(0, Math.round((sequence - firstSequence(savedMs)) / step));
-  // Two restores get different numbers even if `nowMs` is earlier than `savedMs`.
+  // If the clock is behind `savedMs`, use the distance between them, so that two restores still get different numbers.
   const resumedMs = savedMs + Math.abs(nowMs - savedMs);
   return Math.max(sequence + skippedNumbers, firstSequence(resumedMs) + steps * step);
 }

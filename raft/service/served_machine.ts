@@ -18,9 +18,9 @@ export interface Protocol<Command, Result, Query, Answer> {
   /** Answers to queries. */
   readonly answer: Shape<Answer>;
   /**
-   * Returns the size of a result for the purpose of the limit on the total size of results kept in sessions. Defaults
-   * to `result.bytesOf`. Session expiry depends on this function, so it must never change once a machine has stored
-   * data.
+   * Sessions keep results for retries, up to a limit on their total size. This returns the size that a result counts
+   * towards that limit, and defaults to `result.bytesOf`. The limit affects which sessions expire, and all replicas
+   * must agree on that. So this function must never change once a machine has stored data.
    */
   readonly keptBytesOf?: (result: Result) => number;
   /** Returns a result in a form that a client of an earlier version can read; see `core/version.ts`. */
@@ -34,13 +34,13 @@ export interface Protocol<Command, Result, Query, Answer> {
    */
   readonly scopeOf?: (item: Command | Query) => readonly string[];
   /**
-   * Returns the first version that supports a command (see `core/version.ts`). The default is 0, which means that all
-   * versions support the command.
+   * Returns the first cluster version that supports a command (see `core/version.ts`). The default is 0, which means
+   * that all versions support the command.
    */
   readonly sinceOf?: (command: Command) => number;
   /**
-   * Returns whether clients can do without a command. Until the cluster uses the command's version, the leader refuses
-   * it instead of raising the version, so that a downgrade stays possible.
+   * Returns whether clients have a fallback for a command. Normally the leader raises the cluster version when a
+   * command needs a newer one. A command with a fallback is refused instead, so that a downgrade stays possible.
    */
   readonly hasFallback?: (command: Command) => boolean;
   /**
@@ -110,9 +110,9 @@ export interface RepeatContext {
   readonly id: number;
 }
 
-/** The circumstances in which the leader runs a command. */
+/** The context in which the leader runs a command. */
 export interface RunContext extends Pick<CommandContext, "clusterTimeMs"> {
-  /** If present, the {@link RunTask} must not run, and fails with this message. */
+  /** If present, the application's code (see {@link RunTask}) must not run, and the task fails with this message. */
   readonly refusal?: string | undefined;
 }
 
@@ -120,11 +120,13 @@ export interface RunContext extends Pick<CommandContext, "clusterTimeMs"> {
 export interface RunTask {
   /** The name of the application's function. */
   readonly name: string;
-  /** Identifies the task on every leader. A client's call needs none, because it has a serial number. */
+  /**
+   * Identifies the task across leader changes. A client's call needs no id, because its serial number identifies it.
+   */
   readonly id?: string;
 }
 
-/** The circumstances in which the leader computes an entry. */
+/** The context in which the leader computes a log entry by running commands on its speculative state. */
 export interface EntryContext extends RunContext {
   /** The version that the cluster uses; see `core/version.ts`. */
   readonly clusterVersion: number;
@@ -136,11 +138,15 @@ export interface Running<Command, Result> {
   digest(): number;
   /** Runs a command, and appends its changes to `changes`. */
   run(command: Command, context: RunContext, changes: CborWriter): Result;
-  /** Returns the task that {@link run} would run now, or {@link prepare} if `command` is null. Null if there is none. */
+  /**
+   * Returns the task that {@link run} would run now for `command`. If `command` is null, returns the task that
+   * {@link prepare} would run. Returns null if there is no task.
+   */
   taskOf?(command: Command | null, clusterTimeMs: number): RunTask | null;
   /**
-   * Called before each entry. Appends the changes that must precede any command, which become an entry of their own.
-   * Returns why this node cannot run commands, or null. Clients then retry their commands.
+   * Called before each entry. Appends the changes that must precede any command, such as a migration. Those changes
+   * become an entry of their own. Returns null on success. Otherwise returns why this node cannot run commands, and
+   * clients then retry their commands.
    */
   prepare?(context: EntryContext, changes: CborWriter): string | null;
   /** Called after the last command of an entry. Completes `changes`. */
@@ -161,8 +167,8 @@ export interface ServedMachine<Command, Result, Query, Answer> {
   /** Executes a command. Synchronous. */
   apply(command: Command, context: CommandContext): Result;
   /**
-   * Called after a recovery that lost commands. `sequence` is greater than the sequence number of every lost command.
-   * The next command gets a number greater than `sequence`.
+   * Called after a disaster recovery, in which the latest commands may have been lost. `sequence` is greater than the
+   * sequence number of every lost command. The next command gets a number greater than `sequence`.
    */
   skipped?(sequence: number): void;
   /** Called before the first command of a new cluster. Numbers up to `sequence` may have been issued by other clusters. */
@@ -193,8 +199,9 @@ export interface ServedMachine<Command, Result, Query, Answer> {
    */
   readonly isInitialized?: boolean;
   /**
-   * Returns an error result if replicas cannot {@link apply} the command. Otherwise returns null. Applies only to a
-   * machine with {@link running}.
+   * Called before a command is logged for every replica to {@link apply}, as happens before cluster version 4. Returns
+   * an error result if replicas cannot apply the command. Otherwise returns null. Applies only to a machine with
+   * {@link running}.
    */
   refusalOf?(command: Command): Result | null;
   /**

@@ -17,7 +17,10 @@ export class BatchQueue {
   readonly #unsent = new LinkedList<Batch>();
   /** In send order: batches to retry, then batches that were never sent. */
   readonly lists: readonly LinkedList<Batch>[] = [this.#toRetry, this.#unsent];
-  /** For each kind, the batch that still accepts calls. {@link LinkedList} explains why this is not a Map. */
+  /**
+   * For each kind, the batch that still accepts calls. This is not a Map, for the performance reason that
+   * {@link LinkedList} describes.
+   */
   readonly #collecting: { [Kind in BatchKind]?: Batch | undefined } = {};
   readonly #writers: CborWriter[] = [];
 

@@ -31,8 +31,8 @@ export class Call {
   begin = 0;
   end = 0;
   /**
-   * Whether the caller gave up at a time when the call was known not to have been executed. The client then sends null
-   * in place of the command.
+   * Whether the call has failed with the outcome "notDone", for example by timing out before it was sent. It must then
+   * never be executed, so the client sends null in place of the command.
    */
   isAbandoned = false;
   /** The cluster that the call is restricted to, if any. */
@@ -149,7 +149,7 @@ export class Batch implements Linked<Batch> {
     for (const call of this.calls) call.fail(reason, message);
   }
 
-  /** When the reply is due, in monotonic milliseconds. */
+  /** The time from which the reply counts as late, in monotonic milliseconds: the send time plus any long-poll wait. */
   get dueMs(): number {
     return this.sentAtMs + this.waitMs;
   }

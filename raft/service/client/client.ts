@@ -6,8 +6,8 @@
  * is resent, byte for byte, to the next leader.
  *
  * The client tracks whether a command may have been executed. A batch *may have run* if it was sent and the reply was
- * either lost or "unknown". From then on, a refusal no longer proves that the batch was not executed. Retrying is still
- * safe, because the batch keeps its serial numbers.
+ * either lost or "unknown". If a server refuses a later attempt, the earlier attempt may still have been executed.
+ * Retrying is safe nonetheless, because the batch keeps its serial numbers, by which the cluster deduplicates commands.
  *
  * If a different cluster answers at the same addresses (`cluster_scope.ts`), the client opens a new session, and
  * commands that may have run in the former cluster fail with an unknown outcome.
@@ -63,7 +63,10 @@ const overloadPauseMs = 50;
 /** Reads the reply to {@link openRequest}. */
 const readOpened = replyReader((reader) => reader.unsigned());
 
-/** Maps the options of a part of a client to what that client knows about the cluster. */
+/**
+ * Passes a client's {@link KnownMembers} to the constructor of its sub-clients (the long-poll client and the spare
+ * client). The key is the sub-client's options object.
+ */
 const sharedMembers = new WeakMap<ServiceClientOptions, KnownMembers>();
 
 /** Sends commands and queries to the current leader. */
@@ -118,7 +121,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   }
 
   /**
-   * The given addresses, followed by those of the other members that the cluster has reported.
+   * The addresses passed to the constructor, followed by those of the other members that the cluster has reported.
    *
    * @internal
    */
@@ -131,7 +134,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   /**
    * `convert` maps the command's result to the caller's result, or throws. Using it avoids the extra microtasks of an
    * `async` wrapper. `isRepeated` is true if an earlier attempt may also have been executed. It is always false if the
-   * client uses a session.
+   * client uses a session, because the cluster then deduplicates retries.
    */
   execute<Out>(
     command: Command,
@@ -193,7 +196,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     await Promise.all([this.#link.close(), ...parts.map((part) => part?.[Symbol.asyncDispose]())]);
   }
 
-  /** Creates a client with its own connection, which shares what this client knows about the cluster. */
+  /** Creates a sub-client. It has its own connection, but shares what this client knows about the cluster. */
   #newPart(overrides: Partial<ClientSettings>): ServiceClient<Command, Result, Query, Answer> {
     const settings = { ...this.#options, ...overrides };
     sharedMembers.set(settings, this.#members);
@@ -221,7 +224,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       const batch = this.#queue.batchFor(kind, isLong);
       const call = new Call(batch, item, sinceMs, timeoutMs, (outcome, isRepeated) => {
         if (onAbort !== null) signal?.removeEventListener("abort", onAbort);
-        // The timer of a long-poll query may not fire for a long time, so cancel it.
+        // After a long-poll query, the next scan may be far off. Cancel it, so that it does not keep the process alive.
         if (--this.#pendingCalls === 0 && kind === "wait") this.#scanner.stop();
         if (outcome instanceof CallError) return reject(this.#options.explain?.(outcome, item) ?? outcome);
         if (convert === undefined) return resolve(outcome);
@@ -348,7 +351,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   }
 
   #opened({ client: { server } }: Link, id: number): void {
-    // The reply may have come late, from the former cluster.
+    // Ignore a late reply from a cluster that has since been replaced: its session id is not valid in the new one.
     if (server === undefined || this.#scope.admits(server)) this.#session = new ClientSession(id);
   }
 
@@ -420,8 +423,8 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   }
 
   /**
-   * Marks a batch as complete, so that the cluster can discard its results. The results of the calls in `rest` are
-   * still needed.
+   * Marks a batch as complete, so that the cluster can discard its results. `rest` holds the calls of the batch that
+   * will be retried, whose results the cluster must keep.
    */
   #complete(batch: Batch, rest: readonly Batch[] = []): void {
     if (batch.session !== 0 && batch.session === this.#session?.id) this.#session.complete(batch, rest);
@@ -480,7 +483,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
         return this.#link.leave(link, null);
       case "failed":
         batch.mayHaveRun = true;
-        // Without a session, retrying the calls individually would execute them twice.
+        // `#failInvalid` retries the calls individually. That needs a session, or they could be executed twice.
         if (batch.session !== 0) return this.#failInvalid(batch, "invalid", `the server failed: ${refusal.message}`);
         batch.fail("invalid", `the server failed: ${refusal.message}`);
         return this.#complete(batch);
@@ -544,7 +547,8 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   #timeOut(call: Call): void {
     if (call.wasRejectedDiskFull) return call.fail("diskFull", "the leader's disk is full");
     if (call.refusals !== null) {
-      // A server that has not refused the query may be holding it.
+      // Some servers have refused this long-poll query, but the current one may be holding it until it has an answer.
+      // In that case, extend the deadline past the query's wait time.
       const { isInFlight, dueMs } = call.batch;
       if (isInFlight && this.#clock.monotonicMs() < dueMs) return this.#setRefusalDeadline(call, dueMs);
       return call.settle(call.refusals.last);

@@ -43,8 +43,8 @@ export class ClientSession {
     batch.isComplete = true;
     if (rest.length > 0) this.#batches.splice(this.#batches.indexOf(batch), 1, ...rest);
     while (this.#batches[this.#first]?.isComplete === true) this.#first++;
-    // Completed batches still reference their commands. If they are retained, garbage collection takes 20% of the
-    // running time.
+    // Drop the completed batches as soon as they make up half of the array. They still reference their commands, and
+    // keeping them for longer makes garbage collection take 20% of the running time.
     if (2 * this.#first < this.#batches.length) return;
     this.#batches = this.#batches.slice(this.#first);
     this.#first = 0;

@@ -3,8 +3,9 @@
  *
  * A client can outlive its cluster, for example if an operator rebuilds the cluster at the same addresses or restores a
  * backup a second time. Sessions, fencing tokens, leases and watch positions of the former cluster are meaningless in
- * the new cluster, or refer to something else. They stay valid only in a successor cluster (`members/continued.ts`),
- * because a successor skips every sequence number that lost commands may have used.
+ * the new cluster, or refer to something else. They stay valid only in a *successor*: a cluster that was recovered or
+ * restored from the former cluster's data (`members/continued.ts`). These identifiers are sequence numbers of commands,
+ * and a successor never issues a number that its predecessor may have used.
  *
  * @module
  */
@@ -14,7 +15,7 @@ import type { ClusterOrigin } from "../../encoding/origin_codec.ts";
 export interface ServerCluster {
   /** The cluster's id. It is empty while the server is not in a cluster. */
   readonly clusterId: string;
-  /** The cluster's predecessors. */
+  /** The clusters from whose data this cluster was recovered or restored. */
   readonly origin?: ClusterOrigin | undefined;
 }
 

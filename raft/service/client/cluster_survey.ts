@@ -1,7 +1,7 @@
 /**
- * Keeps a new client away from a foreign node: a node that answers at one of the given addresses but belongs to another
- * cluster, for example because it was started on the wrong volume. Such a node may form a single-node cluster and serve
- * every call.
+ * Keeps a new client away from a foreign node: a node that answers at one of the client's configured addresses but
+ * belongs to another cluster, for example because it was started on the wrong volume. Such a node may form a
+ * single-node cluster and serve every call.
  *
  * @module
  */
@@ -10,12 +10,12 @@ import type { ServerCluster } from "./cluster_scope.ts";
 /** Returns the cluster of the server at an address. Rejects if the server times out. */
 export type Identify = (address: string, signal: AbortSignal) => Promise<ServerCluster>;
 
-/** An unrelated cluster that answers at some of the given addresses. */
+/** An unrelated cluster that answers at some of the configured addresses. */
 export interface RivalCluster {
   readonly clusterId: string;
-  /** The given addresses at which it answers. */
+  /** The configured addresses at which it answers. */
   readonly addresses: readonly string[];
-  /** Whether this cluster answers at more of the given addresses than the cluster that the client found first. */
+  /** Whether this cluster answers at more of the configured addresses than the cluster that the client found first. */
   readonly isLarger: boolean;
 }
 
@@ -44,8 +44,8 @@ export async function findRival(
 }
 
 /**
- * Whether two clusters have a common history. Such clusters decide among themselves which of them serves clients; see
- * `members/continued.ts`.
+ * Whether two clusters are the same, or one was recovered or restored from the other, or both from a third. Such
+ * clusters decide among themselves which of them serves clients; see `members/continued.ts`.
  */
 function areRelated(one: ServerCluster, other: ServerCluster): boolean {
   const historyOf = ({ clusterId, origin }: ServerCluster): string[] => [clusterId, ...origin?.formerIds ?? []];

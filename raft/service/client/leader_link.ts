@@ -1,10 +1,11 @@
 /**
  * A client's connection to the leader: decides which server to connect to, and when.
  *
- * The client does not know which server is the leader. The link follows the last leader hint. If there is no hint, it
- * tries all servers in turn. After a full round without success it backs off exponentially, to avoid flooding a
- * struggling cluster. A connection to a server that is not the leader is drained instead of being closed at once,
- * because requests sent on it may still be answered.
+ * The client does not know which server is the leader. The link follows the last leader hint, which is the leader's
+ * address as reported by another server. If there is no hint, it tries the servers in turn. One pass over the servers
+ * is a *round*. After each round without success the link backs off exponentially, to avoid flooding a struggling
+ * cluster. A connection to a server that is not the leader is *drained* instead of being closed at once: it stays open
+ * until the requests sent on it have been answered.
  *
  * When the leader's host crashes, the connections to it stay open, but no replies arrive. So when a server is silent,
  * the link asks another server who the leader is.
@@ -43,7 +44,7 @@ const maxPauseMs = 500;
 
 /**
  * Maximum time that a request may stay unanswered while the server is otherwise responsive, as a multiple of the
- * silence timeout.
+ * timeout for a completely silent server (`AdaptiveTimeout.disconnectMs`).
  */
 const silencesPerAnswer = 5;
 
@@ -72,7 +73,10 @@ export interface Link {
   inFlightBytes: number;
   /** Whether this server has sent a reply that it could only send while in contact with a leader. */
   isConfirmed: boolean;
-  /** When the server last gave an answer other than a refusal, in monotonic milliseconds. */
+  /**
+   * When the server last made *progress*, in monotonic milliseconds: it sent a reply that requires contact with a
+   * leader. Initially the time at which the connection was opened.
+   */
   lastProgressMs: number;
   /** When the client last noticed that part of a reply had arrived, and the total number of bytes received by then. */
   lastBytesMs: number;
@@ -108,7 +112,10 @@ export class LeaderLink {
   /** The dial timeout, and the number of dials that have timed out since a server last answered. */
   readonly #dialTimeout: GrowingTimeout;
   #dialTimeouts = 0;
-  /** How often each address was dialled since the last progress. One name may stand for several servers. */
+  /**
+   * How often each address was dialled since the last progress. A host name may resolve to several IP addresses, and
+   * this count makes each dial start with the next one.
+   */
   readonly #dials = new Map<string, number>();
   #pause: Timer | null = null;
   readonly #pauses: Backoff;
@@ -120,8 +127,9 @@ export class LeaderLink {
   #refreshedMs = 0;
   #waitReason: Pick<ClientWaiting, "reason" | "server" | "detail">;
   /**
-   * A wait reason that is kept because it is more informative than the failures of later attempts. Either a server is
-   * waiting to join a cluster, or the leader is unreachable (for example because only one server's port is forwarded).
+   * A wait reason that is kept because it is more informative than the failures of later attempts. There are two such
+   * reasons: a server is waiting to join a cluster, or the leader is unreachable (for example because only a follower's
+   * port is forwarded to the client).
    */
   #lastingReason: Pick<ClientWaiting, "reason" | "server" | "detail"> | null = null;
   /** When `onWaiting` was last called, in monotonic milliseconds. */
@@ -146,7 +154,10 @@ export class LeaderLink {
     return this.#current;
   }
 
-  /** Why calls are waiting, as far as known. "The leader is unreachable" takes precedence over "this server is not the leader". */
+  /**
+   * Why calls are waiting, as far as known. "The leader is unreachable" takes precedence over "this server is not the
+   * leader"; see {@link #lastingReason}.
+   */
   get waitReason(): Pick<ClientWaiting, "reason" | "server" | "detail"> {
     const isAboutOthers = ["noLeader", "connecting", "unreachable"].includes(this.#waitReason.reason);
     return isAboutOthers ? this.#lastingReason ?? this.#waitReason : this.#waitReason;
@@ -156,8 +167,8 @@ export class LeaderLink {
   get timeoutDetail(): string {
     const { reason, server, detail } = this.waitReason;
     if (reason === "unreachable" && this.#current?.address !== server) return detail;
-    // The session is opened before any call is sent, so a server may have refused the request to open the session
-    // rather than the call itself.
+    // The session is opened before any call is sent, so a server may have refused the request to open the session. The
+    // call itself then has no refusal to report, so report the server's reason here.
     return reason === "unavailable" ? `${server} says: ${detail}` : "";
   }
 
@@ -181,7 +192,8 @@ export class LeaderLink {
    */
   confirm(link: Link, nowMs: number, tookMs: number): void {
     const { server } = link.client;
-    // Ignore the member list from an old handshake, because a periodic refresh may have fetched a newer list.
+    // Use the member list from the handshake only if the handshake was recent. Otherwise a periodic refresh may have
+    // fetched a newer list.
     const isFresh = !link.isConfirmed && nowMs - link.lastProgressMs < refreshMs;
     if (isFresh && server !== undefined) this.#servers.setMembers(server.clusterId, server.addresses);
     if (!link.isConfirmed && server !== undefined) this.#servers.settle(server.clusterId);
@@ -199,7 +211,7 @@ export class LeaderLink {
   /** Records any reply, and refreshes the member list when that is due. */
   answered(link: Link, nowMs: number): void {
     const { address, client } = link;
-    // Any further bytes belong to the next reply.
+    // Bytes beyond this count belong to the next reply, and show `checkSilence` that the server is still sending.
     link.receivedBytes = client.receivedBytes ?? 0;
     if (nowMs - this.#refreshedMs < refreshMs || client.server === undefined) return;
     this.#refreshedMs = nowMs;
@@ -241,8 +253,8 @@ export class LeaderLink {
   }
 
   /**
-   * Closes the connections to servers that have not answered for too long. The calls in flight on those connections
-   * count as lost.
+   * Closes the connections to servers that have not answered for too long. The calls in flight on those connections are
+   * treated as if their replies were lost: they may have been executed.
    */
   checkSilence(nowMs: number): void {
     for (const link of this.links) {
@@ -314,7 +326,8 @@ export class LeaderLink {
     }
     const leader = [{ id: status.id, address }, ...status.peers].find(({ id }) => id === status.leader);
     if (leader === undefined) return;
-    // Without sessions, a retried command may be executed twice, so let the connection drain.
+    // Closing the connection retries the commands in flight, which without sessions may execute them twice. So in that
+    // case let the connection drain.
     if (!this.#settings.sessions) return this.leave(link, leader.address);
     this.#hint = leader.address;
     link.client.close(`${leader.id} leads`);
@@ -370,7 +383,10 @@ export class LeaderLink {
     this.#dialled(link);
   }
 
-  /** Grows the timeout only after a whole round of timeouts, so that a dead host does not delay trying the others. */
+  /**
+   * Counts a dial that has timed out. The dial timeout grows only after a whole round of timeouts. Otherwise one dead
+   * host would increase it, and so delay trying the other servers.
+   */
   #noteDialTimeout(): void {
     if (++this.#dialTimeouts < this.#servers.roundSize) return;
     this.#dialTimeouts = 0;
@@ -404,8 +420,9 @@ export class LeaderLink {
   }
 
   /**
-   * Throws if another cluster answers at more of the given addresses than this server's cluster does. In a tie, throws
-   * if the client has already chosen the other cluster.
+   * Checks that a server belongs to the right cluster. Throws if another cluster answers at more of the client's
+   * configured addresses than this server's cluster does. In a tie, throws if the client has already chosen the other
+   * cluster.
    */
   async #verify(address: string, client: ServerConnection, others: readonly string[]): Promise<void> {
     const { server } = client;

@@ -22,12 +22,15 @@ export const maxCallBytes: number = 1.25 * 1024 * 1024;
 export const clientLimits: Readonly<
   Record<"callsPerBatch" | "bytesPerBatch" | "maxInFlightCalls" | "maxInFlightBytes", number>
 > = defineThresholds("client", {
-  /** A batch is closed after this many calls or bytes, so that a request stays far below the frame limit. */
+  /**
+   * A batch accepts no more calls once it has this many calls or bytes, so that a request stays far below the frame
+   * limit.
+   */
   callsPerBatch: { normal: 256, tiny: 2 },
   bytesPerBatch: { normal: 64 * 1024, tiny: 64 },
   /**
-   * Maximum number of calls and bytes in flight on a connection. Further calls wait until there is room. The limits can
-   * be exceeded by at most one batch.
+   * Maximum number of calls and bytes in flight on a connection. Further calls wait until replies free up capacity. The
+   * limits can be exceeded by at most one batch.
    */
   maxInFlightCalls: { normal: 2048, tiny: 2 },
   maxInFlightBytes: { normal: 16 * 1024 * 1024, tiny: 256 },
@@ -64,7 +67,7 @@ export interface ServiceReadOptions extends ServiceCallOptions {
 /** Creates the error for an invalid argument of a call. */
 export const invalidCall = (message: string): Error => new CallError("notDone", "invalid", message);
 
-/** The kinds of {@link ServiceCallOptions}. */
+/** The expected type of each of the {@link ServiceCallOptions}, for validation at run time. */
 export const serviceCallKinds: Kinds<ServiceCallOptions> = {
   timeoutMs: "number",
   signal: "signal",
@@ -87,7 +90,10 @@ export interface ServerConnection extends Pick<RpcClient, "isOpen" | "call" | "c
   readonly server?: Pick<RpcClient["server"], "nodeId" | "clusterId" | "addresses" | "origin">;
   /** The number of bytes received so far. Connections whose answers are always short omit this field. */
   readonly receivedBytes?: number;
-  /** If a router chose the server: the address of that server, and the addresses of all servers in its group. */
+  /**
+   * Set if the router of a sharded store chose the server: the address of that server, and the addresses of all servers
+   * in its shard group.
+   */
   readonly group?: { readonly server: string; readonly servers: readonly string[] } | undefined;
 }
 
@@ -178,7 +184,8 @@ export interface ServiceClientOptions {
    */
   readonly sendsTokenCommands?: boolean;
   /**
-   * Returns why the client's own node cannot answer, or "" if no reason is known. The reason appears in timeout errors.
+   * For a client that runs inside a node: returns why that node cannot answer, or "" if no reason is known. The reason
+   * appears in timeout errors.
    *
    * @internal
    */
@@ -194,14 +201,15 @@ export interface ServiceClientOptions {
    */
   readonly connect?: Connect | undefined;
   /**
-   * Connects `ServiceClient.spare`; default: {@link connect}. Set this if `connect` returns shared connections.
+   * Opens the connections of `ServiceClient.spare`, the sub-client for calls that must not wait behind others. Defaults
+   * to {@link connect}. Set this if `connect` returns shared connections, because the sub-client needs its own.
    *
    * @internal
    */
   readonly connectSpare?: Connect | undefined;
 }
 
-/** The kinds of {@link ServiceClientOptions}. */
+/** The expected type of each of the {@link ServiceClientOptions}, for validation at run time. */
 export const serviceClientKinds: Kinds<ServiceClientOptions> = {
   timeoutMs: "unchecked",
   tls: tlsKind,
@@ -235,8 +243,8 @@ export type ClientSettings =
   >
   & {
     /**
-     * The cluster that the client chose among those at the given addresses. The id is empty until a cluster is chosen.
-     * All connections of a client share this object.
+     * The cluster that the client chose, in case its configured addresses lead to several clusters. The id is empty
+     * until a cluster is chosen. All connections of a client share this object.
      */
     readonly chosen: { clusterId: string };
   };

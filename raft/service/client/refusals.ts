@@ -1,6 +1,6 @@
 /**
- * The search for a server that can serve a long-poll query. A server may refuse such a query for a reason of its own,
- * for example because it has restarted and lost its history.
+ * The search for a server that can serve a long-poll query. A server may refuse such a query although other servers
+ * could answer it, for example because it has restarted and lost its history of changes.
  *
  * @module
  */
@@ -10,7 +10,7 @@ export class Refusals {
   /** The answer or error of the last refusal. */
   last: unknown;
   readonly #servers = new Set<string>();
-  /** How often the query has returned to a server that had already refused it. */
+  /** The number of consecutive refusals from servers that had refused the query before. */
   #repeats = 0;
 
   /** Records a refusal. Returns whether it is the first one from that server. */
@@ -27,7 +27,10 @@ export class Refusals {
     return servers.filter((server) => !this.#servers.has(server));
   }
 
-  /** Returns the server to try next, or null if none is promising. Takes turns among those that do not answer. */
+  /**
+   * Returns the server to try next, or null if every server has refused or is unreachable. If the chosen server does
+   * not answer, the query ends up at a server that refuses it again, and the next call picks another candidate.
+   */
   next(servers: readonly string[], unreachable: ReadonlySet<string>): string | null {
     const candidates = this.remaining(servers).filter((server) => !unreachable.has(server));
     return candidates[this.#repeats % candidates.length] ?? null;

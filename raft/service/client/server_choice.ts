@@ -1,13 +1,17 @@
 /**
  * Chooses which server a client tries, and how long it waits for a silent server.
  *
+ * The *given* servers are those whose addresses the application passed to the client. A *round* is one pass over the
+ * servers in search of the leader. A *successor* is a cluster that was recovered or restored from the data of another
+ * cluster, its *predecessor*.
+ *
  * @module
  */
 import { slowestBytesPerMs } from "../../node/timing.ts";
 
 /**
- * Number of rounds from one full round to the next. A full round tries all servers. Because of the backoff between
- * rounds, the first full round comes about a second after the client loses contact with the leader.
+ * One in this many rounds is a *full* round, which also tries the servers that other rounds leave out. Because of the
+ * backoff between rounds, the first full round comes about a second after the client loses contact with the leader.
  */
 const fullRoundInterval = 8;
 
@@ -17,7 +21,10 @@ const fullRoundInterval = 8;
  */
 const refusalMs = 100;
 
-/** What a client knows about its cluster. All parts of one client share it, so what one part learns helps the others. */
+/**
+ * What a client knows about its cluster. A client shares this object with its sub-clients (such as the one for long
+ * polls), so what one of them learns helps the others.
+ */
 export class KnownMembers {
   /** The members that the cluster has reported. */
   reported: readonly string[] = [];
@@ -50,7 +57,7 @@ export class ServerList {
   readonly #known: KnownMembers;
   /** Servers of this round that were not tried yet. */
   #untried: string[] = [];
-  /** The number of rounds since the last progress. */
+  /** The number of rounds since a leader was last found. */
   #rounds = 0;
   /** How often {@link nextOther} has been called. */
   #otherCount = 0;
@@ -70,9 +77,9 @@ export class ServerList {
   }
 
   /**
-   * Returns the other given servers if the client should check that they are in the same cluster as the server at
-   * `address`. The check is needed if no cluster is confirmed yet and some of those servers are missing from `members`,
-   * the list that the server at `address` reports. Otherwise returns an empty array.
+   * Returns the servers that the client should ask for their cluster id before it uses the server at `address`.
+   * `members` is the member list which that server reports. If a given server is missing from the list, and no cluster
+   * is confirmed yet, the result is all given servers except `address`. Otherwise it is empty.
    */
   unverified(address: string, members: readonly string[]): readonly string[] {
     if (this.#known.isConfirmed) return [];
@@ -118,10 +125,10 @@ export class ServerList {
   }
 
   /**
-   * Whether the client may use the server at `address`. Once a cluster has answered, the client sticks to it, because
-   * the given addresses may lead to two clusters if nodes of a former cluster are still running. The client moves on to
-   * a successor of its cluster, but never back to a predecessor. It moves to an unrelated cluster only if all given
-   * servers belong to that cluster, which means that the client's cluster was replaced.
+   * Whether the client may use the server at `address`. Once a cluster has answered, the client sticks to it. This
+   * matters if nodes of a former cluster are still running, so that the given addresses lead to two clusters. The
+   * client moves on to a successor of its cluster, but never back to a predecessor. It moves to an unrelated cluster
+   * only if all given servers belong to that cluster, which means that the client's cluster was replaced.
    */
   isInCluster(address: string, clusterId: string, formerIds: readonly string[] = []): boolean {
     const isGiven = this.#given.includes(address);
@@ -138,7 +145,7 @@ export class ServerList {
 
   /**
    * Adds the members that a server reported in the handshake. No members are removed, because that server may have left
-   * the cluster.
+   * the cluster, and its list may be outdated.
    */
   addMembers(clusterId: string, addresses: readonly string[]): void {
     if (this.#known.clusterId === "") this.#known.clusterId = clusterId;
@@ -167,7 +174,10 @@ export class ServerList {
     this.#known.reported = addresses;
   }
 
-  /** One part of a client may still be connected to a cluster that another part has left for its successor. */
+  /**
+   * Whether `clusterId` is a predecessor of the client's confirmed cluster. A sub-client may still be connected to the
+   * predecessor after another sub-client has moved on to the successor.
+   */
   #isPredecessor(clusterId: string): boolean {
     return this.#known.isConfirmed && this.#known.formerIds.get(this.#known.clusterId)?.includes(clusterId) === true;
   }
@@ -218,7 +228,7 @@ export class AdaptiveTimeout {
   readonly #attemptTimeoutMs: number;
   /** Latencies of answers. */
   readonly #answers = new DecayingMaximum();
-  /** Durations for which the leader was silent although another server confirmed that the leader had not changed. */
+  /** Durations of false alarms: the leader was silent, but another server reported that it was still the leader. */
   readonly #silences = new DecayingMaximum();
   /** The number of connections closed since the last answer. */
   #disconnects = 0;

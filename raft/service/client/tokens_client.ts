@@ -88,7 +88,10 @@ export class TokensClient implements AsyncDisposable {
     });
   }
 
-  /** Adds a token and returns the secret string that clients present. That string is not stored anywhere. */
+  /**
+   * Adds a token and returns the secret string that clients present. The cluster does not store that string, so it
+   * cannot be retrieved later.
+   */
   async add(token: Token, options: ServiceCallOptions = {}): Promise<string> {
     callCheck.assert("add()", options, { token: [token, tokenKind] });
     const attempt = `Cannot add the token ${quote(token.name)}`;

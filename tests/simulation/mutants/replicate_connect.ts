@@ -94,9 +94,9 @@ export const connectMutants: readonly Mutant[] = [
     replace: "query.id === this.#id ?",
     also: [{
       file: copy,
-      find: "        // A node may lack an id",
+      find: "        // Long polling is not possible",
       replace:
-        "        if (answer !== null && this.#isAt(origin)) this.#discardId();\n        // A node may lack an id",
+        "        if (answer !== null && this.#isAt(origin)) this.#discardId();\n        // Long polling is not possible",
     }],
     focus: "replicate",
     whyItMatters: "a client keeps reloading the whole state if it follows that state while it calls and reads",
