@@ -17,7 +17,7 @@ import type { Trace } from "./trace.ts";
  * - `hold` delivers everything in order once the link is unblocked, like TCP retransmission.
  * - `reset` breaks existing connections and refuses new connections, like a firewall.
  * - `finish` is like `reset`, but affects only the connections that were opened in the blocked direction, and closes
- *   them gracefully, like a proxy that exits. If both directions are blocked, each side sees the same as if the other
+ *   them gracefully, like a proxy that exits. If both directions are blocked, it looks to each side as if the other
  *   process had died.
  */
 export type BlockMode = "drop" | "hold" | "reset" | "finish";
@@ -54,7 +54,7 @@ export interface NetworkCounters {
   cut: number;
   /** Frames lost or held by blocked links. */
   blocked: number;
-  /** Connections that ended abnormally, without a call to `close`. */
+  /** Sockets that ended abnormally, without a call to `close`. The two ends of a connection count separately. */
   reset: number;
 }
 
@@ -101,7 +101,7 @@ export class NetworkLink {
   readonly from: NetworkMachine;
   /** The receiving machine. */
   readonly to: NetworkMachine;
-  /** Set by {@link NetworkLinks.block}. */
+  /** Set by `SimulatedNetwork.block`. */
   blocked: BlockMode | null = null;
   /** Set by {@link NetworkLinks.partition}. */
   partitioned: BlockMode | null = null;
@@ -131,7 +131,7 @@ export class NetworkLink {
 
   /**
    * Returns how the link is blocked for one connection. `isOpener` is true if the connection was opened by the link's
-   * sending machine.
+   * sending machine. The mode `finish` blocks only those connections.
    */
   blockOf(isOpener: boolean): BlockMode | null {
     const { block } = this;
@@ -201,11 +201,14 @@ export interface NetworkProfile {
    */
   readonly bytesPerSecond: number;
   /**
-   * Whether connections carry length-prefixed frames, which frame faults can affect. If true, a frame is sent once it
-   * is complete. Otherwise bytes are sent as they are written.
+   * Whether connections carry length-prefixed frames. If true, a frame is sent once it is complete. Otherwise bytes are
+   * sent as they are written, and {@link FrameFaults} do not apply.
    */
   readonly framing: boolean;
-  /** Number of bytes that the sending and receiving kernels buffer for a connection before `queuedBytes` grows. */
+  /**
+   * Number of bytes that the sending and receiving kernels buffer for a connection before the sender's
+   * `Socket.queuedBytes` grows.
+   */
   readonly socketBufferBytes: number;
   /** Probability in [0, 1] that a read returns only 1 to 64 of the available bytes. */
   readonly fragmentProbability: number;
@@ -232,7 +235,7 @@ export interface FrameInfo {
   readonly from: string;
   /** The receiving machine. */
   readonly to: string;
-  /** The role of the connection; null if its first frame was not a hello. */
+  /** The role that the connection announced in its handshake; null if its first frame was not a handshake ("hello"). */
   readonly role: ConnectionRole | null;
   /** Whether the frame is a request or a reply. */
   readonly kind: FrameKind;
@@ -278,7 +281,9 @@ export class NetworkCore {
   readonly links = new NetworkLinks();
   /** Counters of traffic and faults. */
   readonly counters: NetworkCounters = zeroCounters();
-  /** The buffer passed to receivers. Overwritten after each call. */
+  /**
+   * The buffer in which all sockets pass received bytes to their handlers. It is overwritten when a handler returns.
+   */
   readonly readBuffer = new Uint8Array(readBufferBytes);
   /** All open sockets, in the order of their creation. */
   readonly openSockets = new Set<OpenSocket>();

@@ -25,7 +25,7 @@ const duplicateSpreadMs = 50;
 export interface ConnectionState {
   /** A small integer that identifies the connection in the trace. */
   readonly number: number;
-  /** The role announced in the hello, or null before the hello has been sent. */
+  /** The role announced in the connection's first frame (the "hello"), or null before that frame has been sent. */
   role: ConnectionRole | null;
 }
 
@@ -57,7 +57,7 @@ export class Pipe implements OpenPipe {
   #frames = 0;
   /** Number of written bytes that have been neither read nor lost. */
   #unreadBytes = 0;
-  /** Bytes written in the turn `#writeTurn`. */
+  /** Number of bytes written in the event loop turn whose number is `#writeTurn`. */
   #turnBytes = 0;
   #writeTurn = -1;
   /** Arrival time of the last units that were sent in order. Later in-order units cannot arrive before this time. */
@@ -300,7 +300,7 @@ export class Pipe implements OpenPipe {
   }
 
   /**
-   * Sends a reset, because the receiving machine no longer knows the connection. A machine without power sends nothing.
+   * Answers data that arrived at a closed socket with a reset, as TCP does. A machine without power sends nothing.
    */
   #bounce(): void {
     const back = this.#core.links.link(this.link.to.name, this.link.from.name);

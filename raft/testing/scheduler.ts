@@ -4,7 +4,7 @@
  * All microtasks run before the next event, so a chain of promises takes no virtual time. Each event runs in its own
  * `setImmediate` callback, because the runtime drains the microtask queue between two such callbacks. The callbacks are
  * queued in batches for speed. An event costs 0.2 µs with batches of 64, compared with 0.7 µs if each event takes a
- * full turn of the event loop.
+ * full turn of the real event loop.
  *
  * The scheduler never reads a real clock. A run therefore depends only on the scheduled events, which in turn depend
  * only on the seed.
@@ -25,8 +25,8 @@ export type RunOutcome =
   | "idle";
 
 /**
- * Thrown when the simulation cannot continue, either because runs are nested or because an endless loop takes no
- * virtual time.
+ * Thrown when the simulation cannot continue: `run` was called during another run, an event's time is NaN, or events
+ * keep scheduling each other without virtual time advancing.
  */
 export class SchedulerError extends Error {
   /** The class name, for logs. */

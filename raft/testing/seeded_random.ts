@@ -62,7 +62,8 @@ export class SeededRandom implements Random {
 
   /**
    * Returns the time in milliseconds until the next event of a Poisson process with `perMinute` events per minute. The
-   * result is rounded to microseconds, because runtimes differ in the last bit of a logarithm.
+   * result is rounded to microseconds. Runtimes differ in the last bit of a logarithm, so without rounding the same
+   * seed would give different runs.
    */
   pauseMs(perMinute: number): number {
     return Math.round(-Math.log(1 - this.next()) * 60_000_000 / perMinute) / 1000;

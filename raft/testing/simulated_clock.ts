@@ -51,7 +51,10 @@ export class SimulatedTime {
     return Math.floor(simulationEpochMs + this.#wallOffsetMs + this.monotonicMs());
   }
 
-  /** Changes the clock's rate to simulate drift. The change also affects pending timers. */
+  /**
+   * Changes the clock's rate to simulate drift. If the clock slows down, pending timers fire correspondingly later. If
+   * it speeds up, they do not fire earlier.
+   */
   setRate(rate: number): void {
     if (!(rate > 0 && rate < Infinity)) {
       throw new RangeError(`Cannot set the clock's rate: ${rate} is not a finite number above 0`);

@@ -66,7 +66,8 @@ export const instantDiskProfile: DiskProfile = { ...defaultDiskProfile, sync: { 
 /**
  * The effect of a fault.
  *
- * - `error` makes the operation fail without effect. A failed sync also drops the unsynced changes.
+ * - `error` makes the operation fail without effect. After a failed sync of a file, its unsynced changes stay visible,
+ *   but the next power failure destroys them.
  * - `short` writes part of the data and then fails.
  * - `lost` does nothing and reports success.
  * - `misdirected` writes to another offset and reports success.
@@ -242,7 +243,10 @@ export class SimulatedDisk {
     return this.directory(directory).image();
   }
 
-  /** Replaces a directory with an image, such as an older backup or another node's data. An empty map gives an empty directory. */
+  /**
+   * Replaces a directory with an image, such as an older backup or another node's data. An empty map gives an empty
+   * directory. If `isCopy` is true, `StorageFile.identity` changes, as it does for files that were copied.
+   */
   restore(directory: string, image: DirectoryImage, isCopy = false): void {
     this.directory(directory).restore(image, isCopy);
   }
@@ -278,8 +282,9 @@ export class SimulatedDisk {
   }
 
   /**
-   * Executes an operation for a process. Calls `begin` immediately, and calls the function that `begin` returns once
-   * the latency has passed, even if the process has died by then. The process gets the result only if it is alive.
+   * Executes an operation for a process. Calls `begin` immediately, which returns a function that finishes the
+   * operation. That function is called after the disk's latency, even if the process has died by then. The process gets
+   * the result only if it is alive.
    */
   operate<T>(
     incarnation: Incarnation,
@@ -322,7 +327,7 @@ export class SimulatedDisk {
     return isSync(operation) ? sync : operation === "read" ? read : cached;
   }
 
-  /** Mixes written bytes into the trace. */
+  /** Adds written bytes to the hash of the trace. */
   traceBytes(bytes: Uint8Array): void {
     this.#trace.mixBytes(bytes);
   }

@@ -189,7 +189,7 @@ class SimulatedFile implements StorageFile {
   #writeWith(fault: DiskFault | null, offset: number, bytes: Uint8Array): void {
     const growth = offset + bytes.length - this.#file.size;
     if (growth > 0 && !this.#disk.hasRoomFor(growth)) {
-      // A full disk writes as much as fits before it fails.
+      // On a full disk, the bytes that overwrite existing data are still written before the write fails.
       const fitting = Math.max(0, this.#file.size - offset);
       if (fitting > 0) this.#file.write(offset, bytes.subarray(0, fitting));
       throw diskError("ENOSPC");

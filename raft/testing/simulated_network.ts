@@ -25,7 +25,7 @@ import type { SeededRandom } from "./seeded_random.ts";
 import { ConnectAttempt, type ListeningPort, type PortDirectory } from "./simulated_socket.ts";
 import type { Trace } from "./trace.ts";
 
-/** The first port that is assigned when a process listens on port 0. */
+/** The first port number that is assigned automatically, to a listener on port 0 or to an outgoing connection. */
 const firstEphemeralPort = 49_152;
 
 /** The network between all simulated machines. */

@@ -180,8 +180,8 @@ class SimulatedSocket implements Socket, PipeEnd, OpenSocket {
   }
 
   /**
-   * The larger of two amounts: the bytes written in this turn, and the unread bytes that do not fit into the kernel
-   * buffers.
+   * Number of written bytes that the simulated kernel has not accepted yet. The kernel accepts no bytes in the event
+   * loop turn in which they are written, and buffers at most `socketBufferBytes` that the receiver has not read.
    */
   get queuedBytes(): number {
     const pipe = this.#outgoing;
@@ -290,7 +290,7 @@ class SimulatedSocket implements Socket, PipeEnd, OpenSocket {
     return length;
   }
 
-  /** Closes the connection, and calls `closed` in a later turn. */
+  /** Closes the connection, and calls the handler's `closed` in a later event loop turn. */
   #finishSoon(reason: string, isFinished = false): void {
     this.#finish();
     this.#core.scheduler.after(0, () => this.incarnation.deliver(() => this.#handler?.closed(reason, isFinished)));

@@ -27,7 +27,7 @@ export interface SimulationOptions {
   readonly seed: number | string;
   /** Properties of the network. */
   readonly network?: Partial<NetworkProfile>;
-  /** Properties of the disks. A machine's profile takes precedence. */
+  /** Default properties of all disks. {@link MachineProfile.disk} overrides them for one machine. */
   readonly disk?: Partial<DiskProfile>;
   /** Whether the trace also records the events as human-readable lines. */
   readonly record?: boolean;
@@ -109,7 +109,8 @@ export class Simulation implements SimulatedWorld, Disposable {
    */
   async run<T>(main: () => Promise<T>, options: { readonly timeoutMs?: number } = {}): Promise<T> {
     const timeoutMs = options.timeoutMs ?? 3_600_000;
-    // The result is wrapped in an object, because the compiler does not see assignments to a variable in callbacks.
+    // The result is wrapped in an object. TypeScript ignores assignments in callbacks, so it would narrow a plain
+    // variable to null.
     const result: { settled: PromiseSettledResult<T> | null } = { settled: null };
     const start = (): void => {
       main().then(
@@ -346,7 +347,7 @@ function replace(owner: object, name: string, value: unknown): void {
     enumerable: own?.enumerable ?? false,
     value,
   });
-  // Deleting the own property restores an inherited function.
+  // If the original function was inherited, deleting the replacement makes the original visible again.
   restore.push(() => {
     if (own === undefined) Reflect.deleteProperty(owner, name);
     else Object.defineProperty(owner, name, own);

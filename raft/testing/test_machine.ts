@@ -45,12 +45,16 @@ import { Simulation } from "./simulation.ts";
 /**
  * Instruments `machine` so that it calls `onApplied` after each command, with the command's number and one digest that
  * covers the result and the whole state. If two replicas report different digests for the same command, they have
- * diverged. When only the leader executes commands and the replicas apply the leader's changes, `onApplied` is called
- * after each batch of changes instead. It then receives the number of the last command in the batch, and null as the
- * command. The fourth argument is the id of the log entry, because a batch such as a migration has no commands.
+ * diverged.
  *
- * The digest of the state is computed from the bytes of a snapshot. The node also compares the digest from before a
- * snapshot with the digest after restoring that snapshot, which detects an incomplete restore immediately.
+ * With some state machines, only the leader executes commands, and the replicas replay the changes that the leader
+ * recorded. `onApplied` is then called after each batch of changes, with the number of the last command in the batch,
+ * null as the command, and the id of the log entry as the fourth argument. The id is needed to tell batches apart,
+ * because a batch without commands, such as a migration, has the same command number as the batch before it.
+ *
+ * The digest of the state is computed from the bytes of a snapshot. This function also provides that digest as
+ * `machine.digest()`. The node then compares the digest from when a snapshot was taken with the digest after restoring
+ * that snapshot, which detects an incomplete restore immediately.
  */
 export function observe<Command, Result, Query, Answer>(
   machine: ServedMachine<Command, Result, Query, Answer>,
@@ -103,11 +107,11 @@ export interface MachineTestRuns {
 /** A test of a state and its commands. */
 export interface MachineTest<State extends object, Commands extends Record<string, ReplicatedCommand<State>>>
   extends MachineTestRuns {
-  /** The program, as for `replicate()`. Its effects are not run: each counts as successful. */
+  /** The program, as for `replicate()`. Its `effects` are replaced by functions that do nothing and succeed. */
   readonly machine: { readonly state: () => State; readonly commands: Commands } & ProgramOptions<NoInfer<State>>;
   /**
-   * The test of the previous version of the program. Each run starts with that test, and then deploys this version one
-   * node at a time, so that `migrate` runs on the states that the previous version produces.
+   * The test of the previous version of the program. Each run first executes the previous test, and then deploys the
+   * new version one node at a time, so that `migrate` runs on the states that the previous version produces.
    */
   readonly previous?: PreviousMachineTest;
   /** Returns the next call. The function must take all its random choices from `random`. */
@@ -128,7 +132,7 @@ export interface PreviousMachineTest {
 
 /** A test of a state machine that takes and restores its own snapshots. */
 export interface ServedMachineTest<Command, Result, Query, Answer, Machine> extends MachineTestRuns {
-  /** Returns a new machine, as for `Service`. Equal states must have equal snapshots. */
+  /** Returns a new state machine, as for `Service`. Equal states must have equal snapshots. */
   readonly machine: () => Machine & ServedMachine<Command, Result, Query, Answer>;
   /** Returns the next command. The function must take all its random choices from `random`. */
   readonly command: (random: SeededRandom) => Command;
@@ -138,7 +142,10 @@ export interface ServedMachineTest<Command, Result, Query, Answer, Machine> exte
 
 /** A command that a node has executed. */
 export interface Applied {
-  /** The command's number. It is null for a speculative execution on the leader, which other replicas do not repeat. */
+  /**
+   * The command's sequence number. It is null if the leader has executed the command speculatively, before the commit.
+   * Other replicas have no such execution, so its digest is not compared.
+   */
   readonly number: number | null;
   /** The id of the log entry, if the node has replayed the leader's changes. */
   readonly entry?: number | undefined;
@@ -148,7 +155,10 @@ export interface Applied {
   readonly text: () => string;
   /** Checks the invariant. */
   readonly invariantHolds: () => boolean;
-  /** Why a timer or a migration was refused. Neither has a caller that would get the error. */
+  /**
+   * Why a timer's command or a migration was refused. The error is reported here because neither has a caller that
+   * would receive it.
+   */
   readonly refusal?: string | null;
 }
 
@@ -183,7 +193,8 @@ export function replicatedNodes<State extends object, Commands extends Record<st
       ...program,
       effects,
     });
-    // During a deploy, the state may belong to another version.
+    // During a deploy, the state may belong to another version of the program. This version's invariant does not apply
+    // to such a state.
     const holds = (): boolean => !machine.isPrepared || machine.state.read(invariant);
     observe(
       machine,
@@ -290,7 +301,7 @@ function withPlatform<Result>(platform: Platform, run: () => Result): Result {
     return run();
   } finally {
     for (const [at, [owner, name]] of functions.entries()) {
-      // Deleting the own property restores an inherited function.
+      // If the original function was inherited, deleting the replacement makes the original visible again.
       if (before[at] === undefined) Reflect.deleteProperty(owner, name);
       else Object.defineProperty(owner, name, before[at]);
     }
@@ -331,7 +342,10 @@ const maxRaftState = 4096;
  */
 const callTimeoutMs = 1_000;
 
-/** How often the clocks skip ahead at the end of a run, to run pending timers and those that they schedule. */
+/**
+ * Maximum number of times that the clocks skip ahead at the end of a run to fire the pending timers. One skip is not
+ * enough, because a timer may schedule further timers.
+ */
 const finalSkips = 3;
 
 /** Number of most recent faults listed in a failure report. */
@@ -340,8 +354,8 @@ const shownFaults = 8;
 /**
  * Runs your state machine under power failures, killed processes and partitions, and compares the replicas after each
  * command and each snapshot restore. Rejects with a {@link MachineTestError} that names the seed, the faults and the
- * first command after which a state is wrong. If a restore loses or misplaces data, the test detects this even before
- * the result of any command is affected.
+ * first command after which the replicas differ or the invariant fails. If a restore loses or misplaces data, the test
+ * detects this even before the result of any command is affected.
  */
 export function testMachine<Command, Result, Query, Answer, Machine>(
   test: ServedMachineTest<Command, Result, Query, Answer, Machine>,
@@ -413,7 +427,9 @@ class Run {
     );
   }
 
-  /** Starts or deploys a version, and makes its calls under faults. */
+  /**
+   * Starts the nodes with one version of the program, or upgrades them to it. Then sends calls while injecting faults.
+   */
   async #test(startNode: StartNode): Promise<void> {
     const isFirst = this.#startNode === undefined;
     this.#startNode = startNode;
@@ -438,7 +454,10 @@ class Run {
     return [...this.#nodes.values()].flatMap((node) => node.dueTimes?.() ?? []).sort((one, other) => one - other);
   }
 
-  /** Moves all clocks ahead to `timeMs`. The nodes restart, because running nodes distrust a clock that jumps. */
+  /**
+   * Moves all clocks ahead to `timeMs`. The nodes are down during the jump, because a running node would treat the jump
+   * as an error of its own clock.
+   */
   async #skipTo(timeMs: number): Promise<void> {
     const byMs = timeMs - this.#simulation.process("n1").time.wallMs();
     if (byMs <= 0) return;

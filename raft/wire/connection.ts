@@ -4,9 +4,9 @@
  *
  * The connecting side of the handshake is in `dial.ts`, and the accepting side is in `listener.ts`.
  *
- * Time is counted in ticks of one coarse timer shared by all connections, instead of by reading the clock for every
- * chunk. Counting ticks is cheaper. It also means that a process that was suspended for a minute does not conclude that
- * all its peers are dead.
+ * Timeouts are measured by counting the ticks ("checks") of one coarse timer that all connections share. This is
+ * cheaper than reading the clock for every received chunk. Also, the timer does not tick while the process is
+ * suspended, so a process that resumes after a minute does not conclude that all its peers are dead.
  *
  * @module
  */
@@ -19,15 +19,20 @@ import type { WireLimits } from "./limits.ts";
 /** The owner of a {@link Connection}. */
 export interface ConnectionHandler {
   /**
-   * Called for each frame other than a ping. If `isOwn` is set, the handler may keep the bytes. Otherwise they are
-   * valid only during the call. Throwing a {@link CborError} closes the connection.
+   * Called for each frame other than a ping. `item` is the frame without its length prefix. If `isOwn` is set, the
+   * handler may keep the bytes. Otherwise they are valid only during the call. Throwing a {@link CborError} closes the
+   * connection.
    */
   frame(item: Uint8Array, isOwn: boolean): void;
   /**
-   * Called exactly once, when the connection has closed. See `SocketHandler.closed` for the meaning of `isFinished`.
+   * Called exactly once, when the connection has closed. `isFinished` is true if the other side closed it cleanly; see
+   * `SocketHandler.closed`.
    */
   closed(reason: string, isFinished?: boolean): void;
-  /** Called with the four bytes of a length that exceeds the limit, before the connection is closed for that reason. */
+  /**
+   * Called if a frame's length prefix exceeds the size limit, just before the connection is closed. `header` is the
+   * four-byte prefix, from which the handler can recognize another protocol, such as HTTP.
+   */
   oversized?(header: Uint8Array): void;
 }
 
@@ -57,7 +62,10 @@ export interface ConnectionTerms {
 /** Number of timeout checks per keepalive interval. Timeouts are therefore accurate to a quarter of the interval. */
 const checksPerKeepalive = 4;
 
-/** One end of a connection. The handler passed to the constructor performs the handshake; {@link open} replaces it. */
+/**
+ * One end of a connection. The handler passed to the constructor performs the handshake. Afterwards, {@link open}
+ * replaces that handler.
+ */
 export class Connection {
   readonly #socket: Socket;
   readonly #clock: Clock;
@@ -77,7 +85,7 @@ export class Connection {
   #silentChecks = 0;
   #unsentChecks = 0;
   #idleChecks = 0;
-  /** The number of checks during which the frame numbered `#slowFrame` was incomplete. */
+  /** Number of consecutive checks that found the same frame still incomplete. `#slowFrame` is that frame's number. */
   #slowChecks = 0;
   #slowFrame = -1;
 
@@ -129,7 +137,7 @@ export class Connection {
   /** Completes the handshake. From now on `terms` apply and frames go to `handler`. */
   open(terms: ConnectionTerms, handler: ConnectionHandler): void {
     this.#handler = handler;
-    // The connection closed before this call, so only the handshake's handler was notified.
+    // If the connection closed before this call, only the handshake's handler was notified. Notify the new one too.
     if (this.#hasNotifiedClosed) queueMicrotask(() => handler.closed(this.#closeReason));
     if (!this.#isOpen) return;
     this.#assembler.maxFrameBytes = terms.maxFrameBytes;

@@ -1,9 +1,10 @@
 /**
  * The connection limits of a port.
  *
- * Each role has its own connection slots, so that clients cannot crowd out members and operators. When all slots are
- * taken, a new connection replaces the connection that has been idle the longest. As a result, connections that a
- * program forgot to close do not lock out other clients.
+ * A connection declares its role in its first frame, the hello: "peer" for Raft messages, "member" for requests about
+ * members and their logs, or "client". Each role has its own connection slots, so that clients cannot crowd out members
+ * and operators. When all slots of a role are in use, a new connection replaces the connection that has been idle the
+ * longest. As a result, connections that a program forgot to close do not lock out other clients.
  *
  * @module
  */
@@ -22,8 +23,8 @@ export interface Slot {
   /** The remote host. */
   readonly host: string;
   /**
-   * The value of the listener's frame counter when this connection last received a frame. The connection with the
-   * lowest value has been idle the longest.
+   * When this connection last received a frame, as the value of a counter that all connections of the port share. The
+   * connection with the lowest value has been idle the longest.
    */
   usedAt: number;
   /** Whether a request is being processed. Such a connection is not idle. */
@@ -35,14 +36,14 @@ export interface ReachedLimit {
   readonly role: SlotRole;
   /** The number of connections that the limit allows. */
   readonly count: number;
-  /** The remote host, if the limit is the one for a single address. */
+  /** The remote host, if the limit is the maximum number of connections per host. */
   readonly host?: string;
 }
 
 /** The slots of one role. */
 class RoleSlots {
   readonly all = new Set<Slot>();
-  /** No set is empty. */
+  /** The slots of each remote host. A host without slots has no entry. */
   readonly byHost = new Map<string, Set<Slot>>();
 
   add(slot: Slot): void {
@@ -69,7 +70,10 @@ export class ConnectionSlots {
   };
   #frames = 0;
 
-  /** Calls `onLimit` when a new connection reaches a limit. `isDisplaced` is true if it has replaced an idle one. */
+  /**
+   * Calls `onLimit` when a new connection reaches a limit. `isDisplaced` is true if an idle connection was closed to
+   * free a slot for the new one.
+   */
   constructor(limits: WireLimits, onLimit: (limit: ReachedLimit, isDisplaced: boolean) => void) {
     this.#limits = limits;
     this.#onLimit = onLimit;
@@ -92,7 +96,10 @@ export class ConnectionSlots {
     return slot;
   }
 
-  /** Moves a connection to the slots for the role that its hello declares. Returns the limit if no slot is available. */
+  /**
+   * Moves a connection to the slots for the role that its hello declares. Returns null on success, or the limit that
+   * was reached if no slot is available.
+   */
   move(slot: Slot, role: ConnectionRole): ReachedLimit | null {
     this.#slots.new.delete(slot);
     return this.#enter(slot, role);
@@ -129,7 +136,8 @@ export class ConnectionSlots {
     }
     const perAddress = Math.ceil(addressShare * maxConnections);
     if (!isLoopback(host) && (byHost.get(host)?.size ?? 0) >= perAddress) return { role, count: perAddress, host };
-    // Handshakes may use the sockets that clients leave, and a quarter of the spare ones.
+    // Connections in the handshake may use the part of `maxConnections` that clients are not using, plus a quarter of
+    // `spareConnections`.
     const available = maxConnections - this.count("client") + Math.ceil(spareConnections / 4);
     const count = role === "new" ? Math.min(maxConnections, available) : maxConnections;
     return all.size >= count ? { role, count } : null;

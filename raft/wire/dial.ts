@@ -1,8 +1,9 @@
 /**
  * The connecting side of the handshake: resolves the host, connects, sends a hello and checks the reply.
  *
- * A name may have several IP addresses, and the kernel accepts connections even for a frozen process. So an address has
- * answered only when its hello reply has arrived. Until then, further addresses are tried in parallel.
+ * A host name may have several IP addresses. An established connection does not prove that an address works, because
+ * the kernel accepts connections even for a frozen process. So further addresses are tried in parallel until one of
+ * them replies to the hello.
  *
  * @module
  */
@@ -20,16 +21,20 @@ export interface DialTiming {
   /** Total timeout for the DNS lookup, connecting and the handshake. */
   readonly timeoutMs: number;
   /**
-   * If set, the DNS lookup has this timeout, and `timeoutMs` starts after the lookup. It is for callers that do not
-   * retry, and so would never use a late answer.
+   * If set, the DNS lookup has this timeout, and `timeoutMs` starts after the lookup. It lets a caller that does not
+   * retry wait longer for slow DNS. Without a retry, an answer that arrives after the timeout would never be used.
    */
   readonly lookupTimeoutMs?: number | undefined;
   /**
-   * Interval at which another connection is requested while none is established. Without it, a long timeout would delay
-   * the recovery from a partition, because the operating system resends lost packets less and less often.
+   * Interval at which an additional connection attempt is started, until one connects. The operating system resends the
+   * lost packets of an attempt less and less often, so a single long attempt would be slow to notice that a partition
+   * has healed.
    */
   readonly reconnectMs?: number | undefined;
-  /** Which IP address of the name to try first, modulo their number. The default is 0, the preferred address. */
+  /**
+   * Index of the host's IP address to try first, modulo the number of addresses. The default is 0, the preferred
+   * address.
+   */
   readonly firstIp?: number | undefined;
 }
 
@@ -81,7 +86,7 @@ export async function dial(network: Network, address: string, options: DialOptio
       isResolving = false;
       if (lookupTimeoutMs !== undefined) {
         timer.cancel();
-        // Without IP addresses, connecting repeats the lookup.
+        // If there are no IP addresses to try, connecting by name does its own DNS lookup, so allow time for that.
         timer = abortAfter(timeoutMs + (ips.length === 0 && problem !== "" ? lookupTimeoutMs : 0));
       }
     }
@@ -104,7 +109,7 @@ class Dialler {
   readonly #network: Network;
   readonly #address: string;
   readonly #options: DialOptions;
-  /** The handshake in progress that started last. */
+  /** The most recently started handshake, or null if that handshake has ended. */
   #latest: { readonly connection: Connection; readonly outcome: Promise<DialOutcome> } | null = null;
 
   constructor(network: Network, address: string, options: DialOptions) {
@@ -113,7 +118,10 @@ class Dialler {
     this.#options = options;
   }
 
-  /** Tries all addresses until one completes the handshake. A refusal counts only if none does. */
+  /**
+   * Tries all addresses until one completes the handshake. A refusal by one address is returned only if no other
+   * address succeeds.
+   */
   async tryAll(preferred: readonly string[], signal: AbortSignal): Promise<DialOutcome> {
     const { clock, timeoutMs, firstIp = 0 } = this.#options;
     const first = firstIp % preferred.length;
@@ -134,7 +142,8 @@ class Dialler {
       reason: new Set(reasons).size === 1
         ? reasons[0] ?? ""
         : reasons.map((reason, index) => `${reason} (at ${ips[index]})`).sort().join("; "),
-      // The other addresses may be of an IP version that this machine cannot use.
+      // One closed port is enough: the other addresses may have failed only because this machine cannot use their IP
+      // version.
       isPortClosed: !signal.aborted && failures.some(({ isPortClosed }) => isPortClosed),
     };
   }
@@ -187,14 +196,16 @@ class Dialler {
       onAbort();
       return await outcome;
     }
-    // A node keeps only the newest connection from each peer. If both addresses are its own, the older connection
-    // would win the race, and then be closed.
+    // A node keeps only the newest connection from each peer. If two IP addresses lead to the same node, the older
+    // connection could finish its handshake first and be chosen, and the node would then close it in favour of the
+    // newer one. So a peer closes its older handshake before it starts another.
     const isExclusive = hello.role === "peer";
     if (isExclusive) this.#latest?.connection.close("no answer to the hello");
     this.#latest = { connection, outcome };
     connection.send(encodeHello(hello));
     const result = await outcome;
-    // A failure starts the next attempt at once, which would in turn cut the newer handshake short.
+    // If a newer handshake is in progress, wait for it before reporting this failure. The report makes `race` try the
+    // next address at once, and that attempt would close the newer handshake.
     if (isExclusive && result.kind === "unreachable" && this.#latest !== null) await this.#latest.outcome;
     return result;
   }
@@ -236,7 +247,7 @@ function checkHelloReply(item: Uint8Array, address: string, hello: Hello, connec
 }
 
 /**
- * A dial timeout that doubles after each dial that used it up, so that a slow link or a slow name server delays a
+ * A dial timeout that doubles after each dial that timed out, so that a slow link or a slow name server delays a
  * connection but does not prevent it.
  */
 export class GrowingTimeout {
@@ -254,7 +265,10 @@ export class GrowingTimeout {
     return { timeoutMs: this.#timeoutMs, reconnectMs: this.#minMs };
   }
 
-  /** Whether a dial that failed after `tookMs` has timed out. Timers may fire slightly early. */
+  /**
+   * Whether a dial that failed after `tookMs` has timed out. 90% of the timeout is enough, because timers may fire
+   * slightly early.
+   */
   isUsedUp(tookMs: number): boolean {
     return tookMs >= 0.9 * this.#timeoutMs;
   }

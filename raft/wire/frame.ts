@@ -1,7 +1,7 @@
 /**
- * Frames delimit the items of a byte stream. The whole protocol is described, byte by byte, in this file and in these
- * others: `hello.ts` (the handshake), `message_codec.ts` (messages between peers), `rpc.ts` (requests and replies),
- * `encoding/cbor.ts` (the encoding) and `encoding/entry_codec.ts` (log entries).
+ * Frames split a byte stream into items, each of which is one CBOR value. The whole protocol is described, byte by
+ * byte, in this file and in these others: `hello.ts` (the handshake), `message_codec.ts` (messages between peers),
+ * `rpc.ts` (requests and replies), `encoding/cbor.ts` (the encoding) and `encoding/entry_codec.ts` (log entries).
  *
  * ```text
  * stream = frame frame frame …                        in both directions of a TCP connection
@@ -11,9 +11,9 @@
  * ping   = the frame 00 00 00 01 80                   its item is the empty array
  * ```
  *
- * A connection begins with the handshake, in which each side sends one frame of at most 4 KiB. After that, the limit is
- * 4 MiB between peers, 1.5 MiB from a client and 8 MiB to a client. All limits apply to the item, without the length
- * prefix.
+ * A connection begins with the handshake, in which each side sends one frame of at most 4 KiB. After that, the size
+ * limit is 4 MiB between peers, 1.5 MiB from a client and 8 MiB to a client. All limits apply to the item, without the
+ * length prefix.
  *
  * After the handshake, each side sends a ping when it has sent nothing for the keepalive interval, which is 20 s with
  * clients and 1.5 s between peers. Each side closes the connection if nothing has arrived for twice that interval. A
@@ -24,14 +24,14 @@
  * replicated log.
  *
  * There are no error frames after the handshake. The receiver closes the connection if a frame is too large, takes too
- * long to arrive, is outside the strict CBOR subset, or is not allowed for the sender's role. A frame may take 3 s
- * between peers. On other connections it may take 30 s, plus 1 s per 50 kB.
+ * long to arrive, is outside the strict CBOR subset, or is not allowed for the sender's role. Between peers, a frame
+ * may take 3 s to arrive. On other connections it may take 30 s, plus 1 s per 50 kB.
  *
  * The receiver checks the declared length against the limit first. It allocates memory only for the bytes that have
  * arrived, never for the declared length.
  *
- * Between peers, short messages overtake long ones. Long messages are sent in parts if the other side's hello announces
- * version {@link partsVersion} or later:
+ * Between peers, long messages are split into parts, so that short messages can be sent in between and need not wait.
+ * Parts and numbered pings are used only if the other side's handshake announces version {@link partsVersion} or later:
  *
  * ```text
  * part          = [offset, length, bytes data, checksum]     one part of a message's item
@@ -41,8 +41,8 @@
  * ```
  *
  * The parts of a message are sent in offset order, and other frames may be interleaved with them. If a part does not
- * continue the previous part, the incomplete message is dropped. The sender uses the replies to its pings to measure
- * how much data has arrived, and how fast (see `outbox.ts`).
+ * start where the previous part ended, the receiver drops the incomplete message. The sender uses the echoes of its
+ * numbered pings to measure how much data has arrived, and how fast (see `outbox.ts`).
  *
  * @module
  */
@@ -123,8 +123,8 @@ export class FrameAssembler {
   /** Number of header bytes received, from 0 to `frameHeaderBytes`. */
   #headerBytes = 0;
   /**
-   * Buffer for an item that spans several chunks. The first `#partBytes` bytes are filled. The buffer's size never
-   * exceeds the larger of `#length` and `firstPartBytes`.
+   * Buffer for an item that spans several chunks. The first `#partBytes` bytes are filled. The buffer is never larger
+   * than `#length`. Despite its name, this field is unrelated to the protocol's `part` frames.
    */
   #part: Uint8Array | null = null;
   #partBytes = 0;
@@ -249,7 +249,8 @@ const sharedWriter = new CborWriter(64 * 1024);
 
 /**
  * The first byte of a CBOR array with one element, and of an array with four elements. No Raft message starts with
- * either byte, because every message has more than four elements.
+ * either byte, because every message has more than four elements. So the first byte identifies a numbered ping or a
+ * part.
  */
 const arrayOfOne = 0x81;
 const arrayOfFour = 0x84;

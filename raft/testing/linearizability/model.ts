@@ -22,8 +22,8 @@ export interface Model<State, Input, Output> {
   /** Reads the result of a call whose status is "ok"; throws {@linkcode ModelError} if the result is malformed. */
   output(operation: Operation): Output;
   /**
-   * Returns the key of the object that a call operates on. Each object is checked separately, because linearizability
-   * is a local property (Herlihy & Wing 1990, theorem 1).
+   * Returns the key of the object that a call operates on. The calls on one object form a partition. Each partition is
+   * checked separately, because linearizability is a local property (Herlihy & Wing 1990, theorem 1).
    */
   partitionKey(operation: Operation): string;
   /** The state before the first call. */
@@ -33,12 +33,15 @@ export interface Model<State, Input, Output> {
    * that result is impossible.
    */
   step(state: State, input: Input, output: Output | undefined): readonly State[];
-  /** Returns a key that is equal for two states if and only if no later call can distinguish them. */
+  /**
+   * Returns an identifier for the state. Two states have the same identifier if and only if no later call can
+   * distinguish them.
+   */
   stateKey(state: State): string | number;
   /**
-   * Whether the call with this result leaves *every* state unchanged. The checker linearizes such a call as soon as the
-   * call's result matches the state, without trying other positions. So an incorrect `true` causes wrong verdicts,
-   * whereas `false` is always safe.
+   * Whether a call with this input and output never changes the state, whichever state it runs in. The checker
+   * linearizes such a call as soon as the call's result matches the state, without trying other positions in the order.
+   * So an incorrect `true` causes wrong verdicts, whereas `false` is always safe.
    */
   isReadOnly(input: Input, output: Output | undefined): boolean;
   /** Formats a call for display, such as `get() -> "blue"`. */
@@ -76,15 +79,15 @@ export function keyOf(operation: Operation): string {
   return JSON.stringify(operation.key);
 }
 
-// Helpers for key versions in model states. A negative version is "open": the actual version has not been observed yet,
-// and is at least the absolute value of the negative version.
+// Helpers for key versions in model states. A model may not know a key's version until a result reveals it. Such a
+// version is called "open", and is stored as a negated lower bound: -3 means "3 or higher".
 
-/** Returns the version after one more write. Writing a missing key (version 0) gives an open version. */
+/** Returns a key's version after one more write. Writing a missing key (version 0) gives -1, that is, "1 or higher". */
 export function versionAfter(version: number): number {
   return version > 0 ? version + 1 : version - 1;
 }
 
-/** Whether a key with `version`, which may be open, can report the version `answered`. */
+/** Whether `answered`, the version in a call's result, is compatible with the model's `version`, which may be open. */
 export function canBe(version: number, answered: number): boolean {
   return version < 0 ? answered >= -version : answered === version;
 }

@@ -58,7 +58,8 @@ export const registerModel: Model<string, RegisterInput, RegisterOutput> = {
 };
 
 /**
- * {@linkcode registerModel} as a specification for the checker. Its search space prunes by looking ahead at the reads.
+ * {@linkcode registerModel} as a specification for the checker. Its search space uses the results of later reads to
+ * rule out orders of writes early.
  */
 export const registerSpecification: Specification = {
   ...specificationOf(registerModel),

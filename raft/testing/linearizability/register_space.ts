@@ -2,9 +2,12 @@
  * The search space of a register, with lookahead. The reads reveal which values must occur, so most wrong orders of
  * writes are pruned as soon as they are tried, rather than when a later read disagrees.
  *
- * A value matters only if a read can observe it. A state is therefore either "live" or `hidden`. A live state is a
- * prefix of some observed value. In the hidden state, no read will observe the register, even after appends, until a
- * write replaces the value. This abstraction does not change any verdict.
+ * An "observed value" is a value that some call in the history returned. The register's value matters only if it is a
+ * prefix of an observed value, because appends can only extend it. Each such prefix is a "live" state. All other values
+ * are merged into one state, `hidden`, in which no read can match until a put or delete replaces the value. Merging
+ * them does not change any verdict.
+ *
+ * An operation is "taken" once the search has added it to the linearization, and "untaken" until then.
  *
  * @module
  */
@@ -20,7 +23,7 @@ interface RegisterCall {
   readonly observed: string | undefined;
 }
 
-/** The state of a value that no future read will observe. */
+/** The state that stands for all values that no remaining read can observe, even after appends. */
 const hidden = 0;
 
 /**
@@ -52,11 +55,14 @@ export class RegisterSpace implements SearchSpace {
   readonly #twinGroups: Int32Array;
   /** See {@linkcode Derivation.neededBy}. */
   readonly #neededBy: Int32Array;
-  /** Whether some observed value cannot be produced by any writes, which makes the history non-linearizable. */
+  /**
+   * Whether the history's writes cannot produce some observed value in any order, which makes the history
+   * non-linearizable.
+   */
   readonly #isImpossible: boolean;
-  /** For each value, the number of untaken operations that must still observe it. */
+  /** For each observed value, the number of untaken operations that returned it. */
   readonly #readers: FenwickTree;
-  /** For each value, the number of untaken operations that set the register to a non-empty prefix of that value. */
+  /** For each observed value, the number of untaken puts that set the register to a non-empty prefix of that value. */
   readonly #sources: Int32Array;
   /** Number of untaken operations that set the register to "", which is a prefix of every value. */
   #emptySources = 0;
@@ -131,8 +137,8 @@ export class RegisterSpace implements SearchSpace {
     const { low, high } = this.#state(after);
     const needed = this.#neededBy[operation] ?? -1;
     if (needed >= 0 && (needed < low || needed >= high) && this.#isStillToBeSeen(needed, operation)) return true;
-    // Every value that is still to be observed and starts with the old state must also start with the new state, or be
-    // reachable from another put or delete.
+    // Appends can no longer produce a value that starts with the old state but not with the new state. If an untaken
+    // operation must still observe such a value, another untaken put or delete must set the register to a prefix of it.
     if (this.#emptySources > (this.#isEmptySource(operation) ? 1 : 0)) return false;
     const left = this.#state(before);
     for (let value = left.low; value < left.high; value++) {
@@ -143,10 +149,14 @@ export class RegisterSpace implements SearchSpace {
   }
 
   /**
-   * Two kinds of move from the hidden state back to the hidden state are always safe. The first is an operation that
-   * always leads to the hidden state: it is harmless here, whereas at another position it might do harm. The second is
-   * a put or delete whose readers can all be taken immediately. In any other linearization, that write and its readers
-   * could be moved here, because the operations that followed them observed nothing until the next put or delete.
+   * Two kinds of move from the hidden state back to the hidden state make it unnecessary to try alternatives.
+   *
+   * The first is an operation that always leads to the hidden state. Here it changes nothing, whereas later it might
+   * destroy a value that a read needs.
+   *
+   * The second is a put or delete, if all reads that could observe its value can be taken right after it. Suppose that
+   * a linearization has this write and its reads at a later position. No other operation observes the register between
+   * that write and the next put or delete, so the linearization stays valid if the write and its reads are moved here.
    */
   isSureMove(before: number, operation: number, after: number): boolean {
     if (before !== hidden || after !== hidden) return false;
@@ -163,8 +173,8 @@ export class RegisterSpace implements SearchSpace {
     const { low, high, length } = this.#state(state);
     const observes = this.#observes[operation] ?? -1;
     if (call.observed !== undefined) {
-      // A prefix sorts before its extensions. The state therefore equals the observed value if that value is the first
-      // in the state's range and has the same length.
+      // A prefix sorts before its extensions. The register therefore holds exactly the observed value if that value is
+      // the first in the state's range and is as long as the state's prefix.
       if (state === hidden || observes !== low || call.observed.length !== length) return [];
     }
     if (call.kind === "get") return [state];
@@ -238,7 +248,7 @@ interface ValueRange {
 class ObservedValues {
   /** The sorted values. */
   readonly values: readonly string[];
-  /** The values that are not a prefix of another value. Every substring of any value occurs in one of these values. */
+  /** The values that are not a prefix of another value. A substring search needs to check only these. */
   readonly longest: readonly string[];
   readonly #indexes: ReadonlyMap<string, number>;
 
@@ -294,8 +304,9 @@ interface RegisterWrite {
 /** The result of {@linkcode deriveValues}. */
 interface Derivation {
   /**
-   * For each operation, the index of the longest observed value that is known to require the operation, or -1. If the
-   * operation is taken in a state that does not lead to that value, the value becomes unreachable.
+   * For each operation, the index of the longest observed value that certainly cannot be produced without the
+   * operation, or -1. An operation is taken only once. So if the state after the operation is not a prefix of that
+   * value, the value can no longer be produced.
    */
   readonly neededBy: Int32Array;
   /** Whether some observed value cannot be produced at all. */
@@ -303,9 +314,10 @@ interface Derivation {
 }
 
 /**
- * Works out which writes produced each observed value. For example, the last append that produced "abc" must have
- * written a suffix of "abc". The function removes that suffix and continues backwards until it reaches a put. Whenever
- * exactly one write matches, the value certainly requires that write.
+ * Works out which writes produced each observed value. For example, "abc" was either put as a whole, or its last write
+ * appended a suffix of "abc". In the second case, the function removes that suffix and continues backwards until it
+ * reaches a put. As long as exactly one write matches at each step, the value certainly requires that write. If several
+ * writes match, the function stops for that value.
  */
 function deriveValues(
   observed: ObservedValues,
@@ -315,8 +327,8 @@ function deriveValues(
   const table = new WriteTable(writes);
   const neededBy = new Int32Array(operationCount).fill(-1);
   let isImpossible = false;
-  // The prefix lengths that were already processed for the previous, longer value. They are kept only if the current
-  // value is a prefix of that value.
+  // The lengths of the prefixes that were already processed. If the current value is a prefix of the value from the
+  // previous iteration, the two share their prefixes, so the set is kept to avoid repeating the work.
   let passed = new Set<number>();
   for (let index = observed.values.length - 1; index >= 0; index--) {
     const value = observed.values[index] ?? "";
@@ -381,7 +393,7 @@ class WriteTable {
  */
 class FenwickTree {
   readonly #counts: Int32Array;
-  /** Node n (one-based) holds the sum of the last lowbit(n) counts up to position n. */
+  /** Node n (one-based) holds the sum of the k counts that end at position n, where k = `n & -n`. */
   readonly #nodes: Int32Array;
 
   constructor(length: number) {

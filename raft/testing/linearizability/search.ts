@@ -1,15 +1,17 @@
 /**
- * Searches for a linearization of one partition: Wing & Gong 1993 with the memoization of Lowe 2017, as in Porcupine.
+ * Searches for a linearization of one partition, that is, of the operations on one object. The algorithm is that of
+ * Wing & Gong 1993 with the memoization of Lowe 2017, as in Porcupine.
  *
- * A configuration is the set of operations taken so far and the resulting state. An operation may come next if it was
- * invoked before the earliest return of an untaken operation. The search differs from Porcupine in two ways:
+ * To "take" an operation is to append it to the linearization that is being built. A configuration is the set of
+ * operations taken so far, together with the resulting state. An operation may be taken next if it was invoked before
+ * the earliest return among the untaken operations. The search differs from Porcupine in two ways:
  *
- * - A read that matches the state is taken immediately, without branching. If a linearization continues from here, it
- *   remains valid with the read moved to the front, because a read changes nothing and all its predecessors are already
- *   taken.
- * - An operation with an unknown outcome has no return, and may be taken at any time or never. The search therefore
- *   succeeds once all completed operations are taken. It skips an operation with an unknown outcome if that operation
- *   would not change the state.
+ * - A read whose result matches the state is taken immediately, without branching. This loses no solution: a
+ *   linearization that takes the read later stays valid if the read is moved here, because a read changes nothing and
+ *   all operations that must precede the read are already taken.
+ * - An operation with an unknown outcome has no return, and may be taken at any time or never. Such an operation is
+ *   called optional, and a completed operation is called required. The search succeeds once all required operations are
+ *   taken. It skips an optional operation that would not change the state.
  *
  * @module
  */
@@ -20,8 +22,8 @@ import { OpenOperations, type Timing, VisitedConfigurations } from "./configurat
  * memoize for any model. Operation `i` is the i-th operation that the space was created with.
  *
  * `canMatter` and the methods after it let a space prune the search by using knowledge of the modeled object, as the
- * register's space does. The generic space of `specificationOf` prunes only reads and interchangeable operations. If
- * any linearization exists, pruning must leave at least one.
+ * register's space does. The generic space of `specificationOf` prunes only reads and interchangeable operations.
+ * Pruning may discard valid linearizations, but never all of them.
  */
 export interface SearchSpace {
   /** The state before the first operation. */
@@ -45,13 +47,16 @@ export interface SearchSpace {
   take(operation: number): void;
   /** Called when the search backtracks and removes the last operation. */
   untake(operation: number): void;
-  /** Returns the canonical representative of all states that the untaken operations cannot distinguish from `state`. */
+  /**
+   * Returns the canonical form of `state`. States that the untaken operations cannot tell apart may share a canonical
+   * form, so that the search explores only one of them.
+   */
   settle(state: number): number;
   /** Whether some untaken operation becomes impossible once `operation` leads from `before` to `after`. */
   isHopeless(before: number, operation: number, after: number): boolean;
   /**
-   * Whether this move is at least as good as any other move from `before`. If so, the search skips the alternatives.
-   * The move consists of taking `operation` and then every matching read, and it ends in the state `after`.
+   * Whether the search can skip all alternatives to a move, because none of them can succeed if this move fails. The
+   * move starts in the state `before`, takes `operation` and then every matching read, and ends in the state `after`.
    */
   isSureMove(before: number, operation: number, after: number): boolean;
 }
@@ -87,12 +92,17 @@ export function searchLinearization(timing: Timing, space: SearchSpace, counter:
   return new Search(timing, space).run(counter);
 }
 
-/** A configuration on the current search path, with the candidates that remain to be tried from it. */
+/**
+ * A configuration on the current search path, with the candidates that remain to be tried from it. A candidate is an
+ * operation that may be taken next, paired with a state that the operation can lead to.
+ */
 interface Frame {
   readonly state: number;
   /** Length of the linearization before the operation that led here. */
   readonly mark: number;
-  /** The index of this frame's first candidate; `nextCandidate` is the next to try. */
+  /**
+   * The lowest index of this frame's candidates. `nextCandidate`, the index of the next one to try, counts down to it.
+   */
   readonly firstCandidate: number;
   nextCandidate: number;
 }
@@ -198,18 +208,18 @@ class Search {
     for (let operation = open.firstRequired(); operation >= 0;) {
       const taken = this.#space.isReadOnly(operation) && this.#space.next(state, operation).length > 0;
       if (taken) this.#take(operation);
-      // A taken operation keeps its links, so the pass can continue from it.
+      // A taken operation is no longer in the linked list, but still points to its successor, so the pass can go on.
       operation = open.after(operation);
     }
   }
 
   /**
-   * Collects the candidates. They are stored in reverse order, because they are tried from last to first. If the next
-   * operation to return is a read, the writes that satisfy that read are tried first. The other completed operations
-   * follow in order of return. Operations with an unknown outcome are tried last.
+   * Collects the candidates. They are stored in reverse order, because they are tried from last to first. If the
+   * untaken operation that returns earliest is a read, the completed writes that produce that read's result are tried
+   * first. The other completed operations follow in order of return. Operations with an unknown outcome are tried last.
    *
-   * Among twins that may come next, only the one that returns first is tried, because it can swap places with any of
-   * the others.
+   * If several twins may come next, only the twin that returns first is tried. A linearization that takes another twin
+   * here stays valid if the two twins swap places.
    */
   #collectCandidates(state: number): void {
     const groups = new Set<number>();

@@ -2,8 +2,8 @@
  * The model of a store with many keys, for calls that read or change several keys atomically: ranges, counts and
  * transactions. If every call is on a single key, the versioned register is equivalent and much faster to check.
  *
- * All calls that have the same `key` field in the history operate on one store. The keys within that store appear in
- * the calls' arguments.
+ * In this model, the `key` field of a call in the history names a whole store, not a key. The keys within that store
+ * appear in the call's argument.
  *
  * | function | argument | result |
  * |---|---|---|
@@ -13,7 +13,8 @@
  * | `write` | a {@linkcode StoreWrite} | null, or the number that the write returns |
  * | `transaction` | `{"compare", "then", "else"}` | whether the comparisons held. If any write is refused, the whole transaction is refused. |
  *
- * A new key may have any version, and each write increments the version; see `versioned_model.ts`.
+ * A new key may have any version, and each write increments the version. Until a result reveals a key's version, the
+ * model knows only a lower bound, and the version is called "open"; see `versioned_model.ts`.
  *
  * @module
  */
@@ -54,7 +55,7 @@ export type StoreInput =
     readonly else: readonly StoreWrite[];
   };
 
-/** A key with its value and version. In a state, a negative version is a lower bound; see `VersionedState`. */
+/** A key with its value and version. An open version is stored as a negated lower bound: -3 means "3 or higher". */
 export type StoreEntry = readonly [key: string, value: string, version: number];
 
 /** All entries, in ascending order of key. */
@@ -76,7 +77,7 @@ export const storeModel: Model<StoreState, StoreInput, StoreOutput> = {
   step(state, input, output) {
     return readingsOf(state, input, output).flatMap(({ before, holds }) => {
       const executed = execute(before, input, holds);
-      // A refused call changes nothing, and cannot have completed with "ok".
+      // A refused call changes nothing. It cannot have completed with "ok", so it matches only an unknown result.
       if (executed === null) return output === undefined ? [state] : [];
       const { after, answer } = executed;
       const agrees = output === undefined || isSilent(input) ||
@@ -85,7 +86,7 @@ export const storeModel: Model<StoreState, StoreInput, StoreOutput> = {
     });
   },
   stateKey: (state) => JSON.stringify(state),
-  // A read whose result reveals an open version changes the state, so reads that return versions are not read-only.
+  // A read that returns versions is not read-only, because it replaces open versions in the state with actual ones.
   isReadOnly: ({ kind }, output) => kind === "count" || (output === undefined && (kind === "get" || kind === "range")),
   describe(input, output) {
     const answer = output === undefined ? "" : ` -> ${JSON.stringify(output.answer)}`;
@@ -102,7 +103,10 @@ function isSilent(input: StoreInput): boolean {
   return input.kind === "write" && (input.write.kind === "put" || input.write.kind === "append");
 }
 
-/** One interpretation of the state that a call ran in. */
+/**
+ * One assumption about the state that a call ran in. There can be two, because a transaction's comparison with an open
+ * version may be either true or false.
+ */
 interface Reading {
   /** The state, with each open version replaced by the version that the call returned or compared against. */
   readonly before: StoreState;

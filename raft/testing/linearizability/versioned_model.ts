@@ -7,8 +7,9 @@
  * | `putIfVersion` | `{"value", "version"}` | `{"outcome", "version"?}`, see {@linkcode VersionedOutcome} |
  * | `get`, `put`, `append`, `delete` | as for a register | as for a register; `put` and `append` increment the version |
  *
- * A new key has version 1. However, once a store deletes keys, a new key may have any version, because the store never
- * reuses a version for a key. The version of a new key is then "open" (unknown) until a result reveals it.
+ * Without deletes, a new key has version 1. However, the store never reuses a version for a key, even if the key is
+ * deleted and created again. So in a history with deletes, a new key may start at any version. The version of a new key
+ * is then "open" (unknown) until a result reveals it.
  *
  * @module
  */
@@ -22,7 +23,7 @@ import { type RegisterInput, registerModel } from "./register_model.ts";
  * - `ok`: the version matched and was incremented.
  * - `versionMismatch`: the key has a different version.
  * - `noKey`: the key does not exist, and the expected version was not 0.
- * - `maybe`: the outcome is unknown, because the call may have been a retry of a call that had already taken effect.
+ * - `maybe`: the outcome is unknown. The call was retried, and an earlier attempt may have taken effect.
  */
 export type VersionedOutcome = "ok" | "versionMismatch" | "noKey" | "maybe";
 
@@ -31,8 +32,8 @@ export interface VersionedState {
   /** The value; "" if the key is missing. */
   readonly value: string;
   /**
-   * The version, or 0 if the key is missing. An open version is negative. Its absolute value is the number of writes
-   * since the key was created, which is a lower bound for the actual version.
+   * The version, or 0 if the key is missing. An open version is stored as minus the number of writes since the key was
+   * created. That number is a lower bound: -3 means "3 or higher".
    */
   readonly version: number;
 }
@@ -55,7 +56,7 @@ export interface VersionedOutput {
 
 const outcomes: readonly VersionedOutcome[] = ["ok", "versionMismatch", "noKey", "maybe"];
 
-/** Returns the model in which a new key has the version `first`. */
+/** Returns the model in which a new key has the version `first`, where -1 is the open version "1 or higher". */
 const modelWith = (first: 1 | -1): Model<VersionedState, VersionedInput, VersionedOutput> => ({
   name: "versioned register",
   partitionKey: keyOf,
@@ -80,7 +81,7 @@ const modelWith = (first: 1 | -1): Model<VersionedState, VersionedInput, Version
   },
   stateKey: (state) => `${state.version}:${state.value}`,
   isReadOnly(input, output) {
-    // A result that reveals an open version changes the state.
+    // A result that contains a version may change the state, by replacing an open version with the actual one.
     if (first === -1 && (output?.version ?? 0) > 0) return false;
     return input.kind === "get" || input.kind === "getWithVersion" || output?.outcome === "versionMismatch" ||
       output?.outcome === "noKey";
