@@ -106,6 +106,8 @@ class DeploysScenario implements Scenario {
         if (random.chance(0.7)) await this.#deploy(id, this.#edition, random.chance(0.15));
       }
     }
+    // Before the first answer there may be no state, and therefore nothing to migrate.
+    if (this.answered > 0 && random.chance(0.3)) await this.#deployBrokenMigration();
     // The newest edition is on one node at least, and the others may be outdated.
     for (const id of cluster.ids) {
       await this.#deploy(id, id === "n1" ? lastEdition : random.integer(lastEdition + 1), false);
@@ -172,6 +174,12 @@ class DeploysScenario implements Scenario {
     if (this.#random.chance(0.5)) await this.#cluster.stop(id);
     else this.#cluster.kill(id, this.#random.pick(["power", "process"] as const));
     await this.#start(id, edition, { isMigrationBroken });
+  }
+
+  /** Deploys a migration that throws to all nodes, so that one of them must lead with it. */
+  async #deployBrokenMigration(): Promise<void> {
+    for (const id of this.#cluster.ids) await this.#deploy(id, lastEdition + 1, true);
+    await this.simulation.sleep(1_500);
   }
 
   /** Cuts off the leader for a while, or rolls it back to any earlier edition. */
