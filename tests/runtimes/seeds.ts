@@ -5,6 +5,20 @@
  */
 import { runSeed } from "../simulation/run_seed.ts";
 
+// Bun's `finally` takes fewer microtasks than the specification prescribes. That reorders concurrent tasks, and so
+// changes the trace. This replacement takes the prescribed number.
+if ("Bun" in globalThis) {
+  Promise.prototype.finally = function (onFinally: () => void): Promise<unknown> {
+    return this.then(
+      (value) => Promise.resolve(onFinally()).then(() => value),
+      (reason) =>
+        Promise.resolve(onFinally()).then(() => {
+          throw reason;
+        }),
+    );
+  };
+}
+
 /** Runs the seeds from 1 to `count`, and returns the trace hash of each. */
 export async function traceHashes(count: number): Promise<string[]> {
   const hashes: string[] = [];

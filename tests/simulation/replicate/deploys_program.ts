@@ -10,6 +10,7 @@ import {
   type ReplicatedEffect,
   ReplicatedMap,
 } from "../../../raft/replicate/replicate.ts";
+import { withoutSources, withoutStack } from "./determinism.ts";
 
 /** The newest edition. */
 export const lastEdition = 5;
@@ -149,7 +150,7 @@ export function programOf(
     state.migrations.push([from, version]);
     if (!isMigrationBroken) return;
     state.problems.push("a migration that threw has left changes");
-    throw new Error("the migration fails");
+    throw withoutStack("the migration fails");
   };
   return {
     state: () => ({
@@ -163,16 +164,11 @@ export function programOf(
       isDropped: false,
       problems: [],
     }),
-    commands: commandsOf(edition, variation),
+    commands: withoutSources(commandsOf(edition, variation)),
     effects: { mail },
     effectTimeoutMs: 500,
     every: edition === 0 ? {} : { tick: tickMs },
     idempotency: { retentionMs },
     ...version > 0 && { version, migrate },
   };
-}
-
-/** A stack has the path of the checkout, which must not influence the run of a seed. */
-function withoutStack(message: string): Error {
-  return Object.assign(new Error(message), { stack: "" });
 }

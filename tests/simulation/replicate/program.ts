@@ -5,6 +5,7 @@
  * @module
  */
 import { type ReadonlyState, type Replicated, ReplicatedMap } from "../../../raft/replicate/replicate.ts";
+import { withoutSources, withoutStack } from "./determinism.ts";
 import type { Plan } from "./plan.ts";
 
 /**
@@ -73,17 +74,14 @@ export function execute(state: State, { name, isLarge }: Addition, tag: string, 
  */
 export function commandsOf(plan: Plan, edition: number, id: string): Commands {
   let count = 0;
-  return {
+  return withoutSources<Commands>({
     add(state, addition) {
       const position = execute(state, addition, edition === 0 ? "" : `${id} ${edition} ${++count}`, plan);
       const { error } = addition;
-      // A stack has the path of the checkout, which must not influence the run of a seed.
-      if (error !== null) {
-        throw Object.assign(new Error(error.unit.repeat(error.count)), { code: error.unit, stack: "" });
-      }
+      if (error !== null) throw Object.assign(withoutStack(error.unit.repeat(error.count)), { code: error.unit });
       return position;
     },
-  };
+  });
 }
 
 /** A state that a reader has observed. */
