@@ -1,6 +1,7 @@
 /**
  * The scripts that the shell runs as child processes, and their command lines. The single file built by `deno task
- * bundle` contains all of the scripts. The URL fragment selects a script, as in `balsa.js#node_process`.
+ * bundle` contains all of the scripts. In that bundle, the URL fragment selects a script, as in
+ * `balsa.js#node_process`.
  *
  * @module
  */

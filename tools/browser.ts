@@ -51,8 +51,9 @@ port1.onmessage = () => {
 };
 
 /**
- * Runs each callback in a separate task, in call order. This uses a message channel, because the browser drains
- * microtasks after each message. Timers would also work, but browsers clamp their delay to at least 4 ms.
+ * Runs each callback in a separate task, in call order. This posts one message per callback to a message channel. The
+ * browser drains microtasks after each message, as Node does after each immediate. Timers would also work, but browsers
+ * clamp their delay to at least 4 ms.
  */
 export function setImmediate(callback: () => void): void {
   waiting.push(callback);
@@ -61,7 +62,10 @@ export function setImmediate(callback: () => void): void {
 
 // node:util
 
-/** Returns a test of whether a built-in method accepts a value as `this`, whatever the value's prototype is. */
+/**
+ * Returns a type check that calls a built-in method with the value as `this`. The method throws for a value of another
+ * type, so unlike `instanceof`, the check does not depend on the value's prototype.
+ */
 function acceptedBy(method: () => unknown): (value: unknown) => boolean {
   return (value) => {
     try {
@@ -87,7 +91,7 @@ export function inspect(value: unknown): string {
 
 // node:v8
 
-/** A page cannot query its heap limit, so this returns a lower bound for a browser tab. */
+/** A page cannot query its heap limit, so this returns a conservative estimate for a browser tab. */
 export function getHeapStatistics(): { readonly heap_size_limit: number } {
   return { heap_size_limit: 1024 ** 3 };
 }

@@ -47,7 +47,8 @@ function row(command: string, [definition, description, more = {}]: Option): str
     more.default !== undefined && `Default: ${more.default}.`,
     more.collect && "May be repeated.",
   ].filter(Boolean);
-  // BALSA_CONFIG exists, although a file cannot name another file.
+  // `--config` is not a setting, because a configuration file cannot name another one. It still has a variable,
+  // BALSA_CONFIG.
   const variable = name === "config" || isSetting(command, name) ? `\`${variableOf(name)}\`` : "";
   return `| \`${withoutTypes(definition).replaceAll("|", "\\|")}\` | ${escape(sentences.join(" "))} | ${variable} |`;
 }
@@ -63,7 +64,7 @@ function link(name: string): string {
   return `[\`balsa ${name}\`](#balsa-${name.replaceAll(" ", "-")})`;
 }
 
-/** Returns a command's own flags, and those that it shares with its subcommands or inherits. */
+/** Returns a command's own flags, followed by the `sharedOptions` of the command and of its ancestors. */
 function optionsOf({ name, options = [] }: Command<Output>): Option[] {
   const sharing = commands.filter((other) => `${name} `.startsWith(`${other.name} `));
   return [...options, ...sharing.flatMap(({ sharedOptions = [] }) => sharedOptions)];
@@ -82,12 +83,18 @@ function section(command: Command<Output>): string[] {
   return [...parts, ...table(name, own), "It takes the [connection flags](#connection-flags)."];
 }
 
-/** Returns the command of a single cluster from which a command of a sharded store is derived, if there is one. */
+/**
+ * Some `shards` commands are derived from a command for a single cluster, such as `shards get` from `get`. Returns that
+ * original command, or undefined if the command is not a derived one.
+ */
 function originalOf({ name, description }: Command<Output>): Command<Output> | undefined {
   return commands.find((other) => `shards ${other.name}` === name && other.description === description);
 }
 
-/** Describes the derived commands together, because they differ from their originals only in how they connect. */
+/**
+ * Describes all derived `shards` commands in one section, because they differ from their originals only in how they
+ * connect.
+ */
 function derivedSection(derived: readonly Command<Output>[]): string[] {
   const links = derived.filter(({ run }) => run !== undefined).map(({ name }) => link(name.replace("shards ", "")));
   return [

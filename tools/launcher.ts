@@ -1,6 +1,6 @@
 /**
  * The `balsa` command of the npm package. The command itself needs Deno, so this launcher runs it with the Deno on the
- * `PATH`, or else with one that it fetches into the package manager's cache.
+ * `PATH`, or else downloads Deno into the package manager's cache and uses that copy.
  *
  * @module
  */
@@ -12,25 +12,26 @@ import { join } from "node:path";
 import process from "node:process";
 import { isatty } from "node:tty";
 
-/** The oldest version of Deno on which every command works, including those with certificates. */
+/** The oldest version of Deno on which every command works, including the commands that use certificates. */
 const oldestDeno = "2.9";
 const denoPackage = "deno@2.9.6";
 
-/** The path of Deno's executable, or the reason why a command did not yield a usable one. */
+/** The path of Deno's executable, or the reason why no usable Deno was found. */
 type Found = { readonly path: string } | { readonly reason: string };
 
 /**
- * Asks the Deno that a command starts for its executable. The command may be a wrapper, which would not pass signals
- * on.
+ * Starts Deno through `command`, and asks it for the path of its executable. The launcher runs that executable
+ * directly, because `command` may be a wrapper, such as npx, that does not forward signals.
  */
 function locate(command: string, ...args: readonly string[]): Found {
   const probe = ["eval", "--no-config", "console.log(Deno.version.deno,Deno.execPath())"];
-  // `npx --call` exports its option, which a nested npx would apply to itself.
+  // If this launcher was started by `npx --call`, that option is in the environment. Remove it, or the npx that is
+  // started here would apply it too.
   const { npm_config_call: _, ...env } = process.env;
   const { stdout, stderr, error } = spawnSync(command, [...args, ...probe], {
     env,
     encoding: "utf8",
-    // The standard input belongs to the command.
+    // The probe must not consume the standard input, which is meant for the `balsa` command.
     stdio: ["ignore", "pipe", "pipe"],
     // On Windows, npm's commands are batch files.
     shell: process.platform === "win32" && command !== process.execPath,
@@ -54,8 +55,9 @@ function findOrFetchDeno(): Found {
 }
 
 /**
- * Returns the path of a copy of the command in the user's cache. Under `node_modules`, Deno resolves modules as Node
- * does, and drops the URL fragment that selects the script of a child process (see `shell/scripts.ts`).
+ * Copies the bundled `balsa` command into the user's cache, and returns the path of the copy. The bundle cannot run
+ * under `node_modules`, because there Deno resolves modules as Node does and drops URL fragments. The bundle needs the
+ * fragment to select the script of a child process (see `shell/scripts.ts`).
  */
 function cachedCommand(): string {
   const code = fs.readFileSync(new URL("command.js", import.meta.url));
@@ -64,7 +66,7 @@ function cachedCommand(): string {
   try {
     if (fs.existsSync(file) && code.equals(fs.readFileSync(file))) return file;
     fs.mkdirSync(folder, { recursive: true });
-    // Another launcher may be running the file, or writing it, at the same time.
+    // Replace the file atomically, because another launcher may be running or writing it at the same time.
     fs.writeFileSync(`${file}.${process.pid}`, code);
     fs.renameSync(`${file}.${process.pid}`, file);
     return file;
@@ -83,7 +85,7 @@ function runAsChild(deno: string, args: readonly string[]): void {
   const child = spawn(deno, args, { stdio: "inherit" });
   process.on("SIGTERM", () => child.kill("SIGTERM"));
   process.on("SIGHUP", () => child.kill("SIGHUP"));
-  // A terminal sends Ctrl-C to the child as well.
+  // A terminal sends Ctrl-C to the child as well, so forward SIGINT only if there is no terminal.
   process.on("SIGINT", () => isatty(0) || child.kill("SIGINT"));
   child.on("exit", (code, signal) => process.exit(signal === null ? code : 128 + constants.signals[signal]));
 }
@@ -98,6 +100,7 @@ if ("reason" in deno) {
 
 // The configuration and the lock file of the user's project do not apply to the command.
 const args = ["run", "--quiet", "--no-config", "--no-lock", "-A", cachedCommand(), ...process.argv.slice(2)];
-// Where the runtime can, Deno replaces this process, so that even SIGKILL reaches it.
+// If the runtime has `execve`, replace this process with Deno. Then even SIGKILL, which cannot be forwarded, reaches
+// Deno.
 if (process.platform !== "win32") process.execve?.(deno.path, [deno.path, ...args], process.env);
 runAsChild(deno.path, args);

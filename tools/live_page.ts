@@ -1,6 +1,7 @@
 /**
- * `deno task live-page`: writes the pages that a node serves, the status page and the key browser, into modules, so that
- * a node needs neither asset files nor a bundler. Tests check that the generated files are up to date.
+ * `deno task live-page`: generates a TypeScript module for each of the two pages that a node serves: the status page
+ * and the key browser. A node then needs neither asset files nor a bundler. Tests check that the generated files are up
+ * to date.
  *
  * @module
  */

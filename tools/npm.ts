@@ -1,7 +1,8 @@
 /**
  * `deno task npm [FILE.tgz]`: builds the tarball for `npm install` on Node and Bun. It contains one JavaScript module
  * for each export in `package.json`, targeting Node 22, the type declarations, and the `balsa` command. When npm
- * installs Balsa from a git repository, npm runs this script with a folder as the argument.
+ * installs Balsa from a git repository, npm runs this script with a folder as the argument, and the script writes the
+ * modules into that folder instead of a tarball.
  *
  * @module
  */
@@ -16,7 +17,7 @@ interface Manifest {
   readonly exports: Readonly<Record<string, { readonly types: string; readonly default: string }>>;
 }
 
-/** The files to copy for `deno pack`. */
+/** The sources from which `deno pack` generates the type declarations. They are copied to a temporary folder first. */
 const sources = ["mod.ts", "raft", "kv", "LICENSE"];
 
 async function readJson<Content>(name: string): Promise<Content> {
@@ -25,7 +26,7 @@ async function readJson<Content>(name: string): Promise<Content> {
 
 /**
  * Returns the source file of each module in the package, by module name. The shell and MapReduce need Deno, so they are
- * only part of the command.
+ * not among these modules; only the `balsa` command contains them.
  */
 async function readEntryPoints(): Promise<Record<string, string>> {
   const { version, exports } = await readJson<Manifest>("package.json");
@@ -72,12 +73,14 @@ export async function buildCommand(file: string): Promise<void> {
 
 /** Writes the package's modules, their types and the command into a folder. */
 async function buildModules(target: string): Promise<void> {
-  // Chunks are named by their content, so those of an earlier build would stay and be packed.
+  // Delete the chunks of an earlier build. Their names are content hashes, so this build would not overwrite them, and
+  // they would end up in the package.
   for (const name of fs.readdirSync(target)) if (/^chunk-\w+\.js$/.test(name)) fs.rmSync(`${target}/${name}`);
   const entryPoints = await readEntryPoints();
   await declareTypes(`${target}/types`);
   for (const path of Object.values(entryPoints)) {
-    // The declarations use `ErrorOptions` and `AsyncDisposable`, whatever the target of the user's project is.
+    // The declarations use `ErrorOptions` and `AsyncDisposable`. Reference the library that defines them, because the
+    // user's project may have an older target that lacks them.
     const file = `${target}/types/${path.replace(/ts$/, "d.ts")}`;
     await Deno.writeTextFile(file, `/// <reference lib="esnext" />\n${await Deno.readTextFile(file)}`);
   }

@@ -1,5 +1,6 @@
 /**
- * Builds the self-contained pages of `web/`: the live page of a node, and the replay of a simulation.
+ * Builds the self-contained pages of `web/`: a node's status page, the key browser, and the trace replay of a
+ * simulation.
  *
  * @module
  */
@@ -25,7 +26,7 @@ export async function wholePage(name: string, style: string, data = ""): Promise
   return (await readPage(`${name}.html`)).replace(/<!-- (?:data|code|style) -->/g, (mark) => parts[mark] ?? "");
 }
 
-/** Returns a self-contained page that replays a simulation's tape. */
+/** Returns a self-contained page that replays the recording of a simulation. */
 export function traceReplayPage(replay: TraceReplay): Promise<string> {
   // Escape "<", because "</" would close the script element and "<!--" would change how the element is parsed.
   const json = JSON.stringify(replay).replaceAll("<", "\\u003c");

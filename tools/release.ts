@@ -23,14 +23,17 @@ import { buildCommand, buildPackage, declareTypes } from "./npm.ts";
 import { buildSite } from "./site.ts";
 import { forNode, rootPath } from "./targets.ts";
 
-/** Modules that `mod.js` also exports as namespaces, so that every entry point shares the same class objects. */
+/**
+ * The entry points other than `mod.js`. `mod.js` contains their code and exports each as a namespace. The entry points
+ * only re-export that namespace's members, so that all of them share the same class objects.
+ */
 const parts = {
   testing: { path: "raft/testing/mod.ts", names: Object.keys(testing) },
   raft: { path: "raft/mod.ts", names: Object.keys(raft) },
   kv: { path: "kv/mod.ts", names: Object.keys(kv) },
 };
 
-/** Writes `mod.js`, which contains all the code, and a re-exporting module for each part. */
+/** Writes `mod.js`, which contains all the code, and a re-exporting module for each entry of {@link parts}. */
 async function buildModules(target: string): Promise<void> {
   const all = Object.entries(parts).map(([name, { path }]) => `export * as ${name} from "./${path}";`);
   await build({

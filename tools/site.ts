@@ -25,7 +25,7 @@ function isFolder(path: string): boolean {
   return fs.statSync(rootPath + path).isDirectory();
 }
 
-/** Returns where a file or folder of the repository is on the site. */
+/** Maps the path of a file or folder in the repository to its path on the site. */
 function addressOf(path: string): string {
   if (path === "README.md") return "index.html";
   if (isFolder(path)) return `${path}/index.html`;
@@ -35,7 +35,10 @@ function addressOf(path: string): string {
 
 class Site {
   readonly #directory: string;
-  /** The files and folders of the repository that become pages. Rendering a page adds those that it links to. */
+  /**
+   * The files and folders of the repository that become pages. Rendering a page adds the targets of its links to this
+   * set.
+   */
   readonly #sources = new Set(["README.md", "CONTRIBUTING.md", "CHANGELOG.md"]);
 
   constructor(directory: string) {
@@ -50,7 +53,7 @@ class Site {
     }
   }
 
-  /** Writes the playground, and adds the source files that its scenes link to. */
+  /** Writes the playground, and adds the source files that the playground links to, so that they become pages. */
   async writePlayground(): Promise<void> {
     const script = await scriptFor("web/playground.ts");
     for (const [, file] of script.matchAll(/file:"([\w/]+\.ts)"/g)) this.#sources.add(file ?? "");
@@ -59,10 +62,10 @@ class Site {
     this.#write("docs/playground/stage.css", await readPage("stage.css"));
   }
 
-  /** Writes a page for each source. */
+  /** Writes a page for each path in `#sources`. */
   async writePages(): Promise<void> {
     const pages = new Map<string, Content>();
-    // The iteration also visits the sources that are added meanwhile.
+    // The loop also visits the paths that rendering adds to the set.
     for (const path of this.#sources) pages.set(path, this.#render(path));
     const guides = [...pages].filter(([path]) => /^docs\/.*\.md$/.test(path))
       .map(([path, { title }]) => ({ label: title, target: addressOf(path) }));
@@ -79,7 +82,7 @@ class Site {
 
   #folderListing(folder: string): string {
     const items = fs.readdirSync(rootPath + folder).sort().map((name) =>
-      // Subfolders are not followed, or a link to `tests/` would add hundreds of pages.
+      // Subfolders are listed without a link. Otherwise a single link to `tests/` would add hundreds of pages.
       isFolder(`${folder}/${name}`)
         ? `<li>${escape(name)}/</li>`
         : `<li><a href="${escape(this.#follow(folder, name))}">${escape(name)}</a></li>`
@@ -87,7 +90,10 @@ class Site {
     return `<h1>${escape(folder)}/</h1><ul>${items.join("")}</ul>`;
   }
 
-  /** Rewrites a link on a page in `folder` for the site, and adds its target to the sources. */
+  /**
+   * Converts a link that is relative to the repository's `folder` into a link within the site. Adds the link's target
+   * to `#sources` if the target needs a page.
+   */
   #follow(folder: string, link: string): string {
     const [, file = "", fragment = ""] = /^([^#]*)(.*)$/.exec(link) ?? [];
     const path = posix.join(folder, file).replace(/\/$/, "");

@@ -1,6 +1,7 @@
 /**
- * Builds the site's API reference with `deno doc --html`, and completes it. `deno doc` lists only the members that a
- * class declares itself, so the page of `Clerk` would show neither `get` nor `put`.
+ * Builds the site's API reference with `deno doc --html`, and adds inherited members to the pages of classes.
+ * `deno doc` lists only the members that a class declares itself, so the page of `Clerk` would otherwise show neither
+ * `get` nor `put`.
  *
  * @module
  */
@@ -14,16 +15,19 @@ import { rootPath } from "./targets.ts";
 /** The sections of a class's page that a subclass inherits: their ids and headings. */
 const inheritedSections = { properties: "Properties", methods: "Methods" };
 
-/** Fits a page of `deno doc` into the site. `up` leads from the page to the reference's root. */
+/**
+ * Fits a page of `deno doc` into the site. `up` is the relative path from the page to the root of the API reference,
+ * such as "../".
+ */
 function adapt(html: string, up: string): string {
   return html
     .replaceAll("&#x2F;", "/")
-    // These link to files on the machine that builds the site.
+    // Remove the "source" buttons, because they link to files on the machine that builds the site.
     .replace(/<a\s+class="sourceButton".*?<\/a>/gs, "")
     .replaceAll("from &quot;.&quot;", "from &quot;@balsa/balsa&quot;")
     .replace(/<a href="[./]*"( class="contextLink">Balsa<)/, `<a href="${up}../index.html"$1`)
     .replace(/(?<=class="contextLink">)default</, "API<")
-    // Not every file server has an index page for a folder.
+    // Link to `index.html` explicitly, because not every file server serves it for a folder's URL.
     .replace(/href="[./]+"/g, `href="${up}index.html"`)
     .replace(" - default - ", " - ")
     .replace("</head>", `<link rel="icon" href="data:,"><link rel="stylesheet" href="${up}../docs/api.css"></head>`);
@@ -33,7 +37,7 @@ function nameOf(member: HTMLElement): string {
   return member.querySelector(".docEntryHeader code .font-bold")?.text ?? "";
 }
 
-/** Returns the page of the class that a page's class extends, or null if that class is not in the reference. */
+/** Given the page of a class, returns the page of its base class, or null if the API reference has no such page. */
 function baseOf(page: HTMLElement, folder: string): HTMLElement | null {
   const label = page.querySelectorAll(".symbolSubtitle .type").find(({ text }) => text.trim() === "extends");
   const file = label?.nextElementSibling?.getAttribute("href")?.split("/").at(-1);
@@ -41,7 +45,10 @@ function baseOf(page: HTMLElement, folder: string): HTMLElement | null {
   return exists ? parse(fs.readFileSync(`${folder}/${file}`, "utf8")) : null;
 }
 
-/** Returns a class's members in a section, and the public ones that it inherits and does not override. */
+/**
+ * Returns the members that belong in one section of a class's page: the class's own members, and the inherited public
+ * members that it does not override.
+ */
 function membersOf(page: HTMLElement | null, section: string, folder: string): HTMLElement[] {
   if (page === null) return [];
   const own = page.querySelectorAll(`section#${section} .docEntry`);

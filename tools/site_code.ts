@@ -23,7 +23,7 @@ function highlight(code: string, language: string): string {
 /** Matches a prompt of a `console` block and its command, with any continuation lines. */
 const typed = /^(\$|balsa>) ((?:.*\\\n)*.*)/gm;
 
-/** Renders a code block. For a `console` block, the copy button takes the shell commands without prompts or output. */
+/** Renders a code block. For a `console` block, the copy button copies only the commands, without prompts or output. */
 export function codeBlock(code: string, language: string): string {
   if (language !== "console") return `<div class="block"><pre><code>${highlight(code, language)}</code></pre></div>\n`;
   const commands = [...code.matchAll(typed)];
@@ -37,7 +37,10 @@ export function codeBlock(code: string, language: string): string {
   return `<div class="block" data-copy="${escape(copied || code)}"><pre><code>${parts.join("")}</code></pre></div>\n`;
 }
 
-/** Splits highlighted code into lines. A span over several lines, such as a comment, is reopened on each. */
+/**
+ * Splits highlighted code into lines. A `<span>` that covers several lines, such as a comment, is closed at the end of
+ * each line and reopened on the next.
+ */
 function linesOf(html: string): string[] {
   const open: string[] = [];
   return html.split("\n").map((line) => {

@@ -25,7 +25,7 @@ const projectLinks: readonly Link[] = [
   { label: "Contributing", target: "CONTRIBUTING.html" },
 ];
 
-/** Three logs, tied into a raft. */
+/** The logo: three logs, tied into a raft. */
 const mark = '<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 24 24" stroke-linecap="round">' +
   '<path d="M4 6h16M4 12h16M4 18h16" stroke="#c8903f" stroke-width="5"/>' +
   '<path d="M8 3v18M16 3v18" stroke="#6b4a1c" stroke-width="1.5"/></svg>';

@@ -33,7 +33,8 @@ export function renderMarkdown(markdown: string, rewrite: (link: string) => stri
       if (token.type === "link") token.href = rewrite(token.href);
     },
     renderer: {
-      // The language may be followed by marks for the guide test.
+      // Ignore any words after the language, as in "sh elsewhere". They are directives for the test that runs the
+      // guides' examples.
       code: ({ text, lang = "" }) => codeBlock(text, lang.split(" ")[0] ?? ""),
       heading({ tokens, depth }): string {
         const html = this.parser.parseInline(tokens);

@@ -3,7 +3,8 @@
  *
  * @module
  */
-// The version is pinned, because a test compares the page that esbuild builds with the page in `raft/monitoring/`.
+// The version is pinned, because a test rebuilds the status page and compares it with the generated file in
+// `raft/monitoring/`. Another version of esbuild could produce different output.
 import { build, type BuildOptions, stop } from "npm:esbuild@0.25.12";
 import { fileURLToPath } from "node:url";
 import manifest from "../package.json" with { type: "json" };
@@ -68,7 +69,8 @@ export const forBrowser: BuildOptions = {
   target: "es2022",
   minify: true,
   alias: Object.fromEntries(nodeModules.map((name) => [`node:${name}`, "./tools/browser.ts"])),
-  // A page never reaches the code that reads files.
+  // `browser.ts` lacks some of Node's file functions. That needs no warning, because a page never runs the code that
+  // uses files.
   logOverride: { "import-is-undefined": "silent" },
 };
 

@@ -4,7 +4,7 @@
  * @module
  */
 
-/** Handlers for mouse and keyboard input. A trace replay is read-only and has no handlers. */
+/** Handlers for mouse and keyboard input. The replay of a recorded simulation is read-only and has no handlers. */
 export interface StageActions {
   /** Toggles a node's power. */
   power(name: string): void;
@@ -14,7 +14,7 @@ export interface StageActions {
   lose(id: number): void;
   /** Delays a message by `byMs` milliseconds; a negative value makes it arrive earlier. */
   delay(id: number, byMs: number): void;
-  /** Pauses time while the user drags a message. */
+  /** Called with true when the user starts dragging a message, and with false on release. Time is paused in between. */
   hold(isHeld: boolean): void;
 }
 

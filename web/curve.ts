@@ -7,7 +7,9 @@
 import { setAttributes, svg } from "./elements.ts";
 
 const windowMs = 120_000;
-/** A longer pause between two values, as when the page was hidden, interrupts the curve. */
+/**
+ * If two values are further apart than this, for example because the page was hidden, the curve has a gap between them.
+ */
 const gapMs = 10_000;
 
 interface Point {
@@ -28,7 +30,8 @@ export class Curve {
 
   /** Adds a value at the right edge. Returns the maximum of the values shown. */
   add(nowMs: number, value: number): number {
-    // Points in the future come from before a restart of the node's clock.
+    // Drop points that are too old, and points in the future. The latter exist after the node has restarted, because a
+    // restart resets the clock from which `nowMs` comes.
     this.#points = this.#points.filter(({ atMs }) => atMs < nowMs && atMs >= nowMs - windowMs);
     this.#points.push({ atMs: nowMs, value });
     const peak = Math.max(...this.#points.map((point) => point.value));

@@ -5,13 +5,14 @@
  * @module
  */
 
-/** Copies a block's code, and returns the label that reports the outcome. */
+/** Copies a block's code, and returns the button's new label, which reports the outcome. */
 async function copy(block: HTMLElement, code: Element): Promise<string> {
   try {
     await navigator.clipboard.writeText(block.dataset.copy ?? code.textContent ?? "");
     return "Copied";
   } catch {
-    // A page that is served over plain HTTP has no access to the clipboard.
+    // A page that is served over plain HTTP has no access to the clipboard. Select the code, so that the user can copy
+    // it.
     getSelection()?.selectAllChildren(code);
     return "Selected";
   }

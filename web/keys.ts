@@ -1,6 +1,7 @@
 /// <reference lib="dom" />
 /**
- * The key browser: connects the list, the editor and the feed of changes, and asks for an access token.
+ * The entry point of the key browser. It wires up the key list, the editor and the feed of changes, and asks the user
+ * for an access token.
  *
  * @module
  */
@@ -15,7 +16,7 @@ const listedChanges = 50;
 /** Changes are drawn in batches at this interval, so that a busy store does not freeze the page. */
 const drawIntervalMs = 300;
 const reconnectMs = 2_000;
-/** The prefix takes effect once typing has paused for this long. */
+/** A prefix that the user types takes effect once typing has paused for this long. */
 const typingMs = 200;
 
 const state = byId("state", HTMLParagraphElement);
@@ -55,11 +56,14 @@ function drawChanges(): void {
   editor.refreshIfStale();
 }
 
-/** Watches the prefix. Each time the stream starts, the page is read again, so it misses nothing in between. */
+/**
+ * Watches the prefix. Each time the stream starts, the key list and the open key are read again, because they may have
+ * changed while there was no stream.
+ */
 async function follow(): Promise<void> {
   watching.abort();
   const { signal } = watching = new AbortController();
-  // A hidden page gives up its stream, because a browser allows only six connections to a host.
+  // A hidden tab closes its stream, because a browser allows only six connections to a host.
   while (!signal.aborted && !document.hidden) {
     try {
       await watch(prefix, signal, onChange, () => {
@@ -76,7 +80,10 @@ async function follow(): Promise<void> {
   }
 }
 
-/** Shows the first page of the prefix in the address, which makes a prefix a link that can be shared. */
+/**
+ * Reads the prefix from the URL fragment, and shows the first page of its keys. The prefix is kept in the URL so that
+ * the user can share a link to it.
+ */
 function browse(): void {
   prefix = new URLSearchParams(location.hash.slice(1)).get("prefix") ?? "";
   if (prefixField.value !== prefix) prefixField.value = prefix;

@@ -7,11 +7,14 @@
 
 /** Number of keys in a page of the list. */
 const pageKeys = 50;
-/** Longer than the API's own timeout, whose error says more. */
+/** Request timeout. It is longer than the API's own timeout, so that the user gets the API's more informative error. */
 const timeoutMs = 60_000;
-/** A program may mount the API under a path. */
+/** The API's base URL. It includes the page's path, because a program may mount the API under a path prefix. */
 const base = `${location.origin}${location.pathname.replace(/\/$/, "")}/v1/`;
-/** The token is in session storage, which only this tab and origin can read. It is never part of a URL. */
+/**
+ * The name of the access token's item in session storage, which only this tab and origin can read. The token is never
+ * part of a URL.
+ */
 const tokenItem = "balsa-token";
 
 /** A key with its version, which is 0 if the key was deleted. */
@@ -36,7 +39,7 @@ export interface Stored {
 
 /** An error response. */
 export class ApiError extends Error {
-  /** Whether the token is missing, unknown or lacks the right. */
+  /** Whether the access token is missing, is unknown, or lacks permission for the request. */
   readonly isDenied: boolean;
   /** Whether repeating the request would not help. */
   readonly isPermanent: boolean;
@@ -89,13 +92,17 @@ export async function listKeys(prefix: string, cursor: string | null, signal: Ab
   return await (await send("keys", query, { signal })).json();
 }
 
-/** Returns a key's state, or null if it is missing. Keys go in the query, because browsers rewrite `..` in a path. */
+/**
+ * Returns a key's state, or null if it is missing. The key is sent in the query string, because in a path, the browser
+ * would resolve a `..` within the key.
+ */
 export async function readKey(key: string, signal: AbortSignal): Promise<Stored | null> {
   const response = await send("kv/", { key }, { signal }, 404);
   if (!response.ok) return null;
   const bytes = new Uint8Array(await response.arrayBuffer());
   const isText = response.headers.get("content-type")?.startsWith("text/");
-  // A cluster that has not finished its upgrade refuses this request, and the value is useful without it.
+  // Ignore a failure to read the TTL. A cluster that has not finished its upgrade refuses this request, and the value
+  // is still worth showing.
   const { remainingMs = null } = await send("ttl/", { key }, { signal }).then((ttl) => ttl.json(), () => ({}));
   signal.throwIfAborted();
   return {
@@ -110,7 +117,10 @@ function ifVersion(version: number): Record<string, string> {
   return version === 0 ? { "if-none-match": "*" } : { "if-match": `"${version}"` };
 }
 
-/** Writes a key if it has `version`, where 0 means missing. Returns the new version, or null if it has another. */
+/**
+ * Writes a key if its current version is `version`; 0 means that the key must not exist. Returns the new version, or
+ * null if the version did not match.
+ */
 export async function writeKey(
   key: string,
   body: string,
@@ -121,14 +131,15 @@ export async function writeKey(
   return response.ok ? versionOf(response) : null;
 }
 
-/** Deletes a key if it has `version`, and returns whether it did. */
+/** Deletes a key if its current version is `version`. Returns whether the key was deleted. */
 export async function deleteKey(key: string, version: number, signal: AbortSignal): Promise<boolean> {
   return (await send("kv/", { key }, { method: "DELETE", headers: ifVersion(version), signal }, 412)).ok;
 }
 
 /**
- * Reports the changes under a prefix until the stream ends. Calls `onStart` whenever earlier changes may be missing.
- * It uses `fetch`, because an `EventSource` cannot send a token.
+ * Reports the changes under a prefix until the stream ends. Calls `onStart` when the watch starts and whenever the
+ * server resets it; in both cases, the caller may have missed changes. This function uses `fetch`, because an
+ * `EventSource` cannot send an access token.
  */
 export async function watch(
   prefix: string,

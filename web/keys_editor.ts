@@ -1,7 +1,7 @@
 /// <reference lib="dom" />
 /**
- * The key browser's editor. Every write is a compare-and-set on the version that the user has seen, so it neither
- * overwrites a change unnoticed nor takes effect twice when it is repeated.
+ * The key browser's editor. Every write is a compare-and-set on the version that the user has seen. A write therefore
+ * never silently overwrites someone else's change, and a repeated write does not take effect twice.
  *
  * @module
  */
@@ -11,7 +11,7 @@ import { messageOf, showMessage } from "./keys_view.ts";
 
 /** What the editor reports. */
 export interface EditorEvents {
-  /** Another key is shown, or none. */
+  /** Called with the key that the editor now shows, or with null if it shows none. */
   readonly onShow: (key: string | null) => void;
   readonly onWrite: () => void;
 }
@@ -49,11 +49,17 @@ export class Editor {
   readonly #value = byId("value", HTMLTextAreaElement);
   readonly #result = byId("result", HTMLParagraphElement);
   #key: string | null = null;
-  /** The state on which the edit is based. */
+  /** The key's version and value on which the user's edit is based. */
   #base = missing;
-  /** The state that made a save fail, until the user resolves the conflict. */
+  /**
+   * The key's version and value in the store after a save has failed with a version conflict. Null once the user has
+   * resolved the conflict.
+   */
   #theirs: Stored | null = null;
-  /** The requests in flight. The next action aborts them, so a late response never shows under another key. */
+  /**
+   * The controller of the requests in flight. Each new action aborts them, so that a late response for one key is never
+   * shown as the value of another.
+   */
   #running: AbortController | null = null;
   #isWriting = false;
   #isStale = false;
@@ -86,7 +92,7 @@ export class Editor {
     await this.#run(false, async (signal) => this.#show(key, await readKey(key, signal)));
   }
 
-  /** Starts a new key whose name begins with `prefix`. */
+  /** Opens the editor for a new key, with `prefix` filled in as the start of its name. */
   create(prefix: string): void {
     if (!this.#reset(true)) return;
     this.#name.value = prefix;
@@ -98,17 +104,18 @@ export class Editor {
     if (key === this.#key) this.#isStale = true;
   }
 
-  /** Reads the key again if it may have changed. An unsaved edit stays. */
+  /** Reads the key again if it may have changed. An unsaved edit is kept. */
   refreshIfStale(): void {
     const key = this.#key;
     if (!this.#isStale || key === null || this.#running !== null || this.#theirs !== null) return;
     this.#isStale = false;
     void this.#run(false, async (signal) => {
       const stored = await readKey(key, signal);
-      // The field is also read-only after `open` has failed.
+      // Skip an unchanged version, unless the field is read-only. The field stays read-only if `open` has failed, and
+      // the result of this read must then be shown.
       if ((stored ?? missing).version === this.#base.version && !this.#value.readOnly) return;
       if (!this.#isEdited) return this.#show(key, stored);
-      // The message of a failed write matters more.
+      // Do not replace the message of a failed write, which matters more.
       if (this.#result.matches(".warning, .bad")) return;
       showMessage(this.#result, "The key has changed since you opened it.", "warning");
     });
@@ -120,7 +127,7 @@ export class Editor {
 
   /** Empties the editor. Returns false if the user wants to keep an unsaved edit instead. */
   #reset(isOpen: boolean, key: string | null = null): boolean {
-    // Leaving would hide the outcome of the write.
+    // Refuse while a write is in flight, or the user would never see its outcome.
     if (this.#isWriting) return false;
     if (this.#isEdited && !confirm("Discard your unsaved edit?")) return false;
     this.#running?.abort();
@@ -152,7 +159,7 @@ export class Editor {
     byId("actions", HTMLElement).hidden = theirs !== null;
     byId("theirs", HTMLElement).hidden = theirs?.version === 0;
     setText(byId("theirs", HTMLElement), textOf(theirs ?? missing));
-    // "Overwrite" must apply to the key whose value is shown.
+    // Lock the name during a conflict, so that "Overwrite" applies to the key whose conflicting value is shown.
     this.#name.readOnly = theirs !== null;
   }
 
@@ -198,7 +205,9 @@ export class Editor {
     for (const button of this.#form.querySelectorAll("button")) button.disabled = isWriting;
   }
 
-  /** Runs an action in place of the one in flight, unless that is a write. Shows its error. */
+  /**
+   * Aborts the read in flight, if any, then runs `action` and shows any error. Does nothing while a write is in flight.
+   */
   async #run(isWrite: boolean, action: (signal: AbortSignal) => Promise<void>): Promise<void> {
     if (this.#isWriting) return;
     this.#running?.abort();

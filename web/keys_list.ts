@@ -13,7 +13,7 @@ const noKeys: KeyPage = { entries: [], cursor: null };
 /** What the list reports. */
 export interface ListEvents {
   readonly onSelect: (key: string) => void;
-  /** The token is missing, or does not allow reading the prefix. */
+  /** The access token is missing, or does not allow reading the prefix. */
   readonly onDenied: () => void;
 }
 
@@ -48,13 +48,14 @@ export class KeyList {
 
   /** Highlights a key, or none. */
   select(key: string | null): void {
-    // Closing the editor returns to the key's row, which a phone has hidden meanwhile.
+    // When the editor closes, focus the key's row. On a phone, the list is hidden while the editor is open, so the user
+    // would otherwise lose their place.
     if (key === null && this.#selected !== null) this.#rows.get(this.#selected)?.focus();
     this.#selected = key;
     for (const [own, row] of this.#rows) setAttributes(row, { "aria-current": own === key && "true" });
   }
 
-  /** Notes that a key has changed. Keys after the end of the page do not affect it. */
+  /** Notes that a key has changed. A key that sorts after the end of the current page does not make the page stale. */
   changed(key: string): void {
     const { entries, cursor } = this.#page;
     if (this.#loading !== null || cursor === null || key <= (entries.at(-1)?.key ?? "")) this.#isStale = true;
@@ -95,7 +96,7 @@ export class KeyList {
       if (isPermanent || this.#rows.size === 0) this.#draw(noKeys);
       showMessage(this.#notice, messageOf(error), "bad");
       if (error instanceof ApiError && error.isDenied) this.#events.onDenied();
-      // The list counts as loading meanwhile, which spaces the retries.
+      // Wait before allowing a retry. `#loading` is still set during the wait, so `refreshIfStale` starts no request.
       if (!isPermanent) await new Promise((resolve) => setTimeout(resolve, 2_000));
       if (signal.aborted) return;
       this.#isStale = !isPermanent;

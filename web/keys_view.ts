@@ -1,6 +1,7 @@
 /// <reference lib="dom" />
 /**
- * Text that several parts of the key browser show. Keys and values only ever become text nodes.
+ * Text that several parts of the key browser show. Keys and values are always inserted as text nodes, so they are never
+ * interpreted as HTML.
  *
  * @module
  */
@@ -17,7 +18,10 @@ export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
-/** Returns a key on one line, with its prefix dimmed. Control characters become their symbols, such as ␊. */
+/**
+ * Returns an element that shows a key on one line, with its prefix dimmed. Control characters become their symbols,
+ * such as ␊.
+ */
 export function keyLabel(key: string, prefix: string): HTMLElement {
   const visible = (text: string): string =>
     text.replace(/[^ -\uffff]/g, (control) => String.fromCharCode(0x2400 + control.charCodeAt(0)));

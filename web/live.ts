@@ -110,7 +110,9 @@ function show(cluster: ClusterStatus): void {
   shown = cluster;
 }
 
-/** Polls the node and returns the headline. Dims the previous data if the node returns no status. */
+/**
+ * Polls the node and returns the headline. If the node returns no status, the last status stays on the page, dimmed.
+ */
 async function poll(): Promise<Verdict> {
   const name = shown?.self ?? `The node at ${location.host}`;
   try {

@@ -32,7 +32,7 @@ export function leaderOf({ members }: ClusterStatus): ServiceStatus | null {
   return leaders.reduce((one, other) => (one?.term ?? -1) > (other?.term ?? -1) ? one : other, null) ?? null;
 }
 
-/** Converts a member's report into a frame for the stage. */
+/** Converts a member's report into the node state that the drawing of the cluster (`stage.ts`) needs. */
 export function frameOf(report: MemberReport): NodeFrame {
   const status = report.kind === "up" ? report.status : null;
   const { state = "", role = "", term = 0, commitIndex = 0, snapshotIndex = 0 } = status ?? {};
@@ -52,7 +52,9 @@ export function frameOf(report: MemberReport): NodeFrame {
 }
 
 /**
- * Returns the links known to be down. Links between followers are not observed, because followers connect on demand.
+ * Returns the links known to be down. Followers connect to each other only on demand, so the state of their links is
+ * unknown. If a member does not answer the reporting node, all of its links count as down, unless the leader is still
+ * connected to it. In that case, only its link to the reporting node counts as down.
  */
 export function cutLinks(cluster: ClusterStatus): string[] {
   const { self, members } = cluster;
@@ -134,7 +136,10 @@ export function problemOf(report: MemberReport): string {
   return isDiskFull ? "The disk is full: the node accepts no writes until space is freed" : "";
 }
 
-/** Returns the number of keys as the most up-to-date member reports it; null if the state is not a store. */
+/**
+ * Returns the number of keys as the most up-to-date member reports it; null if the state machine is not a key-value
+ * store.
+ */
 export function keyCountOf({ members }: ClusterStatus): number | null {
   const statuses = members.flatMap((member) => running(member) ?? []);
   const { keys, openKvKeys = 0 } = statuses.sort((one, other) => other.lastApplied - one.lastApplied)[0]?.figures ?? {};

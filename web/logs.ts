@@ -20,12 +20,12 @@ export class Logs {
   readonly #tape: Tape;
   readonly #indexes = html("div", { class: "cells" });
   readonly #rows = new Map<string, Row>();
-  /** A key for the currently drawn content, used to skip redundant redraws. */
+  /** A fingerprint of what is currently drawn, used to skip redundant redraws. */
   #shown = "";
 
   readonly #marked: number | null;
 
-  /** Renders into the table `element`, and highlights the column of index `marked`. */
+  /** Renders into the table `element`, and highlights the column of the log index `marked`. */
   constructor(element: HTMLTableElement, tape: Tape, marked: number | null) {
     this.#tape = tape;
     this.#marked = marked;

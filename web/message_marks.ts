@@ -1,8 +1,8 @@
 /// <reference lib="dom" />
 /**
- * Draws messages in flight as marks that move along the links. Each kind of message has its own shape, and replies are
- * drawn as outlines. The user can drag a message. The message continues from the point where it is released, or is lost
- * if that point is far from the message's link.
+ * Draws messages in flight as marks (small shapes) that move along the links between nodes. Each kind of message has
+ * its own shape, and replies are drawn as outlines. The user can drag a message. The message continues from the point
+ * where it is released, or is lost if that point is far from the message's link.
  *
  * @module
  */
@@ -12,7 +12,7 @@ import { countUntil, type Flight, flightsAt, type Tape } from "./tape.ts";
 
 /** Distance in pixels between a link's line and the lane on which messages travel. Each direction has its own lane. */
 const laneOffset = 5;
-/** Distance from a link, in pixels, beyond which a released message is lost. */
+/** Distance from a link, in pixels, beyond which a message that the user drags and releases is lost. */
 const lostBeyond = 45;
 /** How long a lost message stays visible, in simulated milliseconds. */
 const lossShownMs = 40;
@@ -49,7 +49,7 @@ interface Mark {
 }
 
 export class MessageMarks {
-  /** All marks. */
+  /** The SVG group that contains all marks. */
   readonly group: SVGGElement = svg("g");
   readonly #actions: StageActions | null;
   readonly #place: (name: string) => Point;

@@ -23,7 +23,7 @@ export interface Source {
   readonly actions: StageActions | null;
   /** Runs the simulation until `untilMs`. It is null for a trace replay. */
   readonly advance: ((untilMs: number) => Promise<void>) | null;
-  /** The index of an entry to highlight in the logs, or null. */
+  /** The index of a log entry to highlight in the logs, or null. */
   readonly marked: number | null;
 }
 
@@ -32,11 +32,11 @@ const flightShownMs = 450;
 /** Simulated milliseconds per real millisecond while no message is in flight. */
 const idlePace = 0.15;
 /**
- * Maximum real time, in milliseconds, that is counted between two frames. Because of this limit, playback effectively
- * pauses while the tab is in the background.
+ * Maximum real time, in milliseconds, by which one animation frame advances playback. A background tab gets no
+ * animation frames, so with this limit, playback resumes where it was instead of jumping ahead.
  */
 const longestFrameMs = 50;
-/** Maximum number of notes listed; older notes remain reachable through the timeline. */
+/** Maximum number of notes (lines in the list of events) shown. The user can seek back to see older notes. */
 const listedNotes = 60;
 
 export class Player {
@@ -139,8 +139,8 @@ export class Player {
   }
 
   /**
-   * Returns a playback pace that is slow enough to follow the fastest message in flight. The pace drops immediately,
-   * but rises gradually.
+   * Returns the playback pace, in simulated milliseconds per real millisecond. It is slow enough for the user to follow
+   * the fastest message in flight. The pace drops immediately, but rises gradually.
    */
   #currentPace(): number {
     const durations = flightsAt(this.#source.tape, this.#viewMs).map(({ sentMs, endMs }) => endMs - sentMs);

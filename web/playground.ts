@@ -1,6 +1,7 @@
 /// <reference lib="dom" />
 /**
- * The playground: a simulated cluster that runs in the page, either freely or in a scripted scene.
+ * The playground: a simulated cluster that runs in the page, either under the user's control or following a scripted
+ * scene.
  *
  * @module
  */
@@ -37,7 +38,7 @@ const live: Scene = {
   },
 };
 
-/** A cluster and its player. */
+/** A simulated cluster, and the player that displays it. */
 class Show {
   readonly world: World;
   readonly #player: Player;
@@ -78,7 +79,10 @@ class Show {
     return show;
   }
 
-  /** Applies a change to the live cluster, even if an earlier moment is being shown. */
+  /**
+   * Applies a change to the running cluster and resumes playback. If an earlier moment is shown, first seeks to the
+   * present.
+   */
   act(change: () => void): void {
     this.#player.toEnd();
     change();
@@ -104,7 +108,7 @@ let show: Show | null = null;
 /** Serializes scene starts, because only one cluster can be recorded at a time. */
 let starting = Promise.resolve();
 
-/** Returns the scene with this id. An id such as "nodes-7" selects the live cluster with that many nodes. */
+/** Returns the scene with this id. An id such as "nodes-7" selects the {@link live} scene with that many nodes. */
 function sceneOf(id: string): Scene {
   const nodes = Number(/^nodes-([1-9])$/.exec(id)?.[1] ?? 5);
   return scenes.find((one) => one.id === id) ?? { ...live, world: { ...live.world, nodes } };

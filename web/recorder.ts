@@ -1,6 +1,7 @@
 /**
- * Records a simulated cluster on a tape. During a recording, the core's `step` and `propose` and the methods of
- * simulated processes are wrapped to report what happens, so the production code needs no hooks.
+ * Records a simulated cluster on a tape (see `tape.ts`). The tape has a series of frames for each node; a frame is the
+ * node's state at one moment. During a recording, the Raft core's `step` and `propose` and the methods of simulated
+ * processes are wrapped to report what happens, so the production code needs no hooks.
  *
  * @module
  */
@@ -11,7 +12,7 @@ import type { RaftState } from "../raft/core/state.ts";
 import { nameOf } from "../raft/core/types.ts";
 import { type KillOptions, SimulatedProcess, type Simulation } from "../raft/testing/mod.ts";
 
-/** The frame of a node that has not taken a step yet. */
+/** The frame of a node whose Raft core has not handled any event yet. */
 const blank: Omit<NodeFrame, "atMs"> = {
   power: "off",
   role: "follower",
@@ -26,13 +27,13 @@ const blank: Omit<NodeFrame, "atMs"> = {
 };
 
 /**
- * Tolerance for election deadlines, in milliseconds. Two deadlines that differ by less than this are treated as one
- * deadline that was computed at two different ticks.
+ * Tolerance for election deadlines, in milliseconds. The recorder derives a deadline from tick counts, so the result
+ * varies slightly even if the timer was not reset. A difference smaller than this does not cause a new frame.
  */
 const timeoutSlackMs = 30;
 
 /**
- * Records the nodes of `simulation` that are listed in `tape.nodes`, until the result is disposed of. Only one
+ * Records the nodes of `simulation` that are listed in `tape.nodes`, until the returned object is disposed of. Only one
  * recording can be active at a time.
  */
 export function record(simulation: Simulation, tape: Tape): Disposable {
@@ -157,7 +158,7 @@ class Recorder {
     if (role === former) return;
     if (role === "candidate") this.#note("role", `${name} asks for votes in term ${currentTerm}`);
     if (role === "leader") {
-      // The deciding vote is in the event, not in the previous frame.
+      // The previous frame lacks the vote that completed the majority, so take that voter from the event.
       const decisive = event?.type === "message" ? nameOf(event.message.from) : name;
       const voters = new Set([...Object.keys(votes).filter((voter) => votes[voter] === true), name, decisive]);
       this.#note("role", `${name} leads term ${currentTerm}, elected by ${[...voters].sort().join(", ")}`);

@@ -28,7 +28,7 @@ function leaderOf(world: World): string {
   return world.leader;
 }
 
-/** Waits until the leader has committed an entry, and all running nodes have committed its whole log. */
+/** Waits until the leader has committed an entry, and all running nodes have committed the leader's whole log. */
 async function untilSettled(world: World): Promise<void> {
   await world.until(() => {
     const last = world.leader === null ? 0 : world.node(world.leader)?.last ?? 0;
@@ -155,7 +155,8 @@ const figure8: Scene = {
     await world.sleep(30);
     world.powerOff("n5");
     world.narrate("(c) n5 loses power. n1 is back and leads again: its old entry reaches a third node.");
-    // Drop n1's new entry, because replicating it would commit the old entry.
+    // Drop the messages that carry the entry of n1's new term. If that entry reached a majority, it would commit the
+    // old entry too.
     world.losesMessage = ({ type, ...message }) =>
       type === "AppendEntries" && "entries" in message && message.entries.some((entry) => entry.index > index);
     world.partition();

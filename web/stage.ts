@@ -13,7 +13,10 @@ import { latest, linkName, type NodeFrame, type Tape } from "./tape.ts";
 const nodeRadius = 26;
 const timerRadius = 33;
 const timerLength = 2 * Math.PI * timerRadius;
-/** Radius of the ring around a candidate on which its votes are drawn. Each vote faces the node that cast it. */
+/**
+ * Radius of the ring around a candidate on which its votes are drawn. Each vote is drawn in the direction of the node
+ * that cast it.
+ */
 const voteRadius = 43;
 
 interface NodeMarks {
@@ -97,7 +100,8 @@ export class Stage {
     setAttributes(this.#svg, { viewBox: `0 0 ${width} ${height}`, height });
     const [across, down] = [Math.min(width / 2 - 55, 280), (height - 104) / 2];
     const { nodes } = this.#tape;
-    // With an odd number of nodes, no node is directly below the first.
+    // The angle of the lowest node. With an odd number of nodes, no node is at the very bottom of the ring, so the ring
+    // is stretched until the lowest nodes use the full height.
     const lowest = 2 * Math.PI * Math.floor(nodes.length / 2) / nodes.length;
     this.#places = new Map(nodes.map((name, position) => {
       const angle = 2 * Math.PI * position / nodes.length;

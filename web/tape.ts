@@ -5,7 +5,7 @@
  * @module
  */
 
-/** The state of a node from `atMs` until its next frame. */
+/** A frame: the state of a node from `atMs` until the node's next frame. */
 export interface NodeFrame {
   /** Simulated time, in milliseconds. */
   readonly atMs: number;
@@ -22,7 +22,10 @@ export interface NodeFrame {
   readonly votedFor: string | null;
   /** The replies to the node's vote requests, by voter. */
   readonly votes: Readonly<Record<string, boolean>>;
-  /** The terms of the log's entries, in run-length encoding. Each run holds its first index and its term. */
+  /**
+   * The terms of the log's entries, in run-length encoding. A run is a sequence of entries with the same term, and is
+   * stored as its first index and that term.
+   */
   readonly runs: readonly (readonly [from: number, term: number])[];
   /** The last entry's index. */
   readonly last: number;
@@ -70,7 +73,7 @@ export interface Note {
 export interface CutFrame {
   /** Simulated time, in milliseconds. */
   readonly atMs: number;
-  /** The links by {@link linkName}, such as "n1 n2". Both directions are cut. */
+  /** The names of the cut links, such as "n1 n2"; see {@link linkName}. Both directions are cut. */
   readonly links: readonly string[];
 }
 
@@ -85,17 +88,17 @@ export interface Tape {
   readonly notes: Note[];
   /** The changes to the set of cut links, in chronological order. */
   readonly cuts: CutFrame[];
-  /** Descriptions of the entries whose content is known, keyed by "index.term". */
+  /** Short descriptions of log entries, such as "color=red", keyed by "index.term". Not every entry has one. */
   readonly labels: Record<string, string>;
 }
 
-/** The data of a trace replay page. */
+/** The data of a trace replay page, which plays back the end of a simulation run. */
 export interface TraceReplay {
   /** The page title, which names the run and its result. */
   readonly title: string;
   /**
-   * A description of the violation, or an empty string if there was no violation. If the description mentions a log
-   * entry, that entry is highlighted in the logs.
+   * A description of the invariant violation that the run found, or an empty string if it found none. If the
+   * description mentions a log entry, that entry is highlighted in the logs.
    */
   readonly text: string;
   /** The invariant that was violated; may be empty. */
@@ -167,8 +170,9 @@ export interface NewestEntry {
   readonly holders: readonly string[];
   /**
    * Whether the entry is certain not to be lost. This is the case if a node knows that the entry is committed, or if
-   * the entry is on a majority and no log has a later term. If some log has a later term, an uncommitted entry is safe
-   * only when it is on all nodes (Figure 8 of the Raft paper).
+   * the entry is on a majority and no log has an entry of a later term. A node whose log does have a later term could
+   * be elected and overwrite the entry (Figure 8 of the Raft paper). An uncommitted entry then counts as safe only when
+   * it is on all nodes.
    */
   readonly isSafe: boolean;
 }

@@ -1,7 +1,7 @@
 /**
  * A cluster of real servers on simulated machines, with the operations that the playground offers: cutting power and
- * links, delaying and dropping messages, and writing and reading keys. Everything that happens is recorded on the
- * world's tape.
+ * links, delaying and dropping messages, and writing and reading keys. Everything that happens is recorded on a tape
+ * (see `tape.ts`).
  *
  * @module
  */
@@ -31,12 +31,12 @@ const flightMs = { min: 10, max: 25 };
 const pauseMs = 25;
 
 /**
- * Number of recent writes that are kept for labelling log entries. Older writes are not needed, because they are no
- * longer in flight.
+ * Number of recent writes that are remembered, so that a log entry can be labelled with the write that it contains. An
+ * entry is labelled when the leader first sends it, so older writes are not needed.
  */
 const maxNamed = 200;
 
-/** Size of the length prefix of a frame. */
+/** Size of the length prefix of a network frame. */
 const frameHeaderBytes = 4;
 
 /** A message in flight. */
@@ -54,8 +54,9 @@ export class World implements Disposable {
   /** Messages for which this returns true are dropped. */
   losesMessage: (message: Message, from: string, to: string) => boolean = () => false;
   /**
-   * Overrides the random part of each node's election timeout, as a multiple of the minimum timeout. By default that
-   * part is drawn from [0, 1). An override takes effect when the node next learns of a new leader.
+   * Fixes the jitter of a node's election timeout, by node name. The timeout is the minimum timeout times (1 + jitter),
+   * and by default the jitter is drawn from [0, 1). An override takes effect when the node next draws a timeout, for
+   * example when it learns of a new leader.
    */
   readonly timeoutJitter = new Map<string, number>();
   readonly #options: WorldOptions;
@@ -93,7 +94,7 @@ export class World implements Disposable {
     return this.simulation.nowMs;
   }
 
-  /** Returns a node's current frame. */
+  /** Returns a node's current state, as recorded on the tape. */
   node(name: string): NodeFrame | undefined {
     return latest(this.tape.frames[name] ?? [], this.nowMs);
   }
@@ -183,8 +184,8 @@ export class World implements Disposable {
   }
 
   /**
-   * Writes continuously, without adding notes, until the simulation is disposed of. Passes each write's latency to
-   * `onWritten`.
+   * Writes continuously, without adding to the page's list of events, until the simulation is disposed of. Passes each
+   * write's latency to `onWritten`.
    */
   async keepWriting(key: string, onWritten: (tookMs: number) => void): Promise<void> {
     for (let count = 1;; count++) {
@@ -214,7 +215,7 @@ export class World implements Disposable {
     return await this.#call(`get ${key}`, async () => JSON.stringify(await this.#clerk.get(key)));
   }
 
-  /** Adds a line of narration to the notes. */
+  /** Adds a line of narration to the page's list of events. */
   narrate(text: string): void {
     this.#note("story", text);
   }
@@ -314,7 +315,7 @@ function asText(bytes: Uint8Array): string {
 
 /**
  * Returns a string as it is encoded in a command. For a short string, the result includes the CBOR length prefix, so
- * that it does not match part of a longer string.
+ * that a search for the result does not match part of a longer string.
  */
 function asEncoded(text: string): string {
   const bytes = new TextEncoder().encode(text);
@@ -325,7 +326,7 @@ function shorten(value: string): string {
   return value.length > 12 ? `${value.slice(0, 11)}…` : value;
 }
 
-/** Decodes the message in a frame. Returns null for a handshake or a ping. */
+/** Decodes the message in a network frame. Returns null for a handshake or a ping. */
 function readMessage(item: Uint8Array): PeerMessage | null {
   try {
     return decodeMessage(item);

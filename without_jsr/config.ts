@@ -1,10 +1,11 @@
 /**
- * Prints the flag that makes Deno use this folder's stand-ins. If JSR can be reached, prints nothing.
+ * Prints the flag that makes Deno use this folder's stand-ins for JSR packages. Prints nothing if JSR can be reached,
+ * or if the real packages are already in Deno's cache.
  *
  * Usage: `deno run $(deno run -qA without_jsr/config.ts) …`
  *
- * The stand-ins are not needed if the real packages are already in Deno's cache. With the argument `shell`, the script
- * checks only the packages that the shell needs, not the packages that the tests need.
+ * With the argument `shell`, the script checks only the packages that the shell needs, not the packages that the tests
+ * need.
  */
 const shellPackages = [
   "jsr:@cliffy/command@^1.2.0",
@@ -48,7 +49,7 @@ async function isReachable(): Promise<boolean> {
   try {
     const signal = AbortSignal.timeout(timeoutMs);
     const response = await fetch(new URL("/@cliffy/command/meta.json", registry), { signal });
-    // A proxy's block page may have status 200, but only the real metadata lists versions.
+    // A proxy's block page may have status 200, so also check that the body lists versions, as the real metadata does.
     return response.ok && "versions" in await response.json();
   } catch {
     return false;

@@ -18,13 +18,13 @@ import type { ShellCommand, ShellContext } from "../common/session.ts";
 import { terminalInput } from "./terminal_input.ts";
 
 /**
- * Shows asynchronous messages, such as a notice that a node has exited. Once the prompt is open, the messages do not
- * disturb the line being typed.
+ * Shows asynchronous messages, such as a notice that a node has exited. Once the prompt is open, a message appears
+ * above the line being typed and leaves that line intact.
  */
 export class Announcer {
   #show: (text: string) => void;
 
-  /** `show` shows messages until {@link redirect} replaces it. */
+  /** Messages are passed to `show` until {@link redirect} sets another function. */
   constructor(show: (text: string) => void) {
     this.#show = show;
   }
@@ -114,7 +114,10 @@ export function runRepl(context: ShellContext, history: History, events: ReplEve
   return new Promise((resolve) => new Repl(context, history, () => resolve(exitOk)).start(events));
 }
 
-/** Returns the candidates for the last word of `line`, and that word, as node:readline expects them. */
+/**
+ * Returns the tab completions for the last word of `line`, in the form that node:readline expects: the candidates, and
+ * the word that they complete.
+ */
 export function complete(line: string, recentKeys: Iterable<string>, commands = promptCommands): [string[], string] {
   const words = line.trimStart().split(/\s+/);
   const last = words.at(-1) ?? "";
@@ -136,14 +139,14 @@ function following(
   const command = commands.findLast(({ name }) => `${line} `.startsWith(`${name} `));
   const { name = "", arguments: expected = "", options = [], choices = {} } = command ?? {};
   const flags = options.map(([definition]) => definition);
-  /** Returns the completion values for a definition such as `<level:string:consistency>`. */
+  /** Returns the values that a definition allows. For `<level:string:consistency>`, they are `choices.consistency`. */
   const choicesIn = (definition: string): readonly string[] =>
     choices[/^[^>]*:string:([\w-]+)/.exec(definition)?.[1] ?? ""] ?? [];
   const values = choicesIn(flags.find((definition) => definition.startsWith(`${words.at(-1)} `)) ?? "");
   if (values.length > 0) return values;
   const others = [...partsOf(line, commands), ...flags.map((definition) => definition.split(" ")[0] ?? "")];
   if (line !== name) return others;
-  // Skip keys that need quotes: the text typed so far would not match them.
+  // Suggest recently used keys, except those that need quotes: what the user types would not be a prefix of such a key.
   if (/^[<[]key\b/.test(expected)) others.push(...[...recentKeys].filter((key) => /^[^\s"'\\]+$/.test(key)));
   if (expected.startsWith("[command")) others.push(...firstWords(commands));
   return [...others, ...choicesIn(expected)];
@@ -186,7 +189,7 @@ export class HistorySearch {
     };
   }
 
-  /** Handles a key press. Returns what to display, or the resulting line if the search is over. */
+  /** Handles a key press. Returns what to display or, if the key ends the search, the new input line as `end`. */
   press(text: string | undefined, { name, ctrl = false, meta = false }: Key): Typed | { readonly end: string } {
     if (ctrl && name === "r") this.#find(this.#at + 1);
     else if (name === "backspace") {
@@ -218,7 +221,7 @@ interface Terminal {
 }
 
 const prompt = "balsa> ";
-/** The prompt within an unfinished JSON value. */
+/** The prompt for the continuation lines of a JSON value that spans several lines. */
 const continuationPrompt = "  ...> ";
 
 class Repl {

@@ -2,7 +2,8 @@
  * The terminal's input, as the stream that node:readline expects.
  *
  * Deno's `process.stdin` opens the terminal a second time to read it without blocking. After `su`, the terminal belongs
- * to another user, so that fails, and reads then block the event loop. `Deno.stdin` reads on another thread.
+ * to another user, so opening it fails, and reads then block the event loop. This module therefore uses `Deno.stdin`,
+ * which reads on another thread.
  *
  * @module
  */
@@ -20,7 +21,7 @@ export function terminalInput(): PassThrough {
     try {
       Deno.stdin.setRaw(isRaw);
     } catch (error) {
-      if (isRaw) throw error; // A closed terminal needs no restoring.
+      if (isRaw) throw error; // Leaving raw mode fails on a closed terminal, which is harmless.
     }
   };
   return Object.assign(input, { isTTY: true, setRawMode });

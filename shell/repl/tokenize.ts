@@ -3,8 +3,8 @@
  *
  * - Spaces and tabs separate words. A line that begins with `#` is a comment.
  * - Quotes are special at the start of a word or of an option's value: `--prefix="my keys"`. Within single quotes,
- *   every character is literal. Within double quotes, `\"`, `\\`, `\n`, `\r` and `\t` are a quote, a backslash, a line
- *   feed, a carriage return and a tab. Adjacent quoted parts are joined: `'it'"'"'s'`, `'it'\''s'`.
+ *   every character is literal. Within double quotes, `\"`, `\\`, `\n`, `\r` and `\t` stand for a quote, a backslash, a
+ *   line feed, a carriage return and a tab. Adjacent quoted parts are joined: `'it'"'"'s'`, `'it'\''s'`.
  * - In an unquoted word, backslashes are escapes if every one of them precedes a space, a quote or a backslash.
  *   Otherwise the word is taken literally: `{"name":"Ada"}`, `C:\temp\new`, `\d+`.
  * - JSON may have spaces: `{"name": "Ada Lovelace"}` is one word. It may also span lines; see `line_joiner.ts`.
@@ -44,7 +44,10 @@ interface Word {
 /** A line that cannot be read. */
 class Unreadable extends Error {}
 
-/** Splits `line` into words. If it `isComplete`, an open bracket is an ordinary character. */
+/**
+ * Splits `line` into words. If `isComplete` is true, no continuation line will follow, so an unclosed bracket is an
+ * ordinary character instead of the start of an unfinished JSON value.
+ */
 export function tokenize(line: string, isComplete = false): Tokens {
   const words: string[] = [];
   if (/^\s*#/.test(line)) return { kind: "words", words };
@@ -96,7 +99,7 @@ function endOfBrackets(line: string, start: number): number | null {
   return null;
 }
 
-/** Returns the number of open brackets if the rest of the line is the beginning of a JSON value, and 0 otherwise. */
+/** Returns the number of unclosed brackets if the text from `start` on is an unfinished JSON value, and 0 otherwise. */
 function openDepth(line: string, start: number): number {
   if (depthChange(line.charAt(start)) !== 1 || endOfBrackets(line, start) !== null) return 0;
   const rest = line.slice(start);
@@ -112,7 +115,7 @@ function readJson(line: string, start: number): Word | null {
   const isWholeWord = end === line.length || isBlank(line.charAt(end));
   if (isWholeWord && isJson(text)) return { text, end };
   if (!text.includes("\n")) return null;
-  // Only JSON can span lines, so there is no other way to read this text.
+  // The text spans lines, which only JSON may do, so it cannot be read as plain words instead.
   throw new Unreadable(
     isWholeWord
       ? `the value is not valid JSON (${jsonProblem(text)})`
@@ -212,8 +215,8 @@ function readPlain(line: string, start: number): Word {
 }
 
 /**
- * Rejects a quote inside a word if a later word closes that quote, because the user may have meant the words to be one
- * value.
+ * Rejects a word with an unpaired quote if the same quote character appears later in the line, as in
+ * `name="Ada Lovelace"`. A quote inside a word does not join words, but the user may have meant them to be one value.
  */
 function checkQuotes(line: string, written: string, end: number): void {
   for (const quote of ['"', "'"]) {

@@ -12,8 +12,8 @@ import { runCommand } from "./run.ts";
 /**
  * A command and its builder. After `command(…)`, the chained calls configure the subcommand, until `reset()`.
  *
- * The real class infers the types of options and arguments from string literals. The shell builds its commands from tables, where
- * nothing can be inferred, so an action receives `unknown` values here.
+ * Cliffy's own `Command` infers the types of options and arguments from string literals. The shell builds its commands
+ * from tables, where nothing can be inferred, so this stand-in passes `unknown` values to an action.
  */
 export class Command {
   readonly #node = new CommandNode<Command>(this);
@@ -68,7 +68,10 @@ export class Command {
     return this;
   }
 
-  /** Registers completion values for definitions such as `<level:string:NAME>`, in this command and its subcommands. */
+  /**
+   * Registers a function that returns completion values. A definition in this command or its subcommands refers to the
+   * function by `name`, as in `<level:string:NAME>`.
+   */
   globalComplete(name: string, complete: Complete): this {
     this.#selected.completions.set(name, complete);
     return this;
@@ -89,7 +92,7 @@ export class Command {
     return this.option(flags, description, { ...settings, global: true });
   }
 
-  /** Adds a subcommand and selects it. */
+  /** Adds a subcommand. The chained calls that follow configure that subcommand. */
   command(name: string, command: Command): this {
     if (this.#node.getCommand(name)) throw new Error(`Duplicate command name "${name}".`);
     const node = command.reset().#node;

@@ -7,7 +7,7 @@ import { Command } from "./command.ts";
 
 /** The completions that are available after a command. */
 interface Candidates {
-  /** The names of the command's ancestors below the root and of the command itself, joined with spaces. */
+  /** The command's path without the program's name, such as "member list"; "" for the root command. */
   readonly path: string;
   /** Commands, options, and values of the first argument. */
   readonly words: readonly string[];
@@ -30,8 +30,9 @@ function candidatesOf(command: Command, path = ""): Candidates[] {
 }
 
 /**
- * Returns two shell functions for bash and zsh. Each function either sets `candidates` or fails. The first function
- * takes a command path, and the second takes a command path followed by a flag.
+ * Returns the code of two shell functions for bash and zsh. `_ID_words` takes a command path, and sets `candidates` to
+ * the words that can follow it. `_ID_values` takes a command path followed by a flag, and sets `candidates` to the
+ * flag's values. Each function fails if it does not know its argument.
  */
 function functions(id: string, command: Command): string {
   const all = candidatesOf(command);

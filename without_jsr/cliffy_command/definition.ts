@@ -3,8 +3,8 @@ export interface ArgumentDefinition {
   name: string;
   type: "string" | "integer";
   /**
-   * The name of the completion to use. This is the third part of `<level:string:consistency>`, or the type if there is
-   * no third part.
+   * The name of the function that supplies completion values, as registered with `globalComplete`. This is the third
+   * part of `<level:string:consistency>`, or the type if there is no third part.
    */
   action: string;
   /** True for `[…]`, false for `<…>`. */

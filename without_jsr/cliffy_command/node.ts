@@ -8,7 +8,7 @@ export type Complete = () => string[];
 
 /** How help is formatted. */
 export interface HelpOptions {
-  /** Defaults to true, even in a pipe. */
+  /** Defaults to true, even if the output is a pipe. */
   colors?: boolean;
   /** The width at which descriptions are wrapped; 150 by default. */
   width?: number;
@@ -36,7 +36,7 @@ export class CommandNode<Owner = unknown> {
     this.owner = owner;
   }
 
-  /** Returns the first defined result of `get` for this command or one of its ancestors. */
+  /** Calls `get` on this command and then on each ancestor, and returns the first result that is not undefined. */
   nearest<Value>(get: (command: CommandNode<Owner>) => Value | undefined): Value | undefined {
     return get(this) ?? this.parent?.nearest(get);
   }
@@ -67,7 +67,7 @@ export class CommandNode<Owner = unknown> {
     return this.arguments.map((one) => one.raw).join(" ");
   }
 
-  /** Returns the usage line after the path: arguments and required options. */
+  /** Returns the part of the usage line that follows the command's path: the arguments and the required options. */
   getUsage(): string {
     const required = this.getOptions().filter((option) => option.required);
     const flags = required.map((one) => `${one.flags.find((flag) => flag.startsWith("--"))} ${one.typeDefinition}`);

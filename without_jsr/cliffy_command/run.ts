@@ -4,7 +4,7 @@ import type { CommandNode } from "./node.ts";
 import { type Occurrence, tokenize } from "./tokenize.ts";
 import { argumentValues, optionValues } from "./values.ts";
 
-/** Runs the command that the command line names. Words after `--` are not arguments. */
+/** Runs the command that the command line names. Words after `--` are ignored. */
 export function runCommand(command: CommandNode, commandLine: string[]): Promise<void> {
   const end = commandLine.indexOf("--");
   return runOrDescend(command, end < 0 ? commandLine : commandLine.slice(0, end), []);

@@ -48,7 +48,8 @@ export function tokenize(
       !(error instanceof CommanderError) ||
       error.code !== "commander.optionMissingArgument"
     ) throw error;
-    // commander lists the flags in definition order, so the last flag is the option's long name.
+    // commander's message lists the option's flags as they were defined, as in '-i, --id <value>', so the last flag is
+    // the long name.
     const name = /'(?:.*, )?(-+[^ ']+)[^']*'/.exec(error.message)?.[1] ??
       error.message;
     throw new ValidationError(`Missing value for option "${flagOf(name)}".`, {

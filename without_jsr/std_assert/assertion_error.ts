@@ -1,6 +1,6 @@
 import { inspect } from "node:util";
 
-/** Thrown by every assertion. As in the real package, this class is distinct from the class in `node:assert`. */
+/** Thrown by every assertion. As in `@std/assert`, this class is distinct from the class in `node:assert`. */
 export class AssertionError extends Error {
   /** `message` describes the expected and the actual value. */
   constructor(message: string, options?: ErrorOptions) {

@@ -1,4 +1,4 @@
-/** The options of the real `parseArgs` that Balsa uses. */
+/** The options that Balsa uses, out of those that `parseArgs` of `@std/cli` accepts. */
 export interface ParseOptions {
   /** Flags without a value; `false` unless given. */
   boolean?: readonly string[];

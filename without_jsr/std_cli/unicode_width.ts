@@ -1,4 +1,4 @@
-/** The code points whose East Asian Width is wide or fullwidth in Unicode 15.0, the version that the real package uses. */
+/** The code points whose East Asian Width is wide or fullwidth in Unicode 15.0, the version that `@std/cli` uses. */
 const wideRanges = `
   1100-115f 231a-231b 2329-232a 23e9-23ec 23f0 23f3 25fd-25fe 2614-2615 2648-2653 267f 2693 26a1 26aa-26ab 26bd-26be
   26c4-26c5 26ce 26d4 26ea 26f2-26f3 26f5 26fa 26fd 2705 270a-270b 2728 274c 274e 2753-2755 2757 2795-2797 27b0 27bf
@@ -18,14 +18,14 @@ const wide = new RegExp(`[${wideRanges.replace(/\w+/g, "\\u{$&}").replace(/\s/g,
 /**
  * Matches the characters of width 0: control and format characters except the soft hyphen, combining marks, and the
  * Hangul jamo that continue a syllable. The Unicode categories come from the runtime, so a mark added after Unicode
- * 15.0 has width 0 here but width 1 in the real package.
+ * 15.0 has width 0 here but width 1 in `@std/cli`.
  */
 let zeroWidth: RegExp | undefined;
 
 /** Returns the width of `str` in terminal columns: the sum over its code points, regardless of grapheme clusters. */
 export function unicodeWidth(str: string): number {
   if (!/[^ -~]/.test(str)) return str.length;
-  // Built on first use, because looking up Unicode categories would slow down every start.
+  // Built on first use, because looking up Unicode categories would slow down every start of the program.
   zeroWidth ??= new RegExp(String.raw`(?!\xad)[\p{Cc}\p{Cf}\p{Mn}\p{Me}\u1160-\u11ff\u{1171e}]`, "u");
   let width = 0;
   for (const character of str) width += zeroWidth.test(character) ? 0 : wide.test(character) ? 2 : 1;
