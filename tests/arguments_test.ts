@@ -1,4 +1,4 @@
-/** Every public function obeys its arguments or objects to them. */
+/** No public function silently ignores an argument: the function uses it, rejects it, or warns about it. */
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import * as mapreduce from "../mapreduce/mod.ts";
 import * as balsa from "../mod.ts";
@@ -16,7 +16,10 @@ const node = { id: "n1", listen: address, peers: { n1: "127.0.0.1:0" }, dataDir:
 const token = { name: "ops", read: true, write: true, admin: true, prefix: null };
 const job = mapreduce.jobFromModule({ map: () => [], reduce: () => "" }, "job.ts");
 
-/** One of each object that has public methods, all in memory. Nothing listens on the network of the idle clients. */
+/**
+ * Creates one instance of each class that has public methods, all in memory. The clients with the options `idle` use a
+ * network on which no server listens.
+ */
 async function open() {
   const stack = new AsyncDisposableStack();
   const server = stack.use(await KvServer.inMemory(untyped({ onEvent() {} })));
@@ -62,7 +65,7 @@ type World = Awaited<ReturnType<typeof open>>;
 type Call = (world: World, it: never) => unknown;
 type ClerkCall<Client> = (clerk: Client, it: never) => unknown;
 
-/** The methods of both `Clerk` and `ShardClerk`. `it` stands for the options. */
+/** The methods that `Clerk` and `ShardClerk` have in common. Each call passes `it` as the options argument. */
 const keyCalls: Record<string, ClerkCall<balsa.Clerk | balsa.ShardClerk>> = {
   put: (clerk, it) => clerk.put("k", "v", it),
   putJson: (clerk, it) => clerk.putJson("k", 1, it),
@@ -97,7 +100,7 @@ const keyCalls: Record<string, ClerkCall<balsa.Clerk | balsa.ShardClerk>> = {
   status: (clerk, it) => clerk.status(address, it),
 };
 
-/** The functions that take options, by published name. `it` stands for the options. */
+/** The functions that take options, by published name. Each call passes `it` as the options argument. */
 const withOptions: Record<string, Call> = {
   ...Object.fromEntries(
     Object.entries(keyCalls).flatMap(([name, call]): [string, Call][] => [
@@ -178,7 +181,10 @@ const withOptions: Record<string, Call> = {
 
 const takesGetOptions = /\.(?:get\w*|ttl|lockState|timeToLive|leases|leader)$/;
 
-/** Calls with one mistake each, and the advice that they get. A name may be followed by a colon and the mistake. */
+/**
+ * Calls with one mistake each, and the advice that the error message must contain. The key is the function's name,
+ * optionally followed by a label for the mistake, as in "Clerk.put: ttl".
+ */
 const mistakes: Record<string, readonly [call: (world: World) => unknown, advice: string]> = {
   "Clerk.put: version": [({ clerk }) => clerk.put("k", "v", untyped({ version: 1 })), "use putIfVersion"],
   "Clerk.put: ttl": [({ clerk }) => clerk.put("k", "v", untyped({ ttl: 1 })), 'use "ttlMs"'],
@@ -249,7 +255,7 @@ const mistakes: Record<string, readonly [call: (world: World) => unknown, advice
   "jobFromModule": [() => mapreduce.jobFromModule(untyped("job.ts"), "job.ts"), "give an object"],
 };
 
-/** The functions with parameters that are in neither table. */
+/** The functions that have parameters, but need no entry in `withOptions` or `mistakes`. */
 const exempt: readonly RegExp[] = [
   // Balsa creates these objects; programs only receive them.
   /^new (?:\w+Error|HeldLease|HeldLock|Leadership|ShardsLease|Watch)$/,
@@ -289,7 +295,7 @@ Deno.test("arguments: options that are not an object are rejected", async () => 
   await using world = await open();
   for (const [name, call] of Object.entries(withOptions)) {
     for (const options of ["svc/", 500, ["svc"], new AbortController().signal]) {
-      // These calls only warn; see `releases/arguments_test.ts`.
+      // In these cases the function warns instead of throwing; see `releases/arguments_test.ts`.
       if (name.endsWith(".call") || options === 500 && takesGetOptions.test(name)) continue;
       const message = await failureOf(() => call(world, untyped(options)));
       assertMatch(message, /^Cannot call .*the options are .*; give an object/, name);
@@ -300,7 +306,7 @@ Deno.test("arguments: options that are not an object are rejected", async () => 
 Deno.test("arguments: every function finds an unknown option, and an option of the wrong kind", async () => {
   await using world = await open();
   using warnings = captureWarnings();
-  // Each function has one of these options, so no call is executed.
+  // Each function takes at least one of these options, and rejects its invalid value. So no call is executed.
   const wrong = { signal: 1, leaseMs: "1", level: 1, parameters: 1, platform: 1, clock: 1, reverse: 2 };
   for (const [name, call] of Object.entries(withOptions)) {
     const unknown = `unknown${name.replace(/\W/g, "")}`;

@@ -1,6 +1,6 @@
 /**
  * `deno task check:types` type checks the source, the tools, the examples and the programs that the tasks run. Tests
- * are not type checked here. `types_long_test.ts` checks the tests that make assertions about types.
+ * are not type checked here. Those that make assertions about types are type checked by `types_long_test.ts`.
  *
  * @module
  */

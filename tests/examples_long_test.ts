@@ -83,7 +83,8 @@ const paths = ["README.md", "mod.ts", ...(await Promise.all(folders.map(sourcesI
 const examples: Example[] = [];
 for (const path of paths) {
   for (const { place, code } of examplesIn(path, await Deno.readTextFile(new URL(path, root)))) {
-    // An example in a module that is not exported uses relative imports.
+    // An example in a module that is not exported uses relative imports. Make them absolute, because the example runs
+    // in another directory.
     examples.push({ place, code: code.replaceAll('from "./', `from "${new URL("./", new URL(path, root)).href}`) });
   }
 }

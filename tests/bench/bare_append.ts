@@ -1,8 +1,8 @@
 /**
  * The baseline: a replicated append without Raft. A leader and two followers, each in its own process, append
- * fixed-size frames to a file. An append is acknowledged once the leader and one follower have fsynced it. A batch is
- * whatever arrived during the previous write. There are no terms, log matching, sessions, state machine or encoding, so
- * this measures the limit of the machine.
+ * fixed-size frames to a file. An append is acknowledged once the leader and one follower have fsynced it. All frames
+ * that arrive during one disk write are written together in the next. There are no terms, log matching, sessions, state
+ * machine or encoding, so this measures the limit of the machine.
  *
  *     client -> leader      requests: u32 length of what follows (124), u32 id, 120 bytes of content; pipelined
  *     leader -> followers   the same bytes

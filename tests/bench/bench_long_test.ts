@@ -17,8 +17,8 @@ const root = new URL("../..", import.meta.url);
 Deno.test("bench: a tiny run prints tables, and writes JSON and a self-contained page", async () => {
   const directory = await Deno.makeTempDir({ prefix: "balsa-bench-" });
   try {
-    // Run one part that has a chart and one that does not. Running all parts would take a minute, and each part reports
-    // its own failures.
+    // Run one part of the benchmark that has a chart and one that does not. Running all parts would take a minute, and
+    // each part reports its own failures.
     const tiny = ["--only=log-length,start", "--puts=500", "--entries=500"];
     const files = [`--json=${directory}/bench.json`, `--html=${directory}/bench.html`];
     const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
@@ -79,8 +79,8 @@ Deno.test("bench: missingPackages lists the packages whose command or file is mi
 });
 
 /**
- * Starts Deno with its own temporary directory, and sends it `signal` once two processes refer to that directory.
- * Returns the files left behind.
+ * Starts Deno with its own temporary directory, and sends it `signal` once two processes have that directory in their
+ * command lines. Returns the files left behind in the directory.
  */
 async function interrupt(signal: Deno.Signal, args: readonly string[]): Promise<readonly string[]> {
   const directory = await Deno.makeTempDir({ prefix: "balsa-interrupted-" });

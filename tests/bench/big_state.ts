@@ -5,7 +5,7 @@
  * - the time from process start to the first linearizable read after a restart: 5 s;
  * - peak resident memory: 1 GiB;
  * - the size of the data directory while keys are overwritten continuously: three snapshots plus 256 MiB of log
- *   (`raft/node/snapshots.ts` guarantees a tighter bound on the log: 1.5 times the log limit, plus two segments).
+ *   (`LogPace` in `raft/node/snapshots.ts` documents the exact bound that a node guarantees).
  *
  * It also prints the throughput of those overwrites and their maximum latency.
  *

@@ -1,12 +1,12 @@
 /**
  * Draws a line chart as SVG. The chart is narrow and has its legend below, so that it is legible on a phone. It follows
- * the reader's colour scheme, and has its own background in case the page around it does not.
+ * the reader's colour scheme, and has its own background in case the page around it ignores that scheme.
  *
  * @module
  */
 import { type Chart, escapeHtml, shownNumber } from "./report.ts";
 
-/** The layout, in SVG units. A 360-pixel screen shows them at nearly full size. */
+/** The layout, in SVG units. On a screen that is 360 pixels wide, a unit is nearly one pixel. */
 const width = 380;
 const margin = 12;
 const left = 62;
@@ -14,7 +14,7 @@ const right = width - 26;
 const plotHeight = 250;
 const lineHeight = 17;
 
-/** The colour of each line on a light and on a dark background, and its marker for readers who cannot tell colours. */
+/** The colour of each line on a light and on a dark background, and its marker for colour-blind readers. */
 const pens = [
   { light: "#0b62c4", dark: "#6cb4ff", marker: "m-4 0a4 4 0 1 0 8 0a4 4 0 1 0-8 0" },
   { light: "#00838f", dark: "#4dd0d9", marker: "m-3.5-3.5h7v7h-7z" },
@@ -50,7 +50,10 @@ function axis(ticks: readonly number[], from: number, to: number): Axis {
   return { ticks, at: (value) => Math.round(10 * (from + (to - from) * share(value))) / 10 };
 }
 
-/** Returns round numbers that span the values: 1, 2 and 5 times the powers of ten, or only those powers if many. */
+/**
+ * Returns round numbers that span the values: 1, 2 and 5 times the powers of ten. If that makes more than `maxCount`
+ * ticks, returns only the powers of ten.
+ */
 function roundTicks(values: readonly number[], maxCount: number): number[] {
   const [min, max] = [Math.min(...values), Math.max(...values)];
   const spanning = (factors: readonly number[]): number[] => {
@@ -145,7 +148,7 @@ export function chartSvg({ title, xLabel, yLabel, lines: given }: Chart): string
 export async function writeChart(path: string, chart: Chart): Promise<void> {
   const svg = chartSvg(chart);
   if (svg === "") throw new Error(`Cannot draw "${chart.title}": it has no result above 0`);
-  // The comment lets the file be committed as it is.
+  // The XML comment makes `deno fmt` skip the file, so that it can be committed without reformatting.
   const start = '<!-- deno-fmt-ignore-file -->\n<svg xmlns="http://www.w3.org/2000/svg"';
   await Deno.writeTextFile(path, svg.replace("<svg", start));
 }

@@ -1,4 +1,4 @@
-/** Tests the benchmark's charts with given results. */
+/** Tests the benchmark's charts with fixed data instead of measurements. */
 import { assert, assertEquals, assertRejects, assertStringIncludes, assertThrows } from "@std/assert";
 import { chartSvg, writeChart } from "./chart.ts";
 import type { Chart } from "./report.ts";
@@ -13,7 +13,7 @@ function gridAt(svg: string, coordinate: "x" | "y", label: string): string | und
   return svg.match(new RegExp(`<line [^>]*${coordinate}1="([\\d.]+)"[^>]*/>\\n<text[^>]*>${label}<`))?.[1];
 }
 
-Deno.test("chart: the file has each result where the labels of the axes say", async () => {
+Deno.test("chart: each result is drawn at the position that the axis labels indicate", async () => {
   const path = await Deno.makeTempFile({ suffix: ".svg" });
   try {
     await writeChart(
@@ -37,7 +37,7 @@ Deno.test("chart: the file has each result where the labels of the axes say", as
   }
 });
 
-Deno.test("chart: a single result has a place, and a long name is wrapped", () => {
+Deno.test("chart: a single result gets finite coordinates, and a long name is wrapped", () => {
   const name = "hashicorp/raft (Go), called in the leader's process";
   const svg = chartSvg(chartOf({ name, points: [[1, 10]] }));
   assert(!/NaN|Infinity|undefined/.test(svg));

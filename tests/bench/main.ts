@@ -1,6 +1,6 @@
 /**
- * `deno task bench`: benchmarks clusters of local processes, and compares them with a bare replicated append measured
- * in the same run. See `sizes.ts` for the arguments.
+ * `deno task bench`: benchmarks clusters of local processes, and compares them with a baseline measured in the same
+ * run: a replicated append without Raft (`bare_append.ts`). See `sizes.ts` for the arguments.
  *
  * @module
  */

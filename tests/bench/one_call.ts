@@ -1,7 +1,7 @@
 /**
- * Breaks down the latency of one put by hop, and compares it with the bare append: `one_call.ts [SECONDS]`. The kernel
- * traces the system calls of all four processes on one clock, so they need no instrumentation. Requires Linux on
- * x86-64, `perf` and root.
+ * Breaks down the latency of one put by hop, and compares it with a replicated append without Raft (`bare_append.ts`).
+ * Usage: `one_call.ts [SECONDS]`. The kernel traces the system calls of the client and the three nodes on one clock, so
+ * these processes need no instrumentation. Requires Linux on x86-64, `perf` and root.
  *
  * The hops are traced through the follower that acknowledges first. Their durations add up to the total latency.
  *
@@ -130,7 +130,7 @@ async function average(processes: Processes, seconds: number, operation: Operati
   for (const [at, from] of starts.entries()) {
     const to = starts[at + 1];
     if (to === undefined) break;
-    // System calls that started more than 5 ms earlier have returned.
+    // Skip the system calls that started more than 5 ms before `from`. They are assumed to have returned by then.
     while ((calls[first]?.start ?? from) < from - 5_000) first++;
     const last = calls.findIndex(({ start }, position) => position >= first && start >= to);
     const durations = hopsOf(calls.slice(first, last), from, to, processes);

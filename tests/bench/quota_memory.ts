@@ -1,7 +1,7 @@
 /**
  * Measures the resident memory of nodes whose store is full: `deno run -A quota_memory.ts [HEAP_MIB [KIND…]]` prints a
- * table in MiB. Each figure is the highest of the nodes concerned. Peaks are `VmHWM` of Linux, which covers the whole
- * life of a process.
+ * table in MiB. It has one row for each kind of data and one column for each phase. Each value is the maximum over the
+ * nodes that take part in the phase. Peaks are `VmHWM` of Linux, which covers the whole life of a process.
  *
  * @module
  */

@@ -1,8 +1,8 @@
 /**
  * Compares the throughput of `replicate()` across versions of Balsa: `replicate.ts SECONDS ROUNDS NAME=CHECKOUT …`.
- * Each version runs a cluster of three processes. The clusters take turns, so the ratios are valid even on a busy
- * machine. The program also prints the CPU time per call, for the busiest node and for all three nodes together. Linux
- * only.
+ * Each version runs a cluster of three processes. The clusters are measured in turn, ROUNDS times. Other load on the
+ * machine thus affects them alike, and the ratios stay valid. The program also prints the CPU time per call, for the
+ * busiest node and for all three nodes together. Linux only.
  *
  * @module
  */

@@ -1,7 +1,7 @@
 /**
- * Measures the cost of a put with one, two and three groups: `deno run -A tests/bench/shards.ts [SECONDS]`. All groups,
- * the controller and the client run on this machine, so throughput is limited by its cores. The CPU time per put shows
- * the cost of sharding.
+ * Measures the cost of a put in a sharded store with one, two and three Raft groups:
+ * `deno run -A tests/bench/shards.ts [SECONDS]`. All groups, the controller and the client run on this machine, so
+ * throughput is limited by its cores. The CPU time per put shows the cost of sharding.
  *
  * @module
  */

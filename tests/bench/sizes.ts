@@ -1,15 +1,15 @@
 /**
- * The sizes of the benchmark's parts, and its command line.
+ * The benchmark's command line and workload sizes. The benchmark consists of parts, which `main.ts` lists.
  *
  * @module
  */
 import { parseArgs } from "node:util";
 
-/** Sizes of the parts. */
+/** The workload sizes of the parts. */
 export interface Sizes {
   /** How long each measurement takes, in seconds. */
   readonly seconds: number;
-  /** The number of puts in the part that measures the effect of the log's length, and of keys that expire. */
+  /** The number of puts in the part "log-length", and the number of keys in the part "expiry". */
   readonly puts: number;
   /** The number of log entries of the node whose start-up is measured. */
   readonly entries: number;

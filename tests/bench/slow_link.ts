@@ -78,7 +78,8 @@ export class SlowLink implements Disposable {
         const size = await from.read(chunk);
         const nowMs = performance.now();
         freeAtMs = Math.max(freeAtMs, nowMs) + 1_000 * (size ?? 0) / bytesPerSecond;
-        // Timers fire about a millisecond late. The following chunks make up for the delay.
+        // Timers fire about a millisecond late, so short waits are skipped. They add up in `freeAtMs`, and a later
+        // chunk waits longer.
         if (freeAtMs - nowMs > 2) await sleep(freeAtMs - nowMs);
         const [before, travelled] = [arrived, sleep(delayMs)];
         arrived = (async () => {

@@ -1,10 +1,13 @@
 /**
- * Measures how long work keeps a process from its timers, and therefore a node from its heartbeats.
+ * Measures how long work blocks the event loop. During such a stall no timer fires, so a node sends no heartbeats.
  *
  * @module
  */
 
-/** Returns a function that runs a phase, and prints its duration and the longest pause of a 1 ms interval. */
+/**
+ * Returns a function that runs one phase of a benchmark. That function prints the phase's duration, its longest stall
+ * (the longest gap between two ticks of a 1 ms timer), and the number of elections.
+ */
 export function phasesOf(termOf: () => number): (name: string, work: () => Promise<unknown>) => Promise<void> {
   return async (name, work) => {
     const [startedMs, term] = [performance.now(), termOf()];

@@ -1,9 +1,10 @@
 /**
- * Measures how long timers keep a `replicate()` node from its heartbeats: `timers.ts TIMERS ENTRIES`. TIMERS defaults to
- * 100,000. If ENTRIES is given, the program also migrates a ReplicatedMap of that size in batches.
+ * Measures how long the timers of `context.after()` block the event loop of a `replicate()` node, which delays its
+ * heartbeats. Usage: `timers.ts TIMERS ENTRIES`. TIMERS defaults to 100,000. If ENTRIES is given, the program also
+ * migrates a ReplicatedMap of that size in batches.
  *
- * For each phase it prints the longest pause of a 1 ms interval. Three nodes share this process, so that pause is an
- * upper bound for each of them.
+ * For each phase it prints the longest stall of the event loop. Three nodes share this process, so that stall is an
+ * upper bound for each node.
  *
  * @module
  */

@@ -1,7 +1,8 @@
 /**
- * Measures how long the viewers of `follow()` keep a node from its heartbeats: `viewers.ts VIEWERS SEATS`. Both default
- * to 1,000. Each viewer follows all seats on the leader, and formats each value as JSON. The goal is a longest stall of
- * 20 ms.
+ * Measures how long many callers of `follow()` ("viewers") block a node's event loop, which delays its heartbeats.
+ * Usage: `viewers.ts VIEWERS SEATS`. Both default to 1,000. The replicated state has an array of SEATS objects. Each
+ * viewer follows the whole array on the leader, and formats each value as JSON. The goal is that no stall exceeds 20
+ * ms.
  *
  * Three nodes share this process, so the longest stall is an upper bound for each of them.
  *
@@ -44,7 +45,10 @@ async function measure(app: (typeof nodes)[number], isShared: boolean): Promise<
     follows.push(follow);
     for await (const seats of follow) if (JSON.stringify(seats) !== "") values++;
   }
-  /** Like requests, viewers come and go in separate turns of the event loop. */
+  /**
+   * Runs `action` for each viewer, 50 viewers per turn of the event loop. Real viewers come and go with requests, so
+   * they do not all arrive in one turn either.
+   */
   async function inGroups(action: (at: number) => unknown): Promise<void> {
     for (let at = 0; at < viewers; at++) {
       action(at);

@@ -17,7 +17,7 @@ await KvServer.start({
     console.error(`${settings.id} has stopped: ${reason}`);
     Deno.exit(1);
   }),
-  // The limit is small, so that segments and snapshots are created and deleted often.
+  // The limit is small, so that log segments and snapshots are created and deleted often.
   maxRaftState: 100_000,
   ...(kind === "unsynced"
     ? { platform: { ...realPlatform, fileSystem: (directory: string) => new UnsyncedFileSystem(directory) } }

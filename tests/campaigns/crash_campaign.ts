@@ -28,7 +28,7 @@ export interface CrashCampaign {
 export interface CrashReport extends LoadReport {
   /** The number of processes that were killed individually. */
   readonly kills: number;
-  /** The number of killed processes that were leaders. */
+  /** The number of kills that targeted the leader. */
   readonly leaderKills: number;
   /** The number of power losses of the whole cluster. */
   readonly powerLosses: number;

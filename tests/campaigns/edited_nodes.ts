@@ -3,7 +3,8 @@
  *
  * 1. The nodes are upgraded from an older release to the current release, one at a time. One node is temporarily rolled
  *    back.
- * 2. Then the leader is killed every two seconds and restarted with another version of the program.
+ * 2. Then the leader is killed every two seconds and restarted with another version of the application, as if its code
+ *    had been edited.
  *
  * At the end, each acknowledged call must have been applied exactly once, and all replicas must be equal.
  *
@@ -20,8 +21,9 @@ interface Calls {
 }
 
 /**
- * The program of a node. In program versions 1 and later the command is nondeterministic, which the old log format does
- * not allow.
+ * The application that each node runs. From application version 1 on, its command is nondeterministic. That requires
+ * cluster version 4, in which only the leader executes a command. In earlier cluster versions, every replica executes
+ * it.
  */
 const program = (checkout: string): string => `
 import { replicate } from "file://${checkout}/mod.ts";

@@ -1,6 +1,7 @@
 /**
  * A workload for real processes: clients that append, put and read. It records a history for the linearizability
- * checker and a ledger of the acknowledged writes.
+ * checker. It also keeps a ledger of all writes and their outcomes, which is compared with the stored values at the
+ * end.
  *
  * @module
  */

@@ -38,7 +38,7 @@ export class UnsyncedFileSystem implements FileSystem {
   readonly #names = new Map<string, Content>();
   #changes: NameChange[] = [];
 
-  /** Nothing else may modify the files in `directory`. */
+  /** Only this object may modify the files in `directory`. */
   constructor(directory: string) {
     this.directory = directory;
     this.#real = new RealFileSystem(directory);

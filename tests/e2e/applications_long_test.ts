@@ -46,7 +46,8 @@ class Application implements AsyncDisposable {
     let code = await Deno.readTextFile(new URL(`${name}.ts`, examples));
     assert(code.split("\n").length <= 101, `examples/${name}.ts has more than 100 lines`);
     for (const at of [0, 1, 2]) code = code.replaceAll(`:700${at + 1}`, `:${ports[at]}`);
-    // The example needs consecutive web ports. `freePorts` searches in ascending order.
+    // The example needs consecutive web ports. `freePorts` searches in ascending order, so it normally returns such
+    // ports.
     assertEquals(ports.slice(3).map((port) => port - (ports[3] ?? 0)), [0, 1, 2]);
     await Deno.writeTextFile(`${folder}/${name}.ts`, code.replace("8000 +", `${numbered(3)} +`));
     await Deno.copyFile(new URL("three.ts", examples), `${folder}/three.ts`);
@@ -100,7 +101,7 @@ Deno.test("example jobs: a webhook is sent when due, is retried until accepted, 
   await add(third, "later", 3_000);
   application.kill("n1");
   await until("both webhooks to be accepted", async () => JSON.stringify(await (await fetch(third)).json()) === "[]");
-  // A failover may repeat a webhook, but never under another key.
+  // A failover may repeat a webhook, but always with the same idempotency key.
   assert(received.filter(({ body }) => body === "stubborn").length >= 3, "the webhook was not retried until accepted");
   assertEquals(new Set(received.map(({ key }) => key)).size, 2);
   const later = received.filter(({ body }) => body === "later");

@@ -130,8 +130,8 @@ Deno.test("a node whose disk loses synced writes stops, and can rejoin with an e
   const reached = (await nodes.status(leader))?.commitIndex ?? Infinity;
   await until(`${victim} to catch up`, async () => ((await nodes.status(victim))?.lastApplied ?? 0) >= reached);
   await nodes.kill(victim);
-  // Overwrite the files in place with their older contents. Only the leader can detect this rollback. The node itself
-  // cannot.
+  // Overwrite the files in place with their older contents. The node itself cannot detect this rollback. Only the
+  // leader can, because it knows which entries the node has acknowledged.
   for (const name of await names(directory)) {
     const bytes = files.get(name);
     if (bytes === undefined) await Deno.remove(`${directory}/${name}`);

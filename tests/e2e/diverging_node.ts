@@ -7,7 +7,7 @@ import { KvServer } from "../../kv/mod.ts";
 import { KvMachine } from "../../kv/machine/machine.ts";
 import { runAsChild } from "../../shell/process/run_server.ts";
 
-/** The stray operation is applied just before the operation with this number, counting from 1. */
+/** The operation that is not in the log is applied just before the operation with this number, counting from 1. */
 const divergeAt = 100;
 
 const { apply } = KvMachine.prototype;

@@ -1,6 +1,7 @@
 /**
- * What a program under `balsa lock` or `balsa connect --` inherits, and what happens where it cannot be guarded.
- * `lock_long_test.ts` tests the guard itself.
+ * `balsa lock` and `balsa connect --` run a user's program together with a guard: a watchdog process that kills the
+ * program if `balsa` dies or hangs. These tests cover what the program inherits, such as environment variables, and
+ * what happens if the guard is unavailable. `lock_long_test.ts` tests the guard itself.
  */
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { Lock } from "../../mod.ts";
@@ -15,7 +16,7 @@ async function oneNode(): Promise<Machines> {
   return machines;
 }
 
-/** Returns the words of `balsa lock` and of `balsa connect`, up to the program. */
+/** Returns the arguments of `balsa lock` and of `balsa connect` that precede the program to run. */
 function runners(machines: Machines): { readonly lock: string[]; readonly connect: string[] } {
   const servers = machines.serversFlag("n1");
   return {
@@ -34,7 +35,7 @@ Deno.test("guard: the program gets every variable, including those that a shell 
     IFS: ":",
     OPTIND: "7",
   };
-  // `env` takes a word with an equals sign for an assignment.
+  // `balsa` starts the program through `env`, which could mistake a path with an equals sign for an assignment.
   const odd = `${machines.directory}/a=b`;
   await Deno.symlink(Deno.execPath(), odd);
   const print = ["eval", "console.log(JSON.stringify(Deno.env.toObject()))"];
@@ -83,7 +84,8 @@ Deno.test({
       for (const line of guards) signalIfRunning(parseInt(line), "SIGKILL");
       return guards.length === 0;
     });
-    // A dying process loses its command line before its pipes, so the signal is repeated.
+    // `balsa` notices that the guard is dead when a write to the guard's pipe fails. That pipe may stay open briefly
+    // after the guard has vanished from the process list, so the signal is repeated.
     await command.until("the warning", () => {
       command.signal("SIGTERM");
       return command.printed.includes("Cannot guard sh: the guard process was killed");

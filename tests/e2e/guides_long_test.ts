@@ -105,7 +105,7 @@ async function makeClone(): Promise<string> {
   return clone;
 }
 
-/** Returns the output that the comments after a program's `console.log` calls promise. */
+/** Returns a program's expected output, which is given in the comments after its `console.log` calls. */
 function promisedBy(program: string): string {
   return [...program.matchAll(/console\.log\(.*; \/\/ (.*)/g)].map(([, line]) => `${line}\n`).join("");
 }

@@ -1,4 +1,7 @@
-/** Hash tags on the command line, and with the servers and clients of an earlier release. */
+/**
+ * Tests hash tags on the command line, and with the servers and clients of an earlier release. In a store with hash
+ * tags, only the part of a key between braces selects the key's shard.
+ */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { KvServer, ShardController, ShardServer } from "../../mod.ts";
 import { runProgram } from "../../shell/program.ts";
@@ -45,7 +48,7 @@ Deno.test("a store with hash tags runs a transaction from the command line, and 
     true,
   ]]);
 
-  // This is the first call of a `ShardClerk`.
+  // Imitate a `ShardClerk` of the earlier release, whose first call is this read from the controller.
   await using oldClerk = new earlier.Clerk([controller.address], { clusterName, sessions: false });
   await assertRejects(() => oldClerk.get("shards/latest"), Error, "uses hash tags");
 });

@@ -85,7 +85,7 @@ Deno.test("api: with TLS, a request without a token does not get the node's righ
   assertEquals(await curl("--cacert", tls.ca, "-w%{http_code}", "-o/dev/null", `${node.apiUrl}/openapi.json`), "200");
 });
 
-Deno.test("api: beyond loopback it needs TLS or insecure", () => {
+Deno.test("api: listening beyond loopback requires TLS or the option insecure", () => {
   const [api, options] = [{ listen: "0.0.0.0:7091" }, { ...single, dataDir: "unused" }];
   assertThrows(() => checkApi(api, options), NodeOptionsError, "without TLS");
   checkApi(api, { ...options, insecure: true });
@@ -131,7 +131,8 @@ Deno.test("api: watches end when their client disconnects, also if they are pipe
   for (let count = 0; count < httpLimits.streams.each; count++) {
     await pipeline(apiUrl, ["GET /v1/watch", "GET /v1/watch"], "\r\n\r\n");
   }
-  // Two at once, because the first watch of a connection may be the only one that has freed its slot.
+  // The number of open watches is limited. If each connection above had leaked its second watch, one slot could still
+  // be free. So open two watches at once.
   const responses = [await fetch(`${apiUrl}/v1/watch`), await fetch(`${apiUrl}/v1/watch`)];
   for (const { body } of responses) await body?.cancel();
   assertEquals(responses.map(({ status }) => status), [200, 200]);
@@ -147,7 +148,7 @@ Deno.test("api: pipelined requests run in order, and too many close the connecti
   assertEquals(await curl(`${apiUrl}/v1/kv/n`), "1");
 });
 
-Deno.test("api: a shard server serves the whole store, and a taken port stops the start", async () => {
+Deno.test("api: a shard server serves the whole store, and fails to start if its API port is in use", async () => {
   await using cleanup = new AsyncDisposableStack();
   const dir = await directoryIn(cleanup);
   const controller = cleanup.use(
@@ -191,7 +192,7 @@ Deno.test("api: a node with few descriptors keeps enough for its disk, however m
   assertEquals(log().match(/ (failed|snapshotFailed):.*|too many open files/i), null);
 });
 
-Deno.test("api: neither the library nor the command imports it statically", async () => {
+Deno.test("api: neither the library nor the command imports the HTTP API statically", async () => {
   for (const entry of ["mod.ts", "shell/node_process.ts"]) {
     const info = await outputOf(
       Deno.execPath(),

@@ -15,7 +15,7 @@ const example = (/```ts\n([\s\S]*?)```/.exec(readme)?.[1] ?? "").replaceAll(":73
 const wrongCall = (from: string): string =>
   `import { Clerk } from "${from}";\nawait new Clerk(["127.0.0.1:1"]).put("a", 5);`;
 
-/** A command prefix that keeps the npm launcher out of the user's cache. */
+/** A command prefix that makes the npm package's `balsa` launcher use a temporary cache instead of the user's. */
 const ownCache = 'XDG_CACHE_HOME="$PWD/cache"';
 
 /** An empty temporary directory in which to run commands. Its path contains a space. */

@@ -1,5 +1,6 @@
 /**
- * A local imitation of JSR that serves Balsa and the stand-ins of `without_jsr/`, for installation tests.
+ * A local imitation of JSR for installation tests. It serves Balsa, and the packages in `without_jsr/` that stand in
+ * for Balsa's JSR dependencies.
  *
  * @module
  */

@@ -6,7 +6,7 @@ import { Lock } from "../../mod.ts";
 import { balsa, Machines } from "../support/machines.ts";
 import { until } from "../support/until.ts";
 
-/** Long enough for a signal to arrive before the lease expires. */
+/** The duration of the lock's lease. It is long enough for a signal to arrive before the lease expires. */
 const leaseMs = 4_000;
 
 /** A preload script that delays balsa before it installs a signal handler, as a busy machine might. */

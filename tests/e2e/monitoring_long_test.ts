@@ -100,7 +100,8 @@ Deno.test({
     await page.untilText("#rate", /^0$/);
     {
       await using clerk = machines.client();
-      // A single call would not count if its member missed one poll.
+      // The page computes the call rate from two consecutive polls, and skips a member that missed either poll. A
+      // single put could thus go uncounted, so the put is repeated.
       await until("the curve to rise", async () => {
         await clerk.put("a", "b");
         return /peak [1-9]/.test((await page.texts("#peak")).join());
@@ -190,7 +191,7 @@ Deno.test("monitoring: leaked connections do not lock out clients, operators or 
       for (let count = 0; count < 100; count++) {
         const connection = await Deno.connect({ hostname: "127.0.0.1", port: Number(address.split(":")[1]) });
         leaked.push(connection);
-        // Half of the connections never send a hello.
+        // Half of the connections never send a hello, the first message of the protocol.
         if (count % 2 === 0) await connection.write(encodeHello(anonymousHello));
       }
     }

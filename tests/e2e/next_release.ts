@@ -87,7 +87,9 @@ export class OtherRelease implements AsyncDisposable {
     this.directory = directory;
   }
 
-  /** Creates an earlier release, which does not keep the versions of deleted keys. */
+  /**
+   * Creates an earlier release, in which the version number of a key restarts when the key is deleted and recreated.
+   */
   static async previous(): Promise<OtherRelease> {
     const release = new OtherRelease(await Deno.makeTempDir({ prefix: "balsa-previous-" }));
     await release.copySources([

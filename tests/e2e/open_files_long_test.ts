@@ -1,4 +1,4 @@
-/** A node whose process may open only a few files outlives more connections than that. */
+/** A node with a low limit on open files keeps working when it receives more connections than that limit. */
 import { assert, assertEquals } from "@std/assert";
 import { fileURLToPath } from "node:url";
 import { Clerk } from "../../mod.ts";
@@ -8,7 +8,7 @@ import { until } from "../support/until.ts";
 
 const program = fileURLToPath(new URL("../../shell/node_process.ts", import.meta.url));
 
-// Only with all permissions can the node read its limit from /proc.
+// Only with all permissions can the node read its limit on open files from /proc.
 const permissionSets = {
   "all permissions": () => ["-A"],
   "few permissions": (dir: string) => ["--no-prompt", "--allow-net", `--allow-read=${dir}`, `--allow-write=${dir}`],

@@ -2,8 +2,9 @@
 import { type DataKindName, dataKinds } from "../support/data_kinds.ts";
 import { runQuotaCycle } from "../support/quota_cycle.ts";
 
-// Each run takes most of a minute, so only the extremes run here: two bytes per character, and memory outside the heap.
-// `tests/kv/state/memory_long_test.ts` covers the memory of all kinds, and `deno task bench:memory` their whole cycle.
+// Each run takes most of a minute, so only two extreme kinds of data are tested here: "wide text" takes two bytes per
+// character, and "bytes" are stored outside the heap. `tests/kv/state/memory_long_test.ts` checks the memory usage of
+// all kinds. `deno task bench:memory` can run this test's steps for any kind.
 const runs: readonly (readonly [DataKindName, isSharded: boolean])[] = [
   ["wide text", false],
   ["bytes", false],

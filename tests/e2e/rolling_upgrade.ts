@@ -34,9 +34,10 @@ Deno.addSignalListener("SIGTERM", async () => {
 `;
 
 /**
- * The program of a client process. Arguments: `NAME SERVERS HOLDER_FILE`. Each Clerk appends to its own key and verifies that it
- * reads back each append exactly once. Each Clerk also appends to a shared key. Two more Clerks take turns at a lock, and create the holder file while they hold it. The process prints the number of
- * completed calls, and exits when its input closes.
+ * The program of a client process. Arguments: `NAME SERVERS HOLDER_FILE`. Each Clerk appends to its own key and
+ * verifies that it reads back each append exactly once. Each Clerk also appends to a shared key. Two more Clerks take
+ * turns at a lock. The holder creates HOLDER_FILE and removes it before releasing the lock, so a second holder would
+ * find the file. The process prints the number of completed calls, and exits when its input closes.
  */
 const clientProgram = (release: string): string => `
 import * as balsa from "${release}";
@@ -162,7 +163,9 @@ interface EarlierRelease {
   /** Its bundle is `tests/releases/NAME.js.gz`. */
   readonly name: string;
   readonly clusterVersion: number;
-  /** Whether the cluster finally switches to the current cluster version, while the clients of both releases run. */
+  /**
+   * Whether the test ends by raising the cluster version to the current one, while the clients of both releases run.
+   */
   readonly switchesVersion: boolean;
 }
 
@@ -210,7 +213,7 @@ export async function upgradeUnderLoad(earlier: EarlierRelease): Promise<void> {
   }, { timeoutMs: 30_000 });
   await using clerk = new Clerk(servers, { timeoutMs: 30_000 });
   if (earlier.switchesVersion) {
-    // The first use of a new feature makes the cluster switch, if all members are connected to the leader.
+    // The first use of a new feature raises the cluster version, provided that all members are connected to the leader.
     await until(
       "a new feature to be accepted",
       () => clerk.transaction({ compare: [{ lock: "job", token: 1 }] }).then(() => true, () => false),

@@ -1,6 +1,6 @@
 /**
- * Tests what loopback hides: host names, `0.0.0.0`, `--join`, TLS, dropped packets, a DNS outage and recovery. The steps
- * are in `hosts/scenario.ts`.
+ * Tests what a cluster on 127.0.0.1 cannot show: host names, `0.0.0.0`, `--join`, TLS, dropped packets, a DNS outage
+ * and recovery. The steps are in `hosts/scenario.ts`.
  */
 import { assert } from "@std/assert";
 import { fileURLToPath } from "node:url";

@@ -100,12 +100,12 @@ Deno.test("shards: a migrated shard is promptly deleted from the disks of all se
     await controller.settled();
     const keys = Array.from({ length: 60 }, (_, at) => String(at));
     for (const key of keys) await clerk.put(key, key.padEnd(1_000, "x"));
-    /** Returns the size of the largest snapshot among a group's servers, which is what the course's test measures. */
+    /** Returns the size of the largest snapshot among a group's servers, as `TestDeleteBasic5A` of MIT 6.5840 does. */
     const largest = async (group: number): Promise<number> => {
       const report = (await controller.statuses()).find((one) => one.group === group);
       return Math.max(...report?.servers.map((status) => status?.snapshotBytes ?? Infinity) ?? []);
     };
-    // The snapshot may predate the last puts.
+    // The snapshot may predate the last puts, so keep writing until a snapshot contains all the values.
     while (await largest(1) < 60_000) await clerk.put("0", "0".padEnd(1_000, "x"));
     const before = await largest(1);
     await controller.join(store.of(2));
@@ -119,8 +119,8 @@ Deno.test("shards: a migrated shard is promptly deleted from the disks of all se
       `the groups store ${old} + ${young} bytes, compared with ${before} before the move`,
     );
 
-    // The disk holds the two newest snapshots. The older snapshot is replaced when the log reaches an eighth of
-    // `maxRaftState`.
+    // The disk holds the two newest snapshots. The older one still contains the migrated shards. It is replaced when
+    // the log reaches an eighth of `maxRaftState`, so write that much.
     const shards = (await controller.query())?.shards ?? [];
     const small = keys.find((key) => shards[shardOf(key, shardCount)] === 1) ?? "";
     await clerk.put(small, "x".repeat(cap / 8));
@@ -233,7 +233,8 @@ Deno.test("shards snapshot: a backup of three groups, taken during shard moves a
     const groups = [1, 2].flatMap((group) => ["--group", `${group}=${store.groups[group]}`]);
     groups.push("--listen", `127.0.0.1:${freePorts(1)}`);
     await using controller = new ShardController(store.controllers, { timeoutMs: 60_000 });
-    // Interrupt the restore once it has initialized the new store. After that, reads must not return an empty value.
+    // Interrupt the restore once it has initialized the new store. After that, a read may time out, but it must not
+    // return an empty value for a key that is not restored yet.
     const first = start(store, "snapshot", "restore", file, ...groups);
     await until("the store to be initialized", async () => ((await controller.query())?.number ?? 0) > 0);
     first.kill("SIGKILL");

@@ -21,7 +21,7 @@ const [groupCount, shardCount, clientCount] = [3, 12, 16];
 export interface CampaignOptions {
   /** How long shards move and servers are killed, in milliseconds. */
   readonly movingMs: number;
-  /** The duration of the quiet phase before the moves start, in milliseconds. */
+  /** How long the clients run before the moves and kills start, in milliseconds. */
   readonly quietMs: number;
 }
 

@@ -29,7 +29,7 @@ function keysOfShards(): string[] {
   return keys;
 }
 
-Deno.test("shards: a store with 64 shards rejects wrong addresses, can give up a dead or lost group, and rejects reuse of that group's number", async () => {
+Deno.test("shards: a store with 64 shards rejects wrong addresses, can give up a group that is dead or has lost its disk, and rejects reuse of that group's number", async () => {
   const dataDir = await Deno.makeTempDir({ prefix: "balsa-shards-mistakes-" });
   await using cleanup = new AsyncDisposableStack();
   cleanup.defer(() => Deno.remove(dataDir, { recursive: true }));

@@ -107,7 +107,8 @@ Deno.test("shards: a controller restored from an older backup catches up with it
   const restore = ["--id", "c", ...peers, "--data", machines.dataDir("c"), "--cluster", "shard-controller"];
   await machines.balsaOk("snapshot", "restore", backup, ...restore);
   store.startController();
-  // Group 2 may have a newer configuration than the other groups, so no change is possible while it is down.
+  // The restored controller must first learn the newest shard configuration from the groups. Group 2 may be the only
+  // group that has it, so the controller accepts no change while group 2 is down.
   const early = await store.run("join", "3", machines.peers.d ?? "", "--timeout", "4000");
   assertEquals(early.code === 0, false);
   assertMatch(early.err, /was restored or recovered.*waiting for group 2/s);

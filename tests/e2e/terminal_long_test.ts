@@ -1,6 +1,6 @@
 /**
- * Uses `balsa start` on a terminal, as a new user does, under awkward conditions: the terminal cannot be opened again,
- * as after `su`; it reports 0 columns, as in a container; and the data directory has a comma in its name.
+ * Uses `balsa start` on a terminal, as a new user does, under awkward conditions: the terminal device cannot be
+ * reopened, as after `su`; it reports 0 columns, as in a container; and the data directory has a comma in its name.
  *
  * @module
  */
@@ -20,7 +20,8 @@ class Terminal implements AsyncDisposable {
   #hasExited = false;
 
   constructor(directory: string) {
-    // Without these capabilities, root obeys the terminal's mode like any other user.
+    // The command below removes all permissions from the terminal device. Root would ignore that, unless it drops these
+    // capabilities.
     const drop = Deno.uid() === 0 ? ["setpriv", "--bounding-set=-dac_override,-dac_read_search"] : [];
     const flags = ["--data", `${directory}/Ada, Inc`, "--port", `${freePorts(1)[0]}`];
     const words = [...drop, Deno.execPath(), ...balsa, "start", ...flags]

@@ -1,4 +1,7 @@
-/** Tests a rolling upgrade from the last release without lock queues, up to the switch to the new cluster version. */
+/**
+ * Tests a rolling upgrade from the last release in which clients did not queue for locks. The test ends by raising the
+ * cluster version.
+ */
 import { upgradeUnderLoad } from "./rolling_upgrade.ts";
 
 Deno.test("during a rolling upgrade from commit 13b5482 in which one node is rolled back, no call fails and the lock never has two holders", () =>

@@ -64,7 +64,7 @@ async function restart(nodes: ProcessCluster, id: string): Promise<void> {
   });
 }
 
-/** Returns, for each node, the highest version that the node supports and the current cluster version. */
+/** Returns a pair for each node: the highest cluster version that it supports, and the cluster version in use. */
 async function versionsOf(nodes: ProcessCluster): Promise<number[][]> {
   return await Promise.all(nodes.ids.map(async (id) => {
     const { version, clusterVersion } = await statusOf(nodes, id);
@@ -82,7 +82,7 @@ Deno.test("during a rolling upgrade with one rollback, no call fails, and a new 
     },
   });
   const greet = (key: string): Promise<string> => next.greet(key, nodes.addresses);
-  /** Restarts a node with the other release. */
+  /** Restarts a node with the other release: upgrades it, or rolls it back if it is already upgraded. */
   const replace = async (id: string): Promise<void> => {
     if (!upgraded.delete(id)) upgraded.add(id);
     await restart(nodes, id);
@@ -174,7 +174,8 @@ Deno.test("an upgraded store enables monotonic key versions once all nodes have 
     "the new version to be in use",
     async () => (await versionsOf(nodes)).every(([, version]) => version === newer),
   );
-  // The entry that enables monotonic key versions immediately follows the version change.
+  // Monotonic key versions, which do not restart after a delete, are enabled by a separate log entry. That entry
+  // immediately follows the change of the cluster version.
   await until("monotonic key versions", async () => {
     await clerk.put("probe", "");
     const { version } = await clerk.getWithVersion("probe");

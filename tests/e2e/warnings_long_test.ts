@@ -51,7 +51,7 @@ Deno.test("warnings: an interrupted restore is reported, and can be repeated in 
     machines.dataDir("n1"),
   ];
   await machines.balsaOk(...restore);
-  // A restore removes this marker file in its last step.
+  // A restore removes this marker file in its last step, so recreating the file imitates an interrupted restore.
   await Deno.writeFile(`${machines.dataDir("n1")}/restoring`, new Uint8Array());
   machines.start("n1");
   const { code, log } = await machines.exited("n1");

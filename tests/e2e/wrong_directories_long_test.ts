@@ -102,8 +102,8 @@ Deno.test("a copy of a running node's directory is rejected, both when a second 
   assertMatch((await machines.exited("second")).log, /it is a copy/);
   machines.start("n2", { flags, listen }, "second");
   assertMatch((await machines.exited("second")).log, /held by process \d+/);
-  // An empty node that has the name of a running member waits. It logs the command that would let it replace that
-  // member.
+  // If a node with an empty data directory has the name of a running member, the node waits. It logs the command that
+  // would let it replace that member.
   machines.start("n2", { flags: machines.peersFlag(names, { n2: listen }), listen, data: "second" }, "second");
   await machines.untilLogged(
     "second",

@@ -23,7 +23,8 @@ function grow(store: Store): void {
   }
 }
 
-// Let V8 optimize the code before measuring, because the optimizer may remove the read that flattens the rope.
+// V8 stores an appended string as a rope, and the store saves memory by reading a character, which flattens the rope.
+// The optimizer might remove that read, so warm up first and measure the optimized code.
 grow(new Store());
 collectGarbage();
 const before = getHeapStatistics().used_heap_size;

@@ -100,8 +100,8 @@ export class EtcdCluster implements AsyncDisposable {
   }
 
   /**
-   * Returns a client of etcd's lock service, with its own connection and lease. It acquires the lock `name`, and returns
-   * the function that releases it.
+   * Creates a client of etcd's lock service, with its own connection and lease. Returns a function that acquires the
+   * lock `name` and resolves to a second function, which releases the lock.
    */
   async contender(name: string): Promise<() => Promise<() => Promise<unknown>>> {
     const session = connect(this.#leaderUrl);

@@ -4,7 +4,10 @@
  * @module
  */
 
-/** The Debian packages that a peer needs. Each maps to a command or file that exists if the package is installed. */
+/**
+ * The Debian packages that a peer needs. Each package name maps to a command or file that exists if the package is
+ * installed.
+ */
 export type Packages = Readonly<Record<string, string>>;
 
 /** Returns the packages that are not installed. */

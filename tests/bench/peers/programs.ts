@@ -1,14 +1,15 @@
 /**
- * Benchmarks the peers that are driven by separate programs.
+ * Benchmarks three of the systems that Balsa is compared with: two Raft libraries and Redis. For these systems, a
+ * separate program generates the load.
  *
  * The programs for the two Raft libraries are `canonical.c` and `hashicorp.go`. Each server in a library's cluster is a
  * process with this command line:
  *
  *     PROGRAM DIRECTORY ID ADDRESS ADDRESS ADDRESS [SECONDS IN_FLIGHT…]
  *
- * ID is 1, 2 or 3 and selects the process's own address. The process that gets the optional arguments is the leader.
- * For each IN_FLIGHT value, the leader warms up for a tenth of SECONDS, measures for SECONDS, and prints the line
- * below. It exits after the last value.
+ * ID is 1, 2 or 3 and says which ADDRESS is the process's own. The process that gets the optional arguments is the
+ * leader. For each IN_FLIGHT value, the leader warms up for a tenth of SECONDS, measures for SECONDS, and prints the
+ * line below. It exits after the last value.
  *
  *     IN_FLIGHT CALLS_A_SECOND MEDIAN_MS
  *

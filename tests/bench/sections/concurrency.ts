@@ -1,5 +1,6 @@
 /**
- * Throughput and latency by number of calls in flight, compared with the bare append.
+ * Throughput and latency by number of calls in flight, compared with a replicated append without Raft
+ * (`../bare_append.ts`).
  *
  * @module
  */

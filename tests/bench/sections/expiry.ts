@@ -17,7 +17,7 @@ const goalMs = 50;
 export async function expiry({ puts: keys, seconds }: Sizes): Promise<Findings> {
   await using cluster = await LoadedCluster.start();
   const { clerk } = cluster;
-  /** Writes all keys, in an order that is unrelated to that of the store. Resolves to the elapsed milliseconds. */
+  /** Writes all keys, in an order that is unrelated to their sort order. Resolves to the elapsed milliseconds. */
   const fill = (ttlMs: () => number): Promise<number> => {
     let serial = 0;
     return runCount(concurrency, keys, (done) => {
@@ -25,7 +25,9 @@ export async function expiry({ puts: keys, seconds }: Sizes): Promise<Findings> 
       clerk.put(key, "up", { ttlMs: ttlMs() }).then(done, fail);
     });
   };
-  /** Puts one key after the other until `isOver`. Returns the number of puts, and the p50, p99 and longest wait. */
+  /**
+   * Makes one put at a time until `isOver` returns true. Returns the number of puts, and the p50, p99 and longest wait.
+   */
   const probe = async (isOver: () => boolean): Promise<number[]> => {
     const waitsMs: number[] = [];
     do {
@@ -37,7 +39,8 @@ export async function expiry({ puts: keys, seconds }: Sizes): Promise<Findings> 
     return [waitsMs.length, ...[0.5, 0.99, 1].map((share) => waitsMs[Math.ceil(share * waitsMs.length) - 1] ?? NaN)];
   };
 
-  // The first pass shows how long a pass takes, so that the second can give all keys the same end.
+  // All keys are written twice. The first pass measures how long writing takes. The second pass gives all keys the same
+  // expiry time, late enough for that pass to finish first.
   const fillMs = await fill(() => 86_400_000);
   const endMs = performance.now() + 2 * fillMs + 2_000 * seconds;
   await fill(() => Math.max(1, Math.round(endMs - performance.now())));

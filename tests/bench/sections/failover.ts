@@ -94,8 +94,8 @@ async function longestGapMs({ nodes }: BenchCluster, leader: string, fault: () =
   const first = nodes.peers[leader] ?? "";
   await using clerk = new Clerk([first, ...nodes.addresses.filter((address) => address !== first)], {
     timeoutMs: Infinity,
-    // Make the Clerk start with the first server. The other servers would redirect it to the leader's proxy address,
-    // which only nodes should use.
+    // Make the Clerk start with the first address, the leader's. A follower would redirect the Clerk to the leader's
+    // proxy, which only nodes should use.
     random: { next: () => 0 },
   });
   await clerk.put("warm", value);
@@ -127,7 +127,7 @@ interface Kind {
 const restart = ({ nodes }: BenchCluster, leader: string): void => nodes.start(leader);
 
 const kinds: readonly Kind[] = [
-  // This control row shows how much the machine's other load adds to every row.
+  // This row has no fault. It shows how much delay the machine's other load adds to every row.
   { name: "not lost", inject: () => {}, undo: () => {} },
   { name: "killed", inject: ({ nodes }, leader) => void nodes.kill(leader), undo: restart },
   {

@@ -10,7 +10,7 @@ import { measure, type Operation } from "../measure.ts";
 import type { Findings, Table } from "../report.ts";
 import type { Sizes } from "../sizes.ts";
 
-/** Measures a long run of puts, in ten parts. */
+/** Makes a long run of puts, and measures each tenth of the run separately. */
 export async function logLength({ puts }: Sizes): Promise<Findings> {
   await using cluster = await LoadedCluster.start();
   const operation = cluster.puts(1000);
@@ -128,7 +128,7 @@ export async function valueSizes({ seconds }: Sizes): Promise<Findings> {
   };
 }
 
-/** Measures a long run of ten-byte appends to one key, in ten parts. */
+/** Makes a long run of ten-byte appends to one key, and measures each tenth of the run separately. */
 export async function oneKey({ appends }: Sizes): Promise<Findings> {
   await using cluster = await LoadedCluster.start();
   const rows: number[][] = [];

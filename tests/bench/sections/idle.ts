@@ -1,5 +1,5 @@
 /**
- * Measures the CPU usage of idle nodes, compared with a bare heartbeat echo.
+ * Measures the CPU usage of idle nodes, compared with processes that only exchange heartbeats (`../bare_heartbeat.ts`).
  *
  * @module
  */

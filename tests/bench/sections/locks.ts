@@ -1,5 +1,6 @@
 /**
- * Measures how fast a contended lock passes from one holder to the next, beside etcd's lock if etcd is installed.
+ * Measures how fast a contended lock passes from one holder to the next. If etcd is installed, its lock is measured
+ * too.
  *
  * @module
  */
@@ -59,7 +60,10 @@ async function etcdRows(seconds: number): Promise<(string | number)[][]> {
   return rows;
 }
 
-/** Measures for `seconds`, starting once every contender has had a turn and a third as long has passed. */
+/**
+ * Warms up, and then measures for `seconds`. The warm-up lasts at least a third of `seconds`, and until every contender
+ * has held the lock.
+ */
 async function contend(contenders: readonly Contender[], seconds: number): Promise<number[]> {
   const warmUntilMs = performance.now() + seconds * 1000 / 3;
   const cold = new Set(contenders);

@@ -21,7 +21,7 @@ const workers = 2;
  * machine may be busy for a while.
  */
 const trials = 3;
-/** The maximum size of an input file. Smaller files are used if there would otherwise be too few to distribute. */
+/** The maximum size of an input file. Files are smaller if there would otherwise be fewer than four per worker. */
 const maxFileBytes = 8 * mebibyte;
 
 /** Generates lines of twelve words from a vocabulary of 200,000. Some words are much more frequent than others. */

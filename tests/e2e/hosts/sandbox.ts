@@ -18,7 +18,10 @@ export const bridgeIp = "10.77.0.254";
 /** How long a lookup waits for a silent name server, in seconds. */
 export const lookupTimeoutSeconds = 5;
 
-/** The new `/run` also hides the sockets of the machine's DNS caches. `/etc/resolv.conf` may be a link into it. */
+/**
+ * The shell script that sets up a sandbox. It mounts an empty `/run`, which also hides the sockets of the machine's DNS
+ * caches. `/etc/resolv.conf` may be a symbolic link into `/run`, in which case the script recreates the link's target.
+ */
 const setup = `
 mount -t tmpfs tmpfs /run
 replace() {
@@ -59,7 +62,7 @@ export async function whyNoSandbox(): Promise<string | null> {
   return success ? null : `it needs namespaces, iproute2 and nftables: ${new TextDecoder().decode(stderr).trim()}`;
 }
 
-/** Returns the words that run a program on a host. Works only inside a sandbox. */
+/** Returns the command line that runs a program on a host. Works only inside a sandbox. */
 export function onHost(host: Host, ...program: string[]): string[] {
   return ["nsenter", `--net=/run/netns/${host}`, ...program];
 }

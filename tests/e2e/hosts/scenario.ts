@@ -1,6 +1,7 @@
 /**
- * The life of a cluster on separate hosts. `separate_hosts_long_test.ts` runs this program in a sandbox. Its arguments
- * are a directory with certificates, followed by Deno's arguments for running `balsa`.
+ * Takes a cluster on separate hosts through bootstrap, network and DNS faults, and recovery.
+ * `separate_hosts_long_test.ts` runs this program in a sandbox. Its arguments are a directory with certificates,
+ * followed by Deno's arguments for running `balsa`.
  *
  * @module
  */
@@ -111,7 +112,8 @@ const steps: Record<string, () => Promise<void>> = {
   },
 
   async "the name server is silent, and the leader is cut off and returns"() {
-    // Followers rarely talk to each other, but they must know each other's addresses for an election in an outage.
+    // Followers rarely talk to each other, but they must know each other's addresses to hold an election during a DNS
+    // outage.
     const pairs = hosts.flatMap((from) =>
       hosts.filter((to) => to !== from).map((to) => `${hostIps[from]} ${to}.balsa.test`)
     );
@@ -124,7 +126,8 @@ const steps: Record<string, () => Promise<void>> = {
     await append("cut off");
     await until("a node to report DNS", () => hosts.some((host) => logs[host].includes("its last known address")));
     await until("a lookup to time out", () => [...dns.queries.values()].some((count) => count > 1));
-    // A write of this size needs the thread pool even on a fast disk.
+    // A write of this size needs the thread pool even on a fast disk. It shows that hanging DNS lookups have not used
+    // up the pool.
     await clerk.put("large", "x".repeat(600_000));
     await dropPackets(leader, 0);
     await append("returned");
