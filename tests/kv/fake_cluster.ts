@@ -86,7 +86,7 @@ export class FakeCluster implements AsyncDisposable {
   script: (seen: Seen) => Action = () => ({ kind: "serve" });
   /** The cluster version in use. */
   clusterVersion: number = currentVersion;
-  /** The addresses that each server advertises to new connections. */
+  /** The member addresses that each server sends to a client when the client connects. */
   named: readonly string[] = [];
   readonly #listeners = new Map<string, WireListener>();
   readonly #servers: RpcServer<Request>[] = [];
@@ -107,7 +107,7 @@ export class FakeCluster implements AsyncDisposable {
       (request, respond, connection) => {
         const seen = { address, request };
         this.seen.push(seen);
-        // Close later, so that replies from this turn of the event loop arrive first.
+        // Delay closing the connection, so that replies sent in this turn of the event loop still reach the client.
         const hangUp = (): void => void setImmediate(() => connection.close("scripted disconnect"));
         this.#act(this.script(seen), seen.request, respond, hangUp);
       },

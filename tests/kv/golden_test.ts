@@ -22,8 +22,8 @@ async function copyOf(name: string): Promise<string> {
 
 /**
  * A platform whose wall clock is far in the past. Cluster time never goes backwards, so with this clock cluster time
- * stays constant and sessions do not expire. The monotonic clock stands still too, because a lock's remaining time
- * follows it between commands.
+ * stays constant and sessions do not expire. The monotonic clock stands still too, because a node uses that clock to
+ * count down a lock's remaining time between commands, and the test expects an exact value.
  */
 const platform = { ...realPlatform, clock: { ...realClock, wallMs: () => 0, monotonicMs: () => 0 } };
 
@@ -34,7 +34,8 @@ function start(dataDir: string): Promise<KvServer> {
 Deno.test("golden: a data directory of format 3 opens with its log and its snapshot", async () => {
   const dataDir = await copyOf("data_3");
   try {
-    // The directory is a copy, so an operator must adopt it before a node may use it.
+    // A node refuses a copied data directory until an operator adopts it, that is, confirms that the copy is the newest
+    // state and that the original is not in use.
     assertEquals(await adoptDataDirectory(dataDir), { name: "n1", clusterName: "balsa", others: [], lastIndex: 88 });
     await using server = await start(dataDir);
     assertEquals(server.status().snapshotIndex, 54);

@@ -11,7 +11,8 @@ Deno.test("limits: the limits are consistent with each other", () => {
   assert(largestWrite < maxCallBytes, "the largest write can be sent");
   assert(limits.maxPageBytes > 2 * largestWrite, "the largest entry fits in a page");
   const largestPage = limits.maxPageBytes + 32 * limits.maxPageKeys;
-  // A character may take three bytes, but the size estimate of a reply counts it as one byte.
+  // A character may take three bytes, but the size estimate of a reply counts it as one byte. So the answers in a reply
+  // may take three times `replyThresholds.bytes` before the last page is added.
   assert(
     3 * replyThresholds.bytes + largestPage < wireLimits.maxReplyFrameBytes,
     "a page fits in a reply, even if the reply already holds the largest possible answers",

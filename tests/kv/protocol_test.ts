@@ -226,7 +226,8 @@ Deno.test("protocol: random operations and queries of every kind survive encodin
     for (const definition of shape.definitions) {
       for (let round = 0; round < 400; round++) {
         const bytes = randomBytesOf(definition, random);
-        // Each field is valid, but the limits of this query's ranges may add up to more than the maximum.
+        // Each random field is valid on its own, but the ranges of a "connect" query may together request more entries
+        // than are allowed. Skip such a query.
         if (definition.kind === "connect" && !isAccepted(shape, bytes)) continue;
         const item = itemFrom(shape, bytes);
         assertEquals(item.kind, definition.kind);

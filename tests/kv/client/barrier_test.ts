@@ -101,7 +101,7 @@ Deno.test("Barrier: invalid arguments are rejected, and so is a call to leave() 
     assert(clerk !== undefined);
     assertThrows(() => new Barrier(clerk, "b", 0), ClerkError, "use a positive integer");
     await assertCode(new Barrier(clerk, "b", 1).leave(), "invalid");
-    // The name is valid, but the full key is too long.
+    // The barrier's name is within the key size limit, but the key that the barrier builds from the name is too long.
     await assertCode(new Barrier(clerk, "x".repeat(4_090), 1).enter(), "invalid");
   });
 });

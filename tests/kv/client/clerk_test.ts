@@ -16,8 +16,8 @@ const notLeader = (address: string | null): Action => ({
 /** Runs a test with a cluster of `count` servers and a Clerk. */
 async function withClerk(count: number, body: (cluster: FakeCluster, clerk: Clerk) => Promise<void>): Promise<void> {
   await using cluster = await FakeCluster.start(count);
-  // Real servers advertise the members. Without that list, a new Clerk would first check whether its addresses all
-  // belong to the same cluster.
+  // Real servers send the members' addresses to each client that connects. Without that list, a new Clerk would first
+  // check whether its addresses all belong to the same cluster.
   cluster.named = cluster.addresses;
   await using clerk = cluster.clerk();
   await body(cluster, clerk);

@@ -58,7 +58,7 @@ Deno.test("Election: a delayed value from a former leader is not mistaken for th
     assertEquals(await election.leader(), null);
     await leadership.proclaim("b");
     assertEquals((await election.leader())?.value, "b");
-    // A former leader does not overwrite a later leader's key.
+    // A leader that has lost the lock does not overwrite the value that its successor has published.
     await first.releaseLock("election/e", leadership.token);
     await first.put("election/e", `${leadership.token + 1} later`);
     await assertCode(leadership.proclaim("c"), "lockLost");

@@ -148,8 +148,8 @@ Deno.test("leases: the keys of a dead holder are deleted on time, despite leader
       for (let round = 0; round < 4; round++) {
         for (let n = 0; n < 30; n++) await clerk.put(`filler${n}`, "x".repeat(50));
         const victim = cluster.leader() ?? "n1";
-        // Kill only the process, not its machine. A client waits several seconds for a machine that does not respond,
-        // and the lease is too short for two such waits.
+        // Kill only the process, not its machine. If the machine did not respond at all, the holder would wait several
+        // seconds before it tried another server, and two such waits would let its lease expire.
         cluster.kill(victim);
         await simulation.sleep(4_000);
         await cluster.start(victim);

@@ -57,7 +57,7 @@ Deno.test("lock queue: a handover does not wait for a heartbeat, whichever node 
     }
   }));
 
-Deno.test("lock queue: an observer that may only read sees a dead leader go, although no client writes", () =>
+Deno.test("lock queue: a read-only observer of an election sees a dead leader's lock expire, although no client writes", () =>
   inCluster({ size: 1 }, async (cluster, simulation) => {
     const [{ addresses }, ports] = [cluster, { ...cluster.platform(), token: undefined, timeoutMs: 10_000 }];
     const rights = { read: true, write: true, admin: true, prefix: null };
@@ -91,7 +91,8 @@ Deno.test("lock queue: before the upgrade delay ends, locks work and expire with
     const next = await waiting;
     assertEquals(server.status().clusterVersion, lockQueuesSince - 1);
 
-    // A client that is polling when the cluster switches joins the queue.
+    // Without lock queues, a waiting client polls. When the cluster switches to the cluster version that has queues,
+    // that client joins the lock's queue.
     const polling = new Lock(first, "l").acquire();
     await simulation.sleep(40_000);
     assertEquals(server.status().clusterVersion, lockQueuesSince);
@@ -139,7 +140,7 @@ Deno.test("lock queue: a waiter whose long-poll queries are refused still gets t
     assertEquals(await next.release(), true);
   }));
 
-Deno.test("lock queue: the lease of a grant counts from when the waiter sent its last renewal", () =>
+Deno.test("lock queue: when a waiter gets the lock, its lease counts from when it sent its last renewal", () =>
   withClerks(async (cluster, first, second) => {
     const held = await new Lock(first, "l").acquire();
     const isRenewal = (seen: Seen): boolean => operationsIn(seen).some(({ kind }) => kind === "renewLockWaiter");

@@ -195,7 +195,8 @@ async function contend(seed: number): Promise<{ verdict: string; acquired: numbe
       const held = await new Lock(clerk, "l", { leaseMs: 1000 }).acquire();
       acquiring.ok(held.token);
       acquired++;
-      // The protected resource checks tokens, and never accepts a smaller token after a larger token.
+      // `guarded` models a resource that the lock protects. It is the highest fencing token that the resource has seen,
+      // and each new holder must have a higher one.
       assert(!held.isHeld || held.token > guarded, `seed ${seed}: two holders`);
       guarded = Math.max(guarded, held.token);
       const { promise, resolve } = Promise.withResolvers<void>();

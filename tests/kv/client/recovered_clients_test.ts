@@ -1,5 +1,6 @@
 /**
- * Tests old and new clients after a recovery that lost the latest log entries. An id must never be issued twice.
+ * Tests a disaster recovery that loses the latest log entries, with one client from before the recovery and one from
+ * after it. A session id or lease id must never be issued twice.
  */
 import { assert, assertEquals } from "@std/assert";
 import { Clerk, KvServer } from "../../../kv/mod.ts";

@@ -12,8 +12,9 @@ const bytesPerSecond = 500_000;
 const leaseMs = 3_000;
 
 /**
- * Returns a network on which each connection has a slow link of its own, as TCP connections have a share of one link. A
- * simulated link would queue all connections together, without limit.
+ * Returns a network that gives each connection its own slow link. This models TCP, where each connection gets a share
+ * of the bandwidth. A single simulated link would put the data of all connections in one unbounded queue, so renewals
+ * would wait behind the bulk writes.
  */
 function slowNetwork(simulation: Simulation, servers: readonly string[]): Network {
   let connections = 0;

@@ -37,7 +37,8 @@ test("a lock that is in the restored backup stays held", async (simulation, mach
 });
 
 test("release() does not free another client's lock that has the same token", async (_, machines, lockOf) => {
-  // Nodes of this version count their ids from 1, so both clusters issue the same token.
+  // At this older cluster version, every new cluster numbers its commands from 1. So the original cluster and its
+  // replacement issue the same fencing token.
   machines.version = scopedIdsVersion - 1;
   machines.start("n1");
   const former = await lockOf("former").acquire();

@@ -71,7 +71,7 @@ async function runWatched(seed: number): Promise<{ followers: Follower[]; state:
     await clerk.put("other", "");
     const following = followers.map((follower, at) =>
       follow(cluster.client(`watcher ${at}`), follower, async () => {
-        // One watcher sleeps while every server is restarted.
+        // One watcher sleeps while every server is restarted, so that it falls behind the servers' history of changes.
         if (at === 2 && follower.counts.changes === 20) await simulation.sleep(60_000);
       })
     );

@@ -1,4 +1,7 @@
-/** A watch that keeps up survives the loss of its node, although far more is written than the history holds. */
+/**
+ * A watch that is not lagging survives the loss of its node, even if clients write far more changes than a node's watch
+ * history (its buffer of recent changes) can hold.
+ */
 import { assertEquals } from "@std/assert";
 import type { KeyCalls } from "../../../kv/client/key_calls.ts";
 import type { Watch } from "../../../kv/client/watch.ts";
@@ -10,7 +13,7 @@ import { inWorld } from "../shards/in_world.ts";
 
 const smallHistory = { "kvWatches.historyChanges": 32, "kvWatches.archiveBytes": 256 * 1024 };
 
-/** Writes more keys than the history and the archive hold. */
+/** Writes enough keys to overflow both the watch history and its archive, which keeps older changes. */
 async function flood(clerk: KeyCalls, prefix: string): Promise<void> {
   for (let round = 0; round < 40; round++) {
     await Promise.all(Array.from({ length: 8 }, (_, at) => clerk.put(`${prefix}${round}${at}`, "x")));
@@ -33,7 +36,7 @@ async function withCluster(test: (cluster: KvCluster) => Promise<void>, options 
   }, { timeoutMs: 300_000 });
 }
 
-/** Makes a client start with n1. */
+/** Client options that make a client connect to n1 first. */
 const firstServer = { random: { next: () => 0 } };
 
 Deno.test("watch failover: a change made while the node is silent arrives, however many other changes follow", async () => {
@@ -64,7 +67,7 @@ Deno.test("watch failover: a quiet key among busy keys resumes from the position
   });
 });
 
-Deno.test("watch failover: if the only given node has restarted without the history, another member serves the watch", async () => {
+Deno.test("watch failover: if the client's only configured node has restarted without the history, another member serves the watch", async () => {
   await withCluster(async (cluster) => {
     const writer = cluster.client();
     const watch = cluster.client("watcher", {}, [cluster.address("n1")]).watch({ key: "a" });
@@ -106,7 +109,7 @@ Deno.test("watch failover: a sharded watch survives the loss of each server of i
       world.kill(name, { kind: "power" });
       await writer.put("config/a", name);
       await flood(writer, "users/");
-      // The server returns without the history.
+      // The server restarts, and no longer has its watch history.
       world.start(name);
       assertEquals(await value, name);
       await simulation.sleep(6_000);

@@ -67,7 +67,7 @@ export class Gateway implements AsyncDisposable {
     }).spawn();
   }
 
-  /** Kills the leader, restarts it, and waits until the other nodes hear from it. */
+  /** Kills the leader, restarts it, and waits until all members are reachable again. */
   async killLeader(): Promise<void> {
     const { name } = (await this.nodes.members()).find(({ isLeader }) => isLeader) ?? {};
     if (name === undefined) throw new Error("no node leads");

@@ -1,4 +1,4 @@
-/** Who may do what through the HTTP API, and how much of it at once. */
+/** Tests access control in the HTTP API, and its limits on concurrent requests. */
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { httpLimits } from "../../../kv/http/callers.ts";
 import { routes } from "../../../kv/http/routes.ts";
@@ -15,13 +15,16 @@ function tokensOf(cluster: KvCluster, token?: string) {
   const { network, clock, random } = cluster.platform();
   const connection = { network, clock, random, token, timeoutMs: 10_000 };
   return {
-    // `TokensClient.add` needs real random numbers, which a simulation does not have.
+    // Avoid `TokensClient.add`: it generates a random secret, which would make the simulation nondeterministic.
     add: (added: Token) => addToken(cluster.addresses, connection, added),
     remove: (name: string) => new TokensClient(cluster.addresses, connection).remove(name),
   };
 }
 
-/** A request for each route, and the right that it needs. Requests without "app/" are outside every prefix. */
+/**
+ * A sample request for each route, and the right that the request needs. A request that does not contain "app/" names
+ * no key, so it is forbidden for every access token that is restricted to a key prefix.
+ */
 const needs: Readonly<Record<string, readonly [right: "read" | "write", line: string, body?: string]>> = {
   getKey: ["read", "GET /v1/kv/app/a"],
   putKey: ["write", "PUT /v1/kv/app/a", "1"],
@@ -45,7 +48,8 @@ const needs: Readonly<Record<string, readonly [right: "read" | "write", line: st
 };
 
 Deno.test("http: each route needs exactly the right of its call", () =>
-  // Fewer Clerks than tokens, so that a Clerk that served the wrong token would show.
+  // The API keeps one Clerk for each access token in use. Allow fewer Clerks than there are tokens, so that the test
+  // fails if the API reuses one token's Clerk for another token.
   withApi({ maxClerks: 3 }, async (client, cluster) => {
     assertEquals(Object.keys(needs), routes.map(({ id }) => id));
     const admin = await tokensOf(cluster).add({ ...none, name: "admin", admin: true });
@@ -117,7 +121,7 @@ Deno.test("http: a foreign origin or host is refused, unless it is listed", () =
     assertEquals((await open.open("OPTIONS /v1/kv/n", preflight)).status, 204);
   }));
 
-Deno.test("http: streams, tokens and uploads are limited, and their slots come back", () =>
+Deno.test("http: streams, tokens and uploads are limited, and finished ones no longer count", () =>
   withApi({ maxClerks: 2 }, async (client) => {
     const open = (token: string): Promise<Response> => client.open("GET /v1/watch", bearer(token));
     const streams = await Promise.all(Array.from({ length: httpLimits.streams.each }, () => open("a.a")));

@@ -1,5 +1,6 @@
 /**
- * A client of the fetch handler that holds every response against the served OpenAPI document.
+ * A test client that calls the HTTP API's fetch handler, and validates every response against the OpenAPI document that
+ * the API serves.
  *
  * @module
  */
@@ -64,7 +65,7 @@ export interface ServerEvent {
   readonly data: Readonly<Record<string, unknown>>;
 }
 
-/** Yields the events of a stream, without its comments. */
+/** Yields the events of a server-sent event stream, and skips its comment lines. */
 export async function* eventsOf(response: Response): AsyncGenerator<ServerEvent, undefined> {
   const decoder = new TextDecoder();
   let rest = "";
@@ -83,7 +84,7 @@ type HeaderValues = Readonly<Record<string, string>>;
 /** Sends requests that are written as "METHOD /path". */
 export class ApiClient {
   readonly api: HttpApi;
-  /** The ids of the operations that have succeeded. */
+  /** The OpenAPI `operationId` of each route that this client has called successfully. */
   readonly covered = new Set<string>();
   #document: Promise<OpenApi> | undefined;
 
@@ -139,7 +140,7 @@ export class ApiClient {
   }
 }
 
-/** Returns a client of a new handler that runs on `machine`. */
+/** Creates an `HttpApi` on the simulated machine named `machine`, and returns a client for it. */
 export function clientOf(cluster: KvCluster, options: HttpApiOptions = {}, machine = "api"): ApiClient {
   const { network, clock, random } = cluster.platform(machine);
   return new ApiClient(new HttpApi(cluster.addresses, { network, clock, random, ...options }));

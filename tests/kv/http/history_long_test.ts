@@ -1,11 +1,13 @@
-/** Concurrent HTTP clients of three handlers, while nodes are killed and the network is partitioned. */
+/**
+ * Tests concurrent clients of three instances of the HTTP API, while nodes are killed and the network is partitioned.
+ */
 import { assert, assertEquals } from "@std/assert";
 import { TokensClient } from "../../../raft/mod.ts";
 import { checkLinearizability, HistoryRecorder, type JsonValue, SeededRandom } from "../../../raft/testing/mod.ts";
 import { addToken } from "../../simulation/operations/administration.ts";
 import { type Answer, type ApiClient, clientOf, withApi } from "./client.ts";
 
-/** Sends one random request, and records its outcome as the status reports it. */
+/** Sends one random request, and records the outcome that its HTTP status code implies. */
 async function request(
   client: ApiClient,
   recorder: HistoryRecorder,
@@ -108,7 +110,7 @@ Deno.test("http: every write whose reply is lost is reported as unknown", () =>
     assertEquals(await cluster.client().get("new"), "1");
   }));
 
-Deno.test("http: a prefix that was deleted in part is reported as unknown", () =>
+Deno.test("http: a prefix deletion that is interrupted halfway has an unknown outcome", () =>
   withApi({}, async (client, cluster) => {
     const clerk = cluster.client();
     await Promise.all(Array.from({ length: 2_500 }, (_, at) => clerk.put(`p/${at}`, "")));
@@ -120,7 +122,7 @@ Deno.test("http: a prefix that was deleted in part is reported as unknown", () =
     assertEquals(await deleting, "504 unknown");
   }));
 
-Deno.test("http: a prefix whose later batch is refused is reported as unknown, too", () =>
+Deno.test("http: a prefix deletion also has an unknown outcome if a batch after the first is refused", () =>
   withApi({}, async (client, cluster) => {
     const clerk = cluster.client();
     await Promise.all(Array.from({ length: 8_000 }, (_, at) => clerk.put(`p/${at}`, "")));

@@ -106,7 +106,7 @@ Deno.test("http: the ETag is the key's version", () =>
     ]);
   }));
 
-Deno.test("http: every key can be named", () =>
+Deno.test("http: any key can be expressed in a URL", () =>
   withApi({}, async (client, cluster) => {
     const clerk = cluster.client();
     for (const key of ["a//b", "/", ".", "..", "a/../b", "%", "%2F", "?", "#", "a+b c", "a=&", "ключ😀", "\0\n"]) {
@@ -223,7 +223,7 @@ Deno.test("http: a request that would be altered or partly ignored is rejected, 
     ]);
   }));
 
-Deno.test("http: options that could never match or that hide a token are rejected", () => {
+Deno.test("http: origins and hosts that could never match are rejected, and so is a token option", () => {
   for (const options of [{ origins: ["*"] }, { origins: ["https://a.test/"] }, { hosts: ["a:80"] }, { token: "a.b" }]) {
     assertThrows(() => new HttpApi(["127.0.0.1:1"], options as object), ClerkError);
   }

@@ -30,7 +30,7 @@ Deno.test("http: a watch resumes after each event with exactly the next one, als
     }
   }));
 
-Deno.test("http: a watch reports a position that is discarded or foreign as reset, and continues", () =>
+Deno.test("http: a watch from a compacted or unknown position sends a reset event, and continues", () =>
   withApi({}, async (client) => {
     const { index } = (await client.send("GET /v1/keys")).json;
     for (const after of [1, Number(index) + 1_000]) {

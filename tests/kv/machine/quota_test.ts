@@ -1,4 +1,7 @@
-/** What the quota charges, before and after it counts memory; see the invariants in `kv/state/memory.ts`. */
+/**
+ * Tests the *charges*: how many bytes each kind of data counts for in the store's quota. The quota counts encoded sizes
+ * until the `countMemory` command switches it to memory use. See the invariants in `kv/state/memory.ts`.
+ */
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import { KvMachine } from "../../../kv/machine/machine.ts";
 import type { Operation } from "../../../kv/operations/mod.ts";
@@ -8,7 +11,7 @@ import { dataKinds } from "../../support/data_kinds.ts";
 
 const storeFull = { kind: "failed", reason: "storeFull" } as const;
 
-/** A machine that has lease 1. */
+/** A state machine that starts with one lease, whose id is 1. */
 class Replica {
   readonly machine = new KvMachine();
   #sequence = 0;
@@ -76,7 +79,7 @@ Deno.test("quota: a full store refuses whatever adds memory, and changes nothing
   assertEquals(replica.run({ kind: "append", key: "text", value: "ghi" }), 2);
 });
 
-Deno.test("quota: a store that the switch puts above its quota restores, and accepts what frees memory", () => {
+Deno.test("quota: a store that countMemory puts above its quota can be restored, and accepts writes that free memory", () => {
   const value = `€${"x".repeat(997)}`;
   const replica = new Replica({ kind: "setQuota", bytes: 4_000 }, put("a", value), put("b", value), put("c", value));
   const digest = replica.machine.newerDigest();

@@ -8,7 +8,7 @@ import type { Outcome } from "../../../kv/state/store.ts";
 import { ShapeError } from "../../../raft/encoding/fields.ts";
 import { SeededRandom } from "../../../raft/testing/mod.ts";
 
-/** A machine that has lease 1, and whose quota counts memory. */
+/** A state machine that starts with one lease, whose id is 1. Its quota counts memory use, not encoded sizes. */
 class Replica {
   machine = new KvMachine();
   nowMs = 1_800_000_000_000;
@@ -34,7 +34,7 @@ class Replica {
     return this.machine.apply(operation, { sequence: ++this.#sequence, clusterTimeMs: this.nowMs });
   }
 
-  /** Lets time pass, and returns the number of keys that one command expires. */
+  /** Advances cluster time, runs one `expireKeys` command, and returns the number of keys that it deleted. */
   expireAfter(elapsedMs: number, limit = 10_000): Outcome {
     this.nowMs += elapsedMs;
     return this.run({ kind: "expireKeys", limit });
@@ -93,7 +93,7 @@ Deno.test("TTL: a write that replaces or deletes the value removes the TTL, and 
   }
 });
 
-Deno.test("TTL: a step of the clock postpones old keys, but not those that are put after it", () => {
+Deno.test("TTL: a clock jump postpones the expiry of existing keys, but not of keys that are put later", () => {
   const replica = new Replica(put("old", 100));
   replica.step(1_000_000);
   replica.run(put("new", 50));
@@ -133,7 +133,7 @@ Deno.test("TTL: a replica that restarts from snapshots does the same as one that
   }
 });
 
-Deno.test("TTL: a snapshot has the times at which it was taken, and is refused if they do not match its keys", async () => {
+Deno.test("TTL: a snapshot has the expiry times as of its start, and is refused if they do not match its keys", async () => {
   const replica = new Replica(put("a", 10), put("c", 500), { kind: "put", key: "b", value: "" });
   replica.nowMs += 100;
   replica.run({ kind: "delete", key: "missing" });

@@ -21,7 +21,10 @@ import { releases } from "../../releases/releases.ts";
 
 type Definition = typeof operationDefinitions[number];
 
-/** The highest operation code in any release. With each release, update this number and the expected `since` below. */
+/**
+ * The highest operation code in any release. With each release, update this number. Also update the first test below,
+ * which checks each released operation's `since` (the first cluster version that supports it).
+ */
 const lastReleasedCode = 20;
 
 const releasedVersion = Math.max(...releases.map(({ clusterVersion }) => clusterVersion));
@@ -46,7 +49,8 @@ Deno.test("operations: a new operation has a new code and an unreleased, documen
       assertEquals(since, kind === "keepVersions" ? 6 : 0, `the cluster version of ${kind} must not change`);
       continue;
     }
-    // The nodes of a release must not receive an operation that they do not know.
+    // Nodes that run an existing release must never receive a new operation, so the operation must require a cluster
+    // version that no release supports.
     assert(
       since > releasedVersion && since <= currentVersion,
       `set the \`since\` of ${kind} to currentVersion (raft/core/version.ts), which must be above ${releasedVersion}`,

@@ -1,5 +1,6 @@
 /**
  * Makes a copy of the sources, adds a new operation that returns a value, and uses that operation through every layer.
+ * The operation, `greet`, sets a key to "hello" and returns the previous value.
  */
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import type * as Kv from "../../../kv/mod.ts";
@@ -42,7 +43,7 @@ async function checkCluster(release: NextRelease): Promise<void> {
   await using clerk = new Clerk([server.address]);
   await assertReturnsLargeValues(clerk);
   await assertRejects(() => greet(clerk, ""), Error, 'Cannot greet ""');
-  // Without a session, a retry would return the wrong value.
+  // Without a session, a retry would execute `greet` again and return "hello", so the Clerk must refuse the call.
   await using sessionless = new Clerk([server.address], { sessions: false });
   await assertRejects(() => greet(sessionless, "key"), Error, "without sessions");
 }

@@ -66,7 +66,8 @@ Deno.test("access: a new leader rejects writes with a token that was removed und
       await clerk.put("color", "blue");
       await simulation.sleep(500);
       const before = cluster.leader() ?? "";
-      // The next leader has the removal in its log, but does not know yet that the removal is committed.
+      // Slow down the links, so that the next leader will have the token's removal in its log without knowing yet that
+      // the removal is committed.
       for (const from of cluster.ids) {
         for (const to of cluster.ids) {
           if (from !== to) simulation.network.setLinkLatency(from, to, { minMs: 40, maxMs: 40 });

@@ -26,7 +26,7 @@ Deno.test("hung backups: the log keeps its threads, the stall is reported, and s
     status: () => ({ clusterId: "7f" }),
     tell: (event: string, message: string) => events.push(`${event}: ${message}`),
   } as unknown as ConstructorParameters<typeof BackupScheduler>[2];
-  // More servers than Deno has threads.
+  // Start more schedulers than Deno has I/O threads. If each of them blocked a thread, the log could not be synced.
   const schedulers = Array.from({ length: 40 }, () => new BackupScheduler(pipe, options, service));
   try {
     const log = await new RealFileSystem(pipe.directory).open("log", { create: true });
@@ -55,7 +55,7 @@ Deno.test("hung backups: a write that hangs does not block the event loop", { ig
   const reader = new Deno.Command("sh", { args: ["-c", 'exec sleep 30 <"$0"', pipe.path] }).spawn();
   const file = await createFile(pipe.path);
   let hasEnded = false;
-  // The pipe holds less than this.
+  // This is more than the pipe's buffer holds, and the reader never reads, so the write hangs.
   const writing = file.write(new Uint8Array(4 * 1024 * 1024)).catch(() => {}).finally(() => hasEnded = true);
   await settle();
   assertEquals(hasEnded, false);

@@ -1,4 +1,7 @@
-/** How a server derives its quota, and when a cluster starts to count memory. */
+/**
+ * Tests how a server derives the store's quota from its memory limits, and when a cluster's quota switches from
+ * counting encoded sizes to counting memory use.
+ */
 import { assert, assertEquals } from "@std/assert";
 import process from "node:process";
 import { quotaFor, quotaWithin } from "../../../kv/server/quota.ts";

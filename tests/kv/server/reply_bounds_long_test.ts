@@ -1,6 +1,6 @@
 /**
- * Checks that the largest replies of the store fit into a frame, and stay below the CBOR item limit so that a client
- * can skip any answer that it cannot decode.
+ * Checks that the largest replies of the store fit into a frame and stay below the decoder's limit on the number of
+ * CBOR items. Only within that limit can a client skip an answer that it does not understand.
  */
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { mutationTypes } from "../../../kv/state/open_kv/messages.ts";
@@ -36,7 +36,10 @@ function machineWith(count: number, operationOf: (at: number) => Operation): KvM
   return machine;
 }
 
-/** Checks the size of a reply that has as many answers to `earlier` as fit, followed by the answer to `last`. */
+/**
+ * Fills a reply with as many answers to the query `earlier` as still let the answer to the query `last` follow. Checks
+ * that this reply is within the limits.
+ */
 function assertRepliesFit(machine: KvMachine, earlier: KvQuery, last: KvQuery): void {
   const [before, largest] = [machine.query(earlier), machine.query(last)];
   const answered = (count: number): number => {

@@ -19,7 +19,10 @@ interface TwoClusters extends AsyncDisposable {
   readonly b: Cluster;
   /** Returns a map from the name of each file in the directory to the cluster id stored in that file. */
   contents(): Promise<Record<string, string>>;
-  /** Runs one check of a scheduler that is configured to keep one backup, and returns the scheduler's events. */
+  /**
+   * Starts a backup scheduler that keeps one backup. Lets it check the directory once and save a backup if one is due.
+   * Returns the scheduler's events.
+   */
   schedule(cluster: Cluster, address?: string): Promise<string[]>;
 }
 
@@ -49,8 +52,9 @@ async function twoClusters(): Promise<TwoClusters> {
     async schedule({ server }, address = server.address): Promise<string[]> {
       const events: string[] = [];
       const finished = Promise.withResolvers<void>();
-      // The scheduler sets the timer for its next check when a check has finished. Its timer of one minute detects a
-      // stalled check.
+      // This clock detects the end of the check, when the scheduler sets a timer for the next check. During a check,
+      // the scheduler also sets one-minute timers to detect a stall. So a one-minute timer marks the end only after a
+      // failure, when it may be the retry timer.
       const clock: Clock = {
         wallMs: () => nowMs,
         monotonicMs: () => nowMs,

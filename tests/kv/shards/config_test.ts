@@ -138,7 +138,8 @@ Deno.test("configurations: group numbers are not reused, and a group that was gi
   assertEquals([lost.shards, lost.known[1]?.givenUpAt], [[2, 2, 2, 2], 2]);
   assertEquals(join(lost, groups(1), { 1: "ann" }), { kind: "givenUp", group: 1 });
   assertEquals(configurationFromCbor(configurationToCbor(lost)), lost);
-  // A group can be given up after it has left, but another group must remain to take its shards.
+  // A group can be given up (declared permanently lost) even after it has left. The last remaining group cannot be
+  // given up, because no group could take its shards.
   assertEquals(changed(giveUp(left, 1)).known[1]?.givenUpAt, 3);
   assertEquals([giveUp(lost, 1).kind, giveUp(lost, 2).kind, giveUp(lost, 3).kind], [
     "unchanged",

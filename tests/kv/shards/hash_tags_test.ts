@@ -1,4 +1,7 @@
-/** Hash tags; see the invariants in `kv/shards/hash_tags.ts`. */
+/**
+ * Tests hash tags: in a store that was created with them, only the part of a key between braces selects the key's
+ * shard. See the invariants in `kv/shards/hash_tags.ts`.
+ */
 import { assert, assertEquals, assertNotEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { ClerkError } from "../../../kv/client/errors.ts";
 import type { ShardClerk } from "../../../kv/shards/client/clerk.ts";
@@ -81,7 +84,8 @@ Deno.test("hash tags: keys with one tag stay together through moves, a recovery 
     assertEquals([await restored.get("{ada}"), await putTogether(restored)], ["v", true]);
     assertEquals([await restored.count({ prefix: "users/{" }), await restored.count({ prefix: "users/{ada" })], [3, 2]);
 
-    // A prefix with a whole tag needs no other group.
+    // If a prefix contains a complete tag, all its keys are in one shard. So calls on it work while the other group is
+    // down.
     const found = await restored.configuration();
     world.turnOff(found.shards[shardIn(found, "{ada}")] === 1 ? 2 : 1);
     assertEquals((await restored.range({ prefix: "users/{ada}" })).entries.map(({ key }) => key), keys.slice(0, 2));

@@ -70,7 +70,7 @@ Deno.test("join: a store has at most 1024 groups", () => {
   assertEquals(refusal, { kind: "invalidGroup", group: 2000, problem });
 });
 
-Deno.test("relocate: only a live group with the expected addresses gets at most 16 new ones", () => {
+Deno.test("relocate: a group's addresses change only if it is live, has the expected addresses, and gets at most 16", () => {
   const current = configuration(1, 1, 2);
   assertEquals(numberOf(relocate(current, 1, ["a:1"], ["a:2"])), 2);
   assertEquals(relocate(current, 9, ["a:1"], ["a:2"]), { kind: "unknownGroup", group: 9 });
@@ -103,7 +103,7 @@ Deno.test("restore: a backup with tokens requires a token", () =>
     assertEquals(await world.controller().query(), null);
   }));
 
-Deno.test("group: refuses requests for another group's copy, or for bytes beyond its own, and keeps the copy", () =>
+Deno.test("group: refuses requests for another group's copy, or for bytes past the end of its own copy, and keeps that copy", () =>
   inWorld({ groups: [1, 2], servers: 1, shardCount: 1 }, async (world, simulation) => {
     const controller = world.controller();
     await controller.settled(numberOf(await controller.join(world.groups(1))));

@@ -15,7 +15,7 @@ export class Group {
   readonly machine: ShardGroupMachine;
   #index = 0;
 
-  /** Opens the group in term 1. */
+  /** Creates the group, and applies the "open" command that allows it to serve in term 1. */
   constructor(id: number) {
     this.machine = new ShardGroupMachine(id);
     this.run({ kind: "open", term: 1, quotaBytes: 10_000 });
@@ -55,7 +55,10 @@ export class Group {
     return [...groupSlices(this.machine.group, this.machine.state)];
   }
 
-  /** Returns the chunks of the copy that was frozen at configuration `frozenAt`, as group `by` would fetch them. */
+  /**
+   * Returns the chunks in which group `by` would fetch this group's copy of a shard. A copy is the data that this group
+   * froze when configuration number `frozenAt` reassigned the shard.
+   */
   chunks(by: GroupId, shard: number, frozenAt: number, chunkBytes: number, since = frozenAt): CopyChunk[] {
     const copy = this.machine.copyFor({ shard, frozenAt }, since, by);
     if (typeof copy === "string") throw new Error(`no copy of shard ${shard}: ${copy}`);
@@ -103,7 +106,7 @@ export function configureAll(groups: readonly Group[], ...configurations: readon
   }
 }
 
-/** Moves the copy that was frozen at `frozenAt` from one group to another. */
+/** Installs in group `to` the shard data that group `from` froze at configuration number `frozenAt`. */
 export function transfer(from: Group, to: Group, shard: number, frozenAt: number, since = frozenAt): void {
   for (const chunk of from.chunks(to.machine.group, shard, frozenAt, 1_000, since)) {
     assertEquals(to.run({ kind: "install", chunk }).kind, "accepted");

@@ -1,4 +1,8 @@
-/** Store ids, and the sequence numbers at which a store's shards start. */
+/**
+ * Tests the ids of sharded stores, and the sequence numbers at which a store's shards start. A store *continues*
+ * another if it was restored from that store's backup. Its *lineage*, which is part of its id, lists the stores that it
+ * continues. Of two related stores, the one that was restored last *supersedes* the other.
+ */
 import { assert, assertEquals } from "@std/assert";
 import { groupCommandCodec } from "../../../kv/shards/commands.ts";
 import { firstConfiguration, maxShardCount } from "../../../kv/shards/config.ts";

@@ -1,6 +1,7 @@
 /**
- * Tests cases that the swarm scenarios in `simulation/shards/replaced_stores.ts` do not cover: operator errors that are
- * later reverted, and unrelated stores.
+ * Tests situations in which one sharded store could be mistaken for another. These are the cases that the swarm
+ * scenarios in `simulation/shards/replaced_stores.ts` do not cover: operator errors that are later reverted, and
+ * unrelated stores.
  */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { ClerkError } from "../../../kv/client/errors.ts";

@@ -93,7 +93,7 @@ Deno.test("LockTable: only live waiters count towards the limit of a lock, and a
   }
 });
 
-Deno.test("LockTable: a step of cluster time postpones waiters too, so they keep their place and their lease", () => {
+Deno.test("LockTable: a jump in cluster time postpones the expiry of waiters too, so they keep their place and their lease", () => {
   const locks = new LockTable();
   locks.acquire("a", 1000, 1, 0);
   locks.enqueue("a", 500, 2, 0);

@@ -1,4 +1,7 @@
-/** Compares the quota's charges with the memory that V8 really uses; see the invariants in `kv/state/memory.ts`. */
+/**
+ * Compares the bytes that data counts for in the store's quota with the memory that V8 really uses; see the invariants
+ * in `kv/state/memory.ts`.
+ */
 import { assert, assertEquals } from "@std/assert";
 import { dataKinds } from "../../support/data_kinds.ts";
 import { configFlags } from "../../support/deno_config.ts";
@@ -14,11 +17,13 @@ Deno.test("memory: a full store of any kind takes about its quota, also during a
   for (const probe of probes) {
     const { name, written, restored, restoring, pinned } = probe;
     const found = JSON.stringify(probe);
-    // An eighth is allowed; the rest is for compiled code and buffers, which matter in a store this small.
+    // Real memory may exceed the quota by an eighth. The test allows another eighth for compiled code and buffers,
+    // which matter in a store this small.
     assert(Math.max(written, restored) < 1.25, `takes more than its quota: ${found}`);
     assert(Math.max(written, restored) > 0.4, `is charged far more than it takes: ${found}`);
     assert(restoring < 0.85 * restored, `keeps the old state during a restore: ${found}`);
-    // A snapshot releases whole leaves of the tree, so this needs many keys.
+    // A snapshot in progress frees the entries that it has written, but only a whole leaf of the store's tree at a
+    // time. The effect is therefore measurable only with many keys.
     if (name === "tiny keys") assert(pinned < 0.6 * restored, `a snapshot keeps what it has written: ${found}`);
   }
 });

@@ -22,7 +22,10 @@ export interface Probe {
   readonly restored: number;
   /** Halfway through restoring its own snapshot. */
   readonly restoring: number;
-  /** After it has written three quarters of a snapshot, and has discarded the state. */
+  /**
+   * After the store has written three quarters of a snapshot and then discarded its state. What remains is the memory
+   * that the unfinished snapshot keeps alive.
+   */
   readonly pinned: number;
 }
 
@@ -62,7 +65,7 @@ function probe(name: string, kind: DataKind): Probe {
   for (let count = 0; count < 0.75 * slices.length; count++) pass.next();
   sessions.discard();
   const pinned = share();
-  // Use these after the last measurement, so that they cannot have been garbage collected.
+  // Use `pass` and `slices` here, so that they cannot be garbage collected before the last measurement.
   if (pass.next().done && slices.length === 0) throw new Error("the snapshot is empty");
   return { name, written, restored, restoring, pinned };
 }
@@ -85,7 +88,7 @@ function restore(
 }
 
 if (import.meta.main) {
-  // The first use of the code allocates buffers that it keeps.
+  // Warm up: the first run allocates buffers that are never freed, and they would distort the first measurement.
   probe("", dataKinds["wide text"]);
   console.log(JSON.stringify(Object.entries(dataKinds).map(([name, kind]) => probe(name, kind))));
 }

@@ -286,8 +286,8 @@ Deno.test("Store: 100,000 appends to one key take linear time, for strings and f
     const early = fastest(30_000);
     fastest(20_000);
     const late = fastest(30_000);
-    // If each append read the whole value, the late appends would take more than a second. The margin is for garbage
-    // collection of large values, which takes tens of milliseconds on a busy machine.
+    // If each append read the whole value, the late appends would take more than a second. The margin of 300 ms is for
+    // garbage collection of large values, which takes tens of milliseconds on a busy machine.
     assert(late < early + 300, `3,000 appends took ${early} ms early in the test, and ${late} ms later on`);
     assertEquals(store.read("k").value.length, 1_000_000);
   }

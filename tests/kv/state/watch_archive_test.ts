@@ -1,4 +1,8 @@
-/** Reads from positions that the history has dropped, which the archive serves. */
+/**
+ * Tests the archive that keeps the changes that no longer fit into the watch history. When the archive is full, it
+ * replaces the changes of busy keys with a *gap*, which only records that changes in a key range were discarded. It
+ * starts a new *generation* of changes and gaps every minute, and keeps the latest two.
+ */
 import { assert, assertEquals } from "@std/assert";
 import { generationMs } from "../../../kv/state/watch_archive.ts";
 import { WatchHistory, type WatchHistoryOptions, type WatchSelection } from "../../../kv/state/watches.ts";

@@ -173,7 +173,7 @@ Deno.test("WatchHistory: replaying the recorded changes one by one reproduces th
   }
 });
 
-Deno.test("WatchHistory: a node that has served no watch keeps the whole history, which the shards of a group share", () => {
+Deno.test("WatchHistory: a node keeps a full-size history even if it has served no watch; a group's shards share the capacity", () => {
   const oldestOf = (options: WatchHistoryOptions, bytes = 100_000, isWatched = false): number => {
     const history = new WatchHistory({ ...options, maxArchiveBytes: 0 });
     if (isWatched) history.read(everything, { index: 1, offset: 0 }, 1);
@@ -188,6 +188,6 @@ Deno.test("WatchHistory: a node that has served no watch keeps the whole history
   };
   const kept = [{}, { shardCount: () => 1 }, { shardCount: () => 8 }, { shardCount: () => 4096 }, { fitBytes: 80e6 }];
   assertEquals(kept.map((options) => 1_001 - oldestOf(options)), [335, 335, 83, 10, 99]);
-  // The exception is large values.
+  // Large values are the exception: until a watch has read the history, the node keeps only a few of them.
   assertEquals([false, true].map((isWatched) => 1_001 - oldestOf({}, 1_000_000, isWatched)), [2, 33]);
 });

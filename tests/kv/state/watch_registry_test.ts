@@ -73,7 +73,7 @@ Deno.test("WatchRegistry: a watch without changes gets an empty answer when it t
   assertEquals(history.listener, null);
 });
 
-Deno.test("WatchRegistry: while other keys change, a watch gets its position long before the history drops it", async () => {
+Deno.test("WatchRegistry: while other keys change, a watch gets a progress report long before its position is compacted", async () => {
   const { wait, change, answerTo } = registryWith(100, 64);
   wait("quiet", key("quiet"));
   for (let n = 0; n < 15; n++) change("other");
@@ -84,7 +84,7 @@ Deno.test("WatchRegistry: while other keys change, a watch gets its position lon
   assertEquals(answerTo("quiet"), " then 17");
 });
 
-Deno.test("WatchRegistry: the more watches wait, the less often they get their position", async () => {
+Deno.test("WatchRegistry: the more watches wait, the less often they get a progress report", async () => {
   const { registry, clock, wait, change } = registryWith(1001, 4);
   const waitingAfterChange = async (): Promise<number> => {
     while (registry.size < 1001) wait("quiet", key("quiet"));

@@ -55,7 +55,10 @@ export interface CounterInstance extends ServerInstance {
   readonly total: number;
   /** Whether the server is the leader. */
   readonly isLeader: boolean;
-  /** The last index of the newest snapshot, or 0 if there is no snapshot. See {@link ServerInstance.refresh}. */
+  /**
+   * The last index of the newest snapshot, or 0 if there is no snapshot. If the server runs in another process, call
+   * {@link ServerInstance.refresh} first to update this value.
+   */
   readonly snapshotIndex: number;
   /** The course's Submit. Does not wait for a leader. */
   submit(command: CounterCommand): Promise<SubmitOutcome<number>>;

@@ -32,7 +32,8 @@ export class IndexMap {
 
   /** Records a write. */
   wrote(batch: WriteBatch): void {
-    // An installed snapshot replaces the earlier entries. Counting resumes once the snapshot is restored.
+    // An installed snapshot replaces the earlier entries. Commands can be numbered again once the state machine has
+    // restored the snapshot, and `applied` has recorded how many commands the snapshot contains.
     if (batch.logStart !== null) this.#slots.length = 0;
     this.#add(batch.entries);
   }
@@ -46,7 +47,8 @@ export class IndexMap {
    * Returns the course's index of a command that this node accepted as leader, or null if the index is not known yet.
    */
   commandIndex(entry: EntryId): CommandIndex | null {
-    // Only commands follow a leader's initial no-op, so entries that are not written yet can be counted.
+    // The entry may not be written yet. But every entry that a leader appends after its initial no-op is a command. So
+    // once an entry of this term is written, all unwritten entries up to `entry` can be counted as commands.
     const written = Math.min(entry.index, this.#slots.length - 1);
     if (written < entry.index && this.#slots[written]?.term !== entry.term) return null;
     let commands = entry.index - written;

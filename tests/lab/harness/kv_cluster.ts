@@ -14,8 +14,9 @@ import { KvProcess } from "./server_processes.ts";
 import { demand, type LabWorld, type WorldProfile } from "./world.ts";
 
 /**
- * The default attempt timeout. During an election, a node holds calls for up to 400 ms. The timeout is longer than
- * that, because a client that times out sooner never learns the outcome of those calls.
+ * The default of {@link KvClusterOptions.attemptTimeoutMs}. During an election, a node delays its replies to calls for
+ * up to 400 ms. The timeout is longer than that, because a client that times out sooner never learns the outcome of
+ * those calls.
  */
 const defaultAttemptTimeoutMs = 500;
 

@@ -87,7 +87,8 @@ Deno.test("attempts: each group has its own limit on concurrent steps; failed st
   const begin = (group: number, ...names: readonly string[]) => names.filter((name) => attempts.begin(group, name));
   const names = [..."abcdefghij"];
   assertEquals([begin(1, ...names), begin(2, "x"), begin(1, "a")], [names.slice(0, 8), ["x"], []]);
-  // A step that is not possible yet frees its slot, and runs again later.
+  // A step is one request of a shard move, and at most eight steps per group may be in flight. A step that is not
+  // possible yet stops counting towards that limit, and runs again later.
   attempts.end(1, "a", "later");
   assertEquals(begin(1, ...names), ["i"]);
   attempts.end(1, "b", "done");

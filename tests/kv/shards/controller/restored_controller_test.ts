@@ -1,6 +1,7 @@
 /**
  * Tests a controller that was restored from an outdated backup. Clients must find all shards again, and the controller
- * must accept no change until it has caught up.
+ * must accept no change until it has caught up. To *give up* a group is to declare it permanently lost, so that nothing
+ * waits for it any more.
  */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { ClerkError } from "../../../../kv/client/errors.ts";

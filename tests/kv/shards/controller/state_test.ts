@@ -56,7 +56,7 @@ class Group {
     return answer !== undefined && "value" in answer ? answer.value : null;
   }
 
-  /** Takes one step of a move, as the mover does; returns false if no step is possible. */
+  /** Takes one step of a shard move, as the group's leader would. Returns false if no step is possible. */
   move(groups: readonly Group[]): boolean {
     const { gaining, obligations } = this.machine.state;
     for (const [shard, { source, bytes }] of gaining) {
@@ -162,7 +162,8 @@ Deno.test("controller: the configurations recovered from the groups' answers bri
     const answered = new Set<GroupId>();
     // Groups answer in any order, until no more answers are needed.
     for (const group of groups.toSorted(() => random.next() - 0.5)) {
-      // A group's answer may be left out only if the group has no newer configuration than those already reported.
+      // After 2 s of querying, the controller stops waiting for groups that it does not know of. That is safe only if
+      // none of them has a newer configuration, so let the 2 s pass only after the newest one has been reported.
       const newest = Math.max(-1, ...groups.filter(({ id }) => answered.has(id)).map(({ number }) => number));
       controller.advance(newest === known ? 2_000 : 0);
       if (!controller.state.isAsking) continue;
@@ -172,7 +173,8 @@ Deno.test("controller: the configurations recovered from the groups' answers bri
     controller.advance(2_000);
     const { latest, isAsking } = controller.state;
     assertEquals([isAsking, latest], [false, history[known]], hint);
-    // A group that has left, and whose answer was not needed, may no longer match the recovered configurations.
+    // If a group has left and did not have to answer, the recovered configuration with its number may assign it other
+    // shards than its own configuration does. Leave such a group out of the remaining moves.
     const following = groups.filter(({ id, number, machine: { state } }) => {
       const owned = (shards: readonly GroupId[] = []) => shards.map((owner) => owner === id);
       const [found, own] = [owned(controller.state.at(number)?.shards), owned(state.configuration?.shards)];

@@ -1,4 +1,8 @@
-/** Tests the state machine of a shard group: its commands, its snapshots, and the transfer of shards in chunks. */
+/**
+ * Tests the state machine of a shard group: its commands, its snapshots, and the transfer of shards in chunks. When a
+ * shard is reassigned, its former owner keeps the frozen data, called a *copy*, until the new owner has fetched it. A
+ * *lost group* is one that was *given up*, that is, declared permanently gone.
+ */
 import { assertEquals } from "@std/assert";
 import { maxStoreBytes } from "../../../../kv/limits.ts";
 import { type CopyChunk } from "../../../../kv/shards/commands.ts";
@@ -141,7 +145,8 @@ Deno.test("group: no command is executed in a term whose leader has not checked 
   const command = { kind: "batch", session, firstSerial: 2, lowestSerial: 1, commands: [operation] } as const;
   const append = (): GroupResult => one.run({ kind: "shard", shard: 1, command }, 7);
   assertEquals([append(), one.machine.isOpenIn(7)], [{ kind: "elsewhere", number: 1 }, false]);
-  // The "open" command was proposed in an earlier term, so the check for a newer configuration may be out of date.
+  // A leader proposes "open" once it has checked that there is no newer configuration. This "open" comes from an
+  // earlier term, so that check may be out of date.
   assertEquals(one.run({ kind: "open", term: 6, quotaBytes: 10_000 }, 7), { kind: "refused", reason: "late" });
   assertEquals(append().kind, "elsewhere");
   assertEquals(one.run({ kind: "open", term: 7, quotaBytes: 10_000 }, 7).kind, "accepted");
@@ -150,7 +155,8 @@ Deno.test("group: no command is executed in a term whose leader has not checked 
 
 /**
  * Sets up a scenario in which shard 1 was reassigned from group 1 to group 2, and group 2 is then lost. The
- * configuration that gives up group 2 assigns the shard to group 3.
+ * configuration that gives up group 2 assigns the shard to group 3. If `isTaken` is true, group 2 had already fetched
+ * the shard, and group 1 had dropped its copy.
  */
 function afterLoss(isTaken: boolean) {
   const groups = threeGroups();
@@ -216,13 +222,13 @@ Deno.test("group: a copy that was meant for a lost group is sent only to the sha
   const { one, two, three, session, lost } = afterLoss(false);
   assertEquals(three.run({ kind: "replace", shard: 1, frozenAt: 2, source: replacement }).kind, "refused");
   assertEquals(three.run({ kind: "replace", shard: 1, frozenAt: 3, source: replacement }).kind, "accepted");
-  // The lost group comes back without the new configuration.
+  // The lost group 2 comes back, unaware that it was given up. It may neither fetch the copy nor have it dropped.
   assertEquals(one.machine.copyFor({ shard: 1, frozenAt: 2 }, 2, 2), "givenUp");
   assertEquals(one.run({ kind: "drop", shard: 1, frozenAt: 2, since: 2 }), { kind: "refused", reason: "givenUp" });
   transfer(one, three, 1, 2, 3);
   assertEquals(three.value(1), "x".repeat(100));
   assertEquals(three.append(1, session, 2, "y"), { kind: "results", results: [2] });
-  // The lost group may have used ids that no other group has seen.
+  // The lost group may have issued session ids that no other group has seen, so the new owner skips far ahead.
   assertEquals(three.openSession(1) > 16_000, true);
   assertEquals(one.run({ kind: "drop", shard: 1, frozenAt: 2, since: 3 }).kind, "accepted");
   configureAll([two], lost);
@@ -271,7 +277,7 @@ Deno.test("former owners: a replacement for a lost copy is found, even if earlie
   };
   let newest = add(first);
   for (const group of [2, 3, 2]) newest = add(move(newest, 0, group));
-  // Owners from configuration 1 on: 1, 2, 3, 2.
+  // In configurations 1 to 4, the shard's owners are groups 1, 2, 3 and 2.
   const at = (number: number): Promise<ShardConfiguration> =>
     Promise.resolve(configurations[number] ?? firstConfiguration(1));
   const after = (lost: ShardConfiguration) => replacementFor(0, { group: 2, frozenAt: 5 }, lost, at);
@@ -305,7 +311,8 @@ Deno.test("group: the group's log decides whether a shard uses monotonic key ver
   configureAll([one, two, three], configuration(2, 1, 2));
   transfer(one, two, 1, 2);
   assertEquals(recreate(two), 4);
-  // Group 3 must not use the version floor in the copy, because members running an older release would ignore it.
+  // The copy records the version above which new keys must start, but group 3 has not enabled monotonic key versions.
+  // It must ignore that record, as members running an older release would, or its replicas would diverge.
   configureAll([one, two, three], configuration(3, 1, 3));
   transfer(two, three, 1, 3);
   assertEquals([recreate(three), recreate(three)], [1, 1]);

@@ -22,7 +22,7 @@ function twoGroups(): readonly [Group, Group] {
   return groups;
 }
 
-Deno.test("group quota: counts memory from its own command on, also after a restore", async () => {
+Deno.test("group quota: counts memory once the group has applied countMemory, also after a restore", async () => {
   const [one] = twoGroups();
   assertEquals([put(one, 0, "a", wide), put(one, 0, "b", wide)], [1, 1]);
   one.run({ kind: "countMemory" });
@@ -34,7 +34,7 @@ Deno.test("group quota: counts memory from its own command on, also after a rest
   }
 });
 
-Deno.test("group quota: what a group counts does not move with a shard", () => {
+Deno.test("group quota: the countMemory setting stays with the group when a shard moves", () => {
   const [one, two] = twoGroups();
   one.run({ kind: "countMemory" });
   assertEquals([put(one, 0, "a", wide), put(one, 0, "b", wide)], [1, "storeFull"]);
@@ -43,7 +43,7 @@ Deno.test("group quota: what a group counts does not move with a shard", () => {
   assertEquals(put(two, 0, "b", wide), 1);
 });
 
-Deno.test("group quota: a shard counts while it arrives", () => {
+Deno.test("group quota: a shard counts towards the quota while it is still being fetched", () => {
   const [one, two] = twoGroups();
   for (const group of [one, two]) group.run({ kind: "countMemory" });
   assertEquals([put(one, 0, "a", wide), put(two, 1, "a", wide)], [1, 1]);

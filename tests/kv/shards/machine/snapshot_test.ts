@@ -33,7 +33,7 @@ Deno.test("group: a snapshot taken at any moment of a move contains the whole st
   await check(one);
   configureAll([one, two, three], configuration(2, 1, 2));
   await check(one);
-  // The snapshot also contains later changes of ownership.
+  // Shard 1 changes owner twice more before group 2 has fetched it. The snapshot must contain these pending changes.
   configureAll([one, two, three], configuration(3, 1, 3), configuration(4, 1, 2));
   for (const chunk of one.chunks(2, 1, 2, 40)) {
     await check(two);

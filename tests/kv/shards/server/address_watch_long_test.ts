@@ -1,4 +1,7 @@
-/** A group's addresses in the configuration follow its membership, and nothing else. */
+/**
+ * Tests that a group's addresses in the sharded store's configuration change when the group's members are added,
+ * removed or moved, and for no other reason.
+ */
 import { assertEquals } from "@std/assert";
 import { KvServer, ShardClerk, ShardController, ShardServer, type ShardServerOptions } from "../../../../kv/mod.ts";
 import { addressesOf, type GroupMember } from "../../../../kv/shards/server/address_watch.ts";
@@ -17,13 +20,14 @@ Deno.test("shard addresses: change only on evidence", () => {
   };
   const [a, b] = [member("a"), member("b")];
   const moved = member("b", { address: "new:1", isNew: true });
-  // Clients use the members' addresses, so the log is enough.
+  // Clients use the same addresses as the members, so the group's Raft log alone shows which addresses to list.
   assertEquals(next([a, b], { "a:1": null, "b:1": null }), "a:1,b:1");
   assertEquals(next([a, b], { "a:1": null }), "a:1,b:1");
   assertEquals(next([a], { "a:1": null, "b:1": "b" }, ["b:1"]), "a:1");
   assertEquals(next([a, moved], { "a:1": null, "b:1": null }, ["b:1"]), "a:1,new:1");
   assertEquals(next([a, moved], { "a:1": null, "b:1": "b" }, ["b:1"]), "a:1,b:1,new:1");
-  // Clients use separate addresses.
+  // Clients use other addresses (in upper case) than the members do. Only a probe, that is, a status request, shows to
+  // which member such an address leads. Null means that the probe got no answer.
   assertEquals(next([a, b], { "A:1": "a", "B:1": null }), "A:1,B:1");
   assertEquals(next([a, b], { "A:1": null, "B:1": null }), "A:1,B:1");
   assertEquals(next([a, b], { "A:1": "a", "B:1": "b", "both:1": null }), "A:1,B:1,both:1");
@@ -38,7 +42,7 @@ Deno.test("shard addresses: change only on evidence", () => {
 
 const controllers = ["127.0.0.1:6001"];
 
-/** Group 1, whose members dial each other at 127.0.0.1. The host `public` leads to the same ports. */
+/** Group 1, whose members dial each other at 127.0.0.1. The host name `public` is an alias of 127.0.0.1. */
 class Group extends SimulatedCluster<ShardServer, ShardServerOptions, ShardController, unknown> {
   readonly controller: ShardController;
 
@@ -58,7 +62,7 @@ class Group extends SimulatedCluster<ShardServer, ShardServerOptions, ShardContr
     this.controller = this.client();
   }
 
-  /** Starts the servers, and joins the group with its addresses on `host`. */
+  /** Starts the servers, and adds the group to the store, with `host` as the host name in the group's addresses. */
   async join(host: string): Promise<void> {
     const listen = controllers[0] ?? "";
     const node = { id: "c1", listen, peers: { c1: listen }, dataDir: "data", clusterName: "shard-controller" };

@@ -1,4 +1,8 @@
-/** Tests that dead, lost or missing groups do not block the shards of other groups. The tests use 64 or 256 shards. */
+/**
+ * Tests that a group does not block the shards of other groups if it is dead (its servers are down), lost (gone for
+ * good) or missing from its addresses. An operator *gives up* a lost group, so that nothing waits for it any more. The
+ * tests use 64 or 256 shards.
+ */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { ClerkError } from "../../../../kv/client/errors.ts";
 import { ShardClerk } from "../../../../kv/shards/client/clerk.ts";
@@ -105,8 +109,8 @@ Deno.test("shards: a group that reuses a group number with empty data directorie
     await controller.join(world.groups(3));
     await controller.settled();
     assertEquals(await Promise.all(keys.map((key) => clerk.get(key))), keys);
-    // A joined group whose data directories were wiped also counts as a different group, so no client reads its empty
-    // shards.
+    // Group 2 is still in the configuration when its data directories are wiped. It too then counts as a different
+    // group and serves nothing, so no client mistakes its shards for empty ones.
     world.wipe(2);
     await simulation.sleep(3_000);
     const reader = world.clerk(2_000);
@@ -195,7 +199,7 @@ Deno.test("shards: no data is lost if a group dies before it has fetched its sha
     assertEquals(await Promise.all(keys.map((key) => clerk.get(key))), keys);
     for (const key of keys) await clerk.append(key, "!");
     await simulation.sleep(1_000);
-    // Copies that are no longer needed were dropped.
+    // Groups 1 and 2 have dropped the shard data that they were keeping for group 3 to fetch.
     for (const name of ["g1-1", "g2-1"]) {
       const { shards: rows, obligations } = world.server(name)?.groupStatus() ?? { shards: [], obligations: 1 };
       assertEquals([rows.filter(({ state }) => state !== "serving"), obligations], [[], 0]);

@@ -1,6 +1,6 @@
 /**
- * Tests moving shards between groups, in virtual time. No data may be lost, no write may be executed twice, and no old
- * copy may remain.
+ * Tests moving shards between groups, in virtual time. No data may be lost, no write may be executed twice, and no
+ * former owner may keep a shard's data after the move.
  */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { ClerkError } from "../../../../kv/client/errors.ts";

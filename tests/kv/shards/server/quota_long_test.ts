@@ -1,4 +1,4 @@
-/** The quota of shard groups, with servers. */
+/** Tests the memory quota of shard groups on simulated servers. */
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { ClerkError } from "../../../../mod.ts";
 import { countMemorySince } from "../../../../kv/state/memory.ts";
