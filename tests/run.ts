@@ -8,7 +8,8 @@
 import { configFlags } from "./support/deno_config.ts";
 
 const given = Deno.args.filter((argument) => argument !== "--long");
-// `deno task` runs in the repository root, so the path of a test file or folder contains the folder name `tests`.
+// Separates paths from flags and their values. `deno task` runs in the repository root, so an argument is a path if it
+// contains the folder name `tests` or ends in `.ts`.
 const paths = given.filter((argument, at) =>
   /(?:^|[\\/])tests(?:[\\/]|$)|\.ts$/.test(argument) && !argument.startsWith("-") && given[at - 1] !== "--filter"
 );

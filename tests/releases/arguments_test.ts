@@ -1,4 +1,7 @@
-/** Mistakes that were harmless in release 13b5482 keep their effect, and cause one warning. */
+/**
+ * Release 13b5482 tolerated some wrong arguments, such as unknown options. Calls with such arguments must still behave
+ * as they did in that release, except that each mistake causes one warning.
+ */
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { consoleLog, KvServer, Lock, MemoryPlatform, replicate, ReplicatedMap } from "../../mod.ts";
 import { captureWarnings } from "../support/warnings.ts";
@@ -8,7 +11,7 @@ const untyped = (value: unknown): never => value as never;
 
 const hourMs = 3_600_000;
 
-/** Asserts that there is one warning for each text, in this order. */
+/** Asserts that there is one warning for each string in `texts`, in the same order, and that it contains the string. */
 function assertWarnings(lines: readonly string[], ...texts: readonly string[]): void {
   assertEquals(lines.length, texts.length, lines.join("\n"));
   for (const [at, text] of texts.entries()) assertStringIncludes(lines[at] ?? "", text);
@@ -55,7 +58,7 @@ Deno.test("old arguments: the options of a range may be shared with watches and 
   assertEquals(await clerk.deletePrefix("a/", shared), 2);
 });
 
-Deno.test("old arguments: comparisons keep their meaning and their number", async () => {
+Deno.test("old arguments: comparisons keep their meaning, and one with both a value and a version counts once toward the limit", async () => {
   await using server = await KvServer.inMemory();
   await using clerk = server.clerk();
   using warnings = captureWarnings();
@@ -71,7 +74,7 @@ Deno.test("old arguments: comparisons keep their meaning and their number", asyn
   assertWarnings(warnings.lines, "checks only the value", "expects a missing key", '"labels"', '"op"');
 });
 
-Deno.test("old arguments: a command may be a callback, and a read may have an unknown consistency", async () => {
+Deno.test("old arguments: a command may be passed to Array.from as the callback, and a read may have an unknown consistency", async () => {
   await using app = await replicate({
     id: "n1",
     listen: "127.0.0.1:1",
@@ -89,7 +92,7 @@ Deno.test("old arguments: a command may be a callback, and a read may have an un
   assertWarnings(warnings.lines, "add() ignores its second argument", 'consistency is "strong"; use one of');
 });
 
-Deno.test("old arguments: values from the environment, an index, and an option that is off", async () => {
+Deno.test("old arguments: strings from the environment, an array index in place of options, and an unknown option set to false are accepted", async () => {
   using warnings = captureWarnings();
   await using server = await KvServer.inMemory(untyped({ maxRaftState: "100000", insecure: "1", ssl: false }));
   await using clerk = server.clerk();

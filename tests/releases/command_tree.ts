@@ -1,6 +1,6 @@
 /**
  * Makes `balsa` print its command tree instead of running a command. Use it as `deno run --preload command_tree.ts
- * shell/main.ts`. This needs only one process, whereas `--help` would need a process for each command.
+ * shell/main.ts`. One run prints all commands, whereas `--help` would have to be run once for each command.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * The keys with a TTL in the archives. What {@link writeTtls} writes must never change, because `write.ts` ran it.
+ * The keys with a TTL in the archived data of releases (`RELEASE.tgz`). `write.ts` wrote them with {@link writeTtls}.
+ * The keys and TTLs here must never change, because tests compare the existing archives with them.
  *
  * @module
  */
@@ -19,7 +20,7 @@ export const ttlDays: ReadonlyMap<string, number> = new Map([
   ["{t}/counted", 5],
 ]);
 
-/** Uses each operation that sets, moves or ends a TTL. */
+/** Writes the keys, using each operation that sets a TTL, moves it to another key, or removes it. */
 export async function writeTtls(clerk: Clerk | ShardClerk): Promise<void> {
   for (const [i, key] of bulkKeys.entries()) {
     await clerk.put(key, "v".repeat(100), i % 3 === 0 ? {} : { ttlMs: i % 3 * dayMs });

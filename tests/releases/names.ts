@@ -82,7 +82,10 @@ function call(name: string, parameters: readonly DocParameter[]): string {
   return `${name}(${parameters.map(parameterText).join(", ")})`;
 }
 
-/** Finds the members of types. Inherited members are included, so moving a member to a base type is not a change. */
+/**
+ * Finds the members of types. Inherited members are included, so moving a member to a base type removes no name from
+ * the list.
+ */
 class Members {
   readonly #declarations: ReadonlyMap<string, readonly DocDeclaration[]>;
 
@@ -175,12 +178,15 @@ export async function currentNames(): Promise<string[]> {
   return [...new Set(names)].sort();
 }
 
-/** Returns the name in a line of a list, without the parameters. */
+/** Returns the name without its parameters: `Clerk.get` for the line `Clerk.get(key)`. */
 function nameIn(line: string): string {
   return line.replace(/\(.*$/, "");
 }
 
-/** Returns the parameters in a line of a list, or null if the line has no parameter list, as for a property. */
+/**
+ * Returns the parameters in a line such as `Clerk.get(key)`, or null if the line has no parameter list, as for a
+ * property.
+ */
 function parametersIn(line: string): string[] | null {
   const [, list] = /\((.*)\)$/.exec(line) ?? [];
   return list === undefined ? null : list.split(", ").filter((parameter) => parameter !== "");
@@ -203,7 +209,7 @@ export function missingNames(listed: readonly string[], current: readonly string
   return listed.filter((line) => !byName.get(nameIn(line))?.some((found) => isCompatible(found, line)));
 }
 
-/** Returns the lines of a list in this directory, or an empty array if the list does not exist. */
+/** Returns the lines of the file `LIST.txt` in this directory, or an empty array if the file does not exist. */
 export async function listedNames(list: string): Promise<string[]> {
   try {
     return (await Deno.readTextFile(new URL(`${list}.txt`, import.meta.url))).trim().split("\n");

@@ -1,12 +1,13 @@
 /**
- * The `replicate()` program whose state is in the archives. This program must never change, because `write.ts` ran it
- * and later releases replay its log.
+ * The `replicate()` program whose state is in the archived data of releases (`RELEASE.tgz`). This program must never
+ * change: `write.ts` ran it to produce that data, and later releases must replay the archived log with the same
+ * program.
  *
  * @module
  */
 import type { ReplicatedMap } from "../../mod.ts";
 
-/** A value of the large collection. */
+/** A value in the `orders` map. */
 interface Order {
   readonly item: string;
   readonly isPaid: boolean;

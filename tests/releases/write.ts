@@ -31,7 +31,10 @@ const {
 
 /** These addresses are stored in the data as the members' addresses. */
 const address = (n: number): string => `127.0.0.1:${24900 + n}`;
-/** The limit is small, so that the data contains a snapshot followed by log entries. */
+/**
+ * The log size that triggers a snapshot, in bytes. It is small, so that the data contains a snapshot followed by log
+ * entries.
+ */
 const maxRaftState = 20_000;
 const onEvent = (): void => {};
 
@@ -148,7 +151,10 @@ async function writeShards(): Promise<void> {
   await saveShardsBackup?.(`${out}/shards.backup`, [controllers.c1]);
 }
 
-/** Writes a store and a sharded store with hash tags. Both have keys with a TTL, in a snapshot and in the log after it. */
+/**
+ * Writes two stores: an unsharded one, and a sharded one that uses hash tags. Both have keys with a TTL, in a snapshot
+ * and in the log after that snapshot.
+ */
 async function writeExpiringKeys(): Promise<void> {
   const node = (id: string, n: number) => (
     { id, listen: address(n), peers: { [id]: address(n) }, dataDir: `${out}/ttl/${id}`, maxRaftState, onEvent }

@@ -4,7 +4,7 @@
  * | directory | the duplicate is in |
  * |---|---|
  * | `log` | an entry of the log |
- * | `shifted` | a snapshot, whose session declares more results than it lists |
+ * | `shifted` | a snapshot, in which a client session's result count is higher than the number of stored results |
  *
  * ```sh
  * deno run -A tests/releases/write_duplicates.ts CHECKOUT DIRECTORY
@@ -45,7 +45,7 @@ async function provoke(kind: string, seed: number) {
   return await simulation.run(async () => {
     const program = countingProgram(ReplicatedMap);
     const options = { id: "n1", listen: address, peers: { n1: address }, dataDir: "data", maxRaftState: 200_000 };
-    // Some snapshots of the `shifted` kind grow without bound and fill the disk.
+    // Some snapshots of the `shifted` kind grow without bound and fill the disk. Abandon the seed in that case.
     const onEvent = ({ event }: { event: string }) => event === "snapshotFailed" && simulation.scheduler.fail(event);
     const node = await replicate({ ...options, ...program, platform: process.start(), onEvent });
     const clients = Array.from({ length: 8 }, (_, at) => simulation.process(`client${at}`));

@@ -31,7 +31,10 @@ const never = "9999";
  * all tests.
  */
 const nodeTypes = "@types/node@26.6.12";
-/** Deno's npm cache keeps packages side by side, with one directory per version. */
+/**
+ * The directory of Node's types. It is derived from TypeScript's path, because Deno's npm cache keeps all packages in
+ * one directory, as `NAME/VERSION/`.
+ */
 const nodeLib = `${ts.getDefaultLibFilePath({}).replace(/typescript.*/, "")}${nodeTypes.replace(/@(?=\d)/, "/")}/`;
 
 async function deno(...args: string[]): Promise<string> {
@@ -97,8 +100,8 @@ function ownerOf({ parent }: ts.Declaration): string {
 }
 
 /**
- * Returns the runtimes whose oldest supported version lacks a declaration, each with the version that added the
- * declaration.
+ * Returns the runtimes whose oldest supported version lacks the declared built-in. Each result names the runtime and
+ * the version that added the built-in, such as "nodejs 24.0.0".
  */
 function lacking(declaration: ts.Declaration, name: string, oldest: Oldest): string[] {
   if (declaration.getSourceFile().fileName.startsWith(nodeLib)) {
@@ -144,7 +147,8 @@ export async function missingBuiltins(
     if (!ts.isIdentifier(node)) return;
     const declarations = builtinOf(node, checker);
     const lacks = declarations.map((declaration) => lacking(declaration, node.text, oldestFor(path)));
-    // One declaration that every runtime supports is enough, because newer type libraries add overloads to old names.
+    // A name can have several declarations, because newer type libraries add overloads to old names. Accept the name if
+    // all runtimes support at least one of its declarations.
     if (declarations[0] === undefined || lacks.some((runtimes) => runtimes.length === 0)) return;
     const name = [ownerOf(declarations[0]), node.text].filter(Boolean).join(".");
     found.add(`${path}: ${name} needs ${[...new Set(lacks.flat())].join(", ")}`);

@@ -1,6 +1,7 @@
 /**
- * If a command in the log used a built-in that a runtime lacks, all nodes on that runtime would stop permanently. This
- * test therefore checks the sources against the oldest supported runtimes.
+ * If applying a log entry needed a built-in that a runtime lacks, all nodes on that runtime would stop, and would stop
+ * again at the same entry after each restart. This test therefore checks the sources against the oldest supported
+ * runtimes.
  */
 import { assertEquals } from "@std/assert";
 import { fileURLToPath } from "node:url";

@@ -17,7 +17,10 @@ import { networkContract } from "../raft/ports/network_contract.ts";
 const [, , directory = "", ...ports] = process.argv;
 const files = { cert: `${directory}/node.crt`, key: `${directory}/node.key`, ca: `${directory}/ca.crt` };
 
-/** The certificates, if this runtime supports them (see `docs/tls.md`). A runtime without support must reject them. */
+/**
+ * The certificates, if this runtime supports them (see `docs/tls.md`). On any other runtime, using certificates must
+ * fail with an error.
+ */
 const tls = isDenoBefore("2.8") ? undefined : files;
 
 if (tls === undefined) {

@@ -1,6 +1,7 @@
 /**
- * Runs, on the current runtime, the suites that do not depend on Deno. They cover the file system, network and storage
- * contracts, state machines, tokens, HTTP, and a cluster with certificates. See `cluster.ts` for the arguments.
+ * Runs the test suites that do not depend on Deno, on whichever runtime executes this module. They cover the file
+ * system, network and storage contracts, state machines, tokens, HTTP, and a cluster with certificates. See
+ * `cluster.ts` for the arguments.
  *
  * @module
  */

@@ -1,12 +1,12 @@
 /**
- * `deno task test:runtimes [--seeds N] [--only PATTERN]`: tests the same sources on all supported runtimes, including their oldest supported
- * versions, and in Chromium.
+ * `deno task test:runtimes [--seeds N] [--only PATTERN]`: tests the same sources on all supported runtimes, including
+ * their oldest supported versions, and in Chromium.
  *
  * The package is built and installed as a user would install it. The runtimes are installed from the npm registry. Each
- * runtime runs the programs from the documentation, the suites in `contracts.ts`, and nodes that are killed under load.
- * Next, the task runs a cluster whose nodes switch to another runtime at every start. Finally, it checks that each
- * simulation seed produces the same trace on all runtimes. `--only` selects runtimes by a regular expression, such
- * as `"bun 1"`.
+ * runtime runs the programs from the documentation and the suites in `contracts.ts`. It also runs a cluster whose nodes
+ * are killed under load. Next, the task runs a cluster whose nodes switch to another runtime at every start. Finally,
+ * it checks that each simulation seed produces the same trace on all runtimes. `--only` selects runtimes by a regular
+ * expression, such as `"bun 1"`.
  *
  * @module
  */
@@ -107,8 +107,8 @@ async function install(): Promise<void> {
 }
 
 /**
- * Returns those programs from a documentation page that do not need Deno, each with the output that its comments
- * promise.
+ * Returns the example programs of a documentation page, except those that need Deno. `prints` is a program's expected
+ * output, taken from the comments after its `console.log` calls.
  */
 async function programsOf(
   page: string,

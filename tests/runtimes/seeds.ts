@@ -5,8 +5,9 @@
  */
 import { runSeed } from "../simulation/run_seed.ts";
 
-// Bun's `finally` takes fewer microtasks than the specification prescribes. That reorders concurrent tasks, and so
-// changes the trace. This replacement takes the prescribed number.
+// Bun's `Promise.prototype.finally` takes fewer microtasks than the specification prescribes. That reorders concurrent
+// tasks, so a seed would produce a different trace of events than on other runtimes. This replacement takes the
+// prescribed number of microtasks.
 if ("Bun" in globalThis) {
   Promise.prototype.finally = function (onFinally: () => void): Promise<unknown> {
     return this.then(

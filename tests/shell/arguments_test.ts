@@ -1,4 +1,7 @@
-/** Tests how the words of a command line are marked before the parser sees them. */
+/**
+ * Tests how a command line is prepared for the parser. The parser would drop an empty value, and would take a value
+ * such as `-5` for an option. Such values are therefore *hidden* behind a prefix, and *revealed* after parsing.
+ */
 import { Command as Parser } from "@cliffy/command";
 import { assertEquals, assertThrows } from "@std/assert";
 import type { Option } from "../../shell/common/command.ts";

@@ -1,5 +1,5 @@
 /**
- * The configurations that the nodes of a cluster may still consider current.
+ * The membership configurations that the nodes of a cluster may still consider current.
  *
  * @module
  */
@@ -9,7 +9,7 @@ import type { Monitor } from "./monitor.ts";
 
 /**
  * Returns every configuration that a node with an intact data directory may still use: the node's latest configuration,
- * and any earlier one that the node may fall back to.
+ * and any earlier one that the node would fall back to if its uncommitted entries were overwritten.
  */
 export function believedConfigurations(
   { cluster, monitor }: { readonly cluster: SimulatedCluster; readonly monitor: Monitor },

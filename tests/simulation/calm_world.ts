@@ -1,5 +1,6 @@
 /**
- * A single-node simulated cluster with the swarm's monitor attached, for testing the swarm's own components.
+ * A single-node simulated cluster with the invariant monitor attached. It is used to test the components of the swarm
+ * (the randomized fault-injection runs).
  *
  * @module
  */

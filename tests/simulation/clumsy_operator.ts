@@ -24,10 +24,13 @@ import type { Recovery } from "./recovery.ts";
 import type { SwarmPlan } from "./swarm_plan.ts";
 import type { Violation } from "./violation.ts";
 
-/** Duration of the bootstrap phase, in milliseconds. In this phase the nodes start and the early mistakes are made. */
+/**
+ * Duration of the bootstrap phase, in milliseconds. In this phase the nodes start for the first time, and the operator
+ * may already make mistakes.
+ */
 const bootstrapMs = 3_000;
 
-/** Probability that a process is also killed while the operator makes a mistake. */
+/** Probability that a random node is killed shortly after a disk loss, a membership command or a move. */
 const killShare = 0.3;
 
 /** Maximum number of disk events (starts and completions of operations) in one write of the `meta` file. */
@@ -52,7 +55,7 @@ export class ClumsyOperator {
   readonly #outsiders: Outsiders;
   /** Nodes whose directory was replaced with an older copy. */
   readonly #copied = new Set<string>();
-  /** Nodes whose disks were lost before the cluster was bootstrapped. */
+  /** Nodes whose directories were emptied or replaced. The set is consulted only until the cluster is bootstrapped. */
   readonly #lostEarly = new Set<string>();
 
   constructor(context: OperatorContext) {
@@ -92,7 +95,7 @@ export class ClumsyOperator {
       { ratePerMinute: strays, run: () => this.#forgetNewNode() },
       { ratePerMinute: commands, run: () => this.#command(recovery) },
       { ratePerMinute: moves, run: () => this.#moveNode(recovery) },
-      // The operator checks on the nodes about as often as it disturbs them.
+      // The operator reads a node's status and follows its advice about as often as it disturbs a node.
       {
         ratePerMinute: lostDisks + commands + moves,
         run: () => void this.followAdvice([this.#random.pick(this.#names)]),
@@ -114,7 +117,8 @@ export class ClumsyOperator {
     const { cluster } = this.#context;
     for (const name of names) {
       const waiting = cluster.server(name)?.service.node.status().waiting ?? "";
-      // All of this node's peers have moved since the node started, so restart it with their current addresses.
+      // The cluster has a leader, but this node gets no answer. Assume that all its peers have moved since it started,
+      // and restart it with their current addresses.
       if (cluster.leader() !== undefined && waiting.includes("no answer from")) {
         cluster.kill(name, { kind: "process" });
         cluster.start(name);
@@ -122,7 +126,8 @@ export class ClumsyOperator {
       }
       const [, action, who, address] = /run: balsa member (add|move) (\S+) (\S+)/.exec(waiting) ?? [];
       if ((action !== "add" && action !== "move") || who === undefined || address === undefined) {
-        // Otherwise the node would wait forever, and the only symptom would be a "convergence" violation.
+        // Fail if the wording of the advice has changed. If the advice were skipped, the node would wait forever, and
+        // the only symptom would be a "convergence" violation.
         if (/balsa member (?:add|move)/.test(waiting)) {
           throw new Error(`The operator cannot parse this advice: ${waiting}`);
         }
@@ -145,7 +150,7 @@ export class ClumsyOperator {
     return `${change.action} ${change.name} ${change.address}: ${answer}`;
   }
 
-  /** Whether the cluster keeps a quorum if this node's directory is lost as well. */
+  /** Whether the cluster keeps a quorum if this node's directory is lost, in addition to those lost earlier. */
   #canLoseDirectory(name: string): boolean {
     const { cluster } = this.#context;
     const configurations: readonly Configuration[] = believedConfigurations(this.#context);
@@ -277,7 +282,8 @@ export class ClumsyOperator {
 
   /**
    * Moves a node to another address, with or without its directory. The other nodes' flags then still name the former
-   * address. The outdated flags do no harm if the cluster's configuration recorded that address before the move.
+   * address. They find the node anyway if the cluster's configuration recorded the former address, because they then
+   * recognize it as outdated. If the configuration has not recorded that address yet, the move is skipped.
    */
   #moveNode(recovery: Recovery): void {
     const { cluster, counters } = this.#context;
@@ -309,7 +315,8 @@ export class ClumsyOperator {
   #killAtMeta(name: string, recovery: Recovery): void {
     const { cluster } = this.#context;
     const { disk } = cluster.process(name);
-    // The directory is created; then a promise, a draft and the cluster's id are written.
+    // The bootstrap writes the `meta` file in four steps: when the directory is created, and then to store a promise
+    // (as in Paxos), the proposed initial configuration, and the cluster's id.
     let steps = this.#random.integer(4);
     let events = this.#random.integer(eventsOfStep);
     const crash = (): void => {

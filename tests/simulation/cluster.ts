@@ -28,8 +28,7 @@ import { Violation } from "./violation.ts";
 const dataDir = "data";
 
 /**
- * Time in milliseconds for which all nodes must support the newer release before the leader upgrades the cluster
- * version.
+ * Once all nodes run the newer release, the leader waits this many milliseconds before it upgrades the cluster version.
  */
 const upgradeAfterMs = 3_000;
 
@@ -56,11 +55,14 @@ export class SimulatedCluster {
   /** Flags that override {@link flags}, by node name. */
   readonly #wrongFlags = new Map<string, NodeFlags>();
   /**
-   * The version that each node will support from its next start, keyed by node name. A node that keeps the initial
-   * version has no entry.
+   * The highest cluster version that each node will support from its next start, keyed by node name. A node that keeps
+   * the initial version has no entry.
    */
   readonly #installed = new Map<string, number>();
-  /** The version that each incarnation of a node supports, keyed by node name and incarnation number. */
+  /**
+   * The highest cluster version that each incarnation of a node supports, keyed by node name and incarnation number.
+   * Each start of a node's process begins a new incarnation.
+   */
   readonly #versions = new Map<string, number>();
   /** Members whose directories are gone. */
   readonly #lost = new Set<NodeId>();
@@ -113,8 +115,8 @@ export class SimulatedCluster {
   memberOf(name: string): NodeId | null {
     const view = this.#monitor.viewOf(name);
     if (view === undefined || view.state.log.last.index === 0 || this.#lost.has(view.id)) return null;
-    // If a node starts over with a new directory because its log is beyond repair, the monitor sees the new identity
-    // only after the node has opened that directory.
+    // A node whose log is beyond repair starts over with a new directory and a new member id. The monitor reports the
+    // old id until the node has opened that directory, so check that the id is still in the `meta` file.
     const { disk } = this.process(name);
     if (!disk.list(dataDir).includes(metaName)) return null;
     return new TextDecoder().decode(disk.bytes(dataDir, metaName)).includes(view.id) ? view.id : null;
@@ -147,8 +149,8 @@ export class SimulatedCluster {
   }
 
   /**
-   * Returns the version that an incarnation of a node supports. `label` is either the label of an incarnation
-   * (`n1#k3#2`) or a node name, which selects the latest incarnation.
+   * Returns the version that an incarnation of a node supports. `label` is either a member id followed by an
+   * incarnation number (`n1#k3#2`), or a node name (`n1`), which selects the latest incarnation.
    */
   versionOf(label: string): number {
     const name = nameOf(label);
@@ -264,9 +266,9 @@ export class SimulatedCluster {
   }
 
   /**
-   * Restarts a node's process or reboots its machine. A failed fsync leaves pages that look clean but are not (Rebello
-   * et al., "Can applications recover from fsync failures?", 2020): a new process still sees them, whereas a reboot
-   * reveals what is really on disk.
+   * Restarts a node's process or reboots its machine. The two differ after a failed fsync, which leaves pages in the
+   * page cache that are marked clean but were never written (Rebello et al., "Can applications recover from fsync
+   * failures?", 2020). A new process still reads those pages, whereas a reboot reveals what is really on disk.
    */
   restart(id: NodeId): void {
     this.kill(id, this.#restarts.chance(0.5) ? { kind: "process" } : { kind: "power", disk: "none" });
@@ -274,13 +276,13 @@ export class SimulatedCluster {
   }
 
   /**
-   * The simulated disks never corrupt synced data, so a node must treat any damage that a crash leaves as a torn write.
-   * A node that mistakes a torn write for corruption repairs itself from its peers, which hides the bug until no intact
-   * copy is left.
+   * Reports a violation if a node has set aside (renamed) files as corrupt. The simulated disks never corrupt synced
+   * data, so a node must treat any damage that a crash leaves as a torn write. A node that mistakes a torn write for
+   * corruption repairs itself from its peers, which hides the bug until no intact copy is left.
    *
-   * A node that has given up its identity sets aside all its files, including `meta`. This is not a violation, because
-   * the node may have a valid reason: it was replaced, or it cannot know whether a write torn by a power cut had been
-   * acknowledged (`sync_marker.ts`).
+   * The exception is a node that has set aside all its files, including `meta`, to start over with a new member id.
+   * Such a node may have a valid reason: another member has replaced it, or it cannot know whether a write torn by a
+   * power cut had been acknowledged (`sync_marker.ts`).
    */
   #checkForDamage(id: NodeId, life: number): void {
     const names = this.process(id).disk.list(dataDir);

@@ -5,7 +5,7 @@
  */
 import type { EntryId, LogIndex, Term } from "../../raft/core/types.ts";
 
-/** A committed slot. */
+/** What was committed at one log index. */
 export interface CommittedSlot {
   /** Term of the entry. */
   readonly term: Term;

@@ -54,7 +54,8 @@ export function checkBasic(state: RaftState): string[] {
   expect(role !== "leader" || state.leader === state.config.id, "a leader does not know that it leads");
   expect(role === "leader" || state.leader !== state.config.id, "a node that does not lead believes it does");
   expect(role !== "candidate" || state.votedFor === state.config.id, "a candidate has not voted for itself");
-  // Otherwise a node could campaign while a leader relies on a lease (thesis section 6.4.1).
+  // Whenever a node hears from a leader, it must also reset its election timer. Otherwise the node could campaign while
+  // that leader relies on a lease (thesis section 6.4.1).
   expect(
     state.ticksSinceLeader >= state.electionElapsedTicks,
     "ticksSinceLeader was reset, but electionElapsedTicks was not",

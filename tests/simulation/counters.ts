@@ -1,6 +1,7 @@
 /**
- * Counters for the events of a run. There is one for each kind of injected fault, and one for each rare event that the
- * runs must reach to be meaningful. The swarm fails if any counter in the lists below stays at zero.
+ * Counters for the events of a run. There is one counter for each kind of injected fault, and one for each rare event
+ * that the simulation is meant to exercise. The swarm (the runs of many seeds) fails if any counter is still zero after
+ * all its runs.
  *
  * @module
  */

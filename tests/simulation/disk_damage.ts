@@ -30,8 +30,8 @@ export function crashAtIo(context: NemesisContext, recovery: Recovery, id: NodeI
 }
 
 /**
- * Kills a node at one of its first disk operations after it starts a new segment. By then the segment's contents may
- * have been acknowledged, and the previous segment is read-only.
+ * Kills a node at one of its first disk operations after it starts a new log segment. By then the segment's contents
+ * may have been acknowledged, and the previous segment is read-only.
  */
 export function crashAtSegment(context: NemesisContext, recovery: Recovery, id: NodeId): void {
   const { cluster, counters, random } = context;
@@ -129,7 +129,9 @@ export function failDisk(context: NemesisContext, recovery: Recovery, id: NodeId
     case "full":
       return disk.inject({ operation: "write", effect: "short", code: "ENOSPC", skip, times: 1 + random.integer(3) });
     case "fullAndCrash":
-      // A retried batch overwrites its partial first attempt, unless a snapshot has closed the segment in between.
+      // A full disk cuts a batch of log entries short. The retry normally overwrites the partial batch. But if a
+      // snapshot starts a new segment before the retry, the partial batch stays in the old segment. Crash at that
+      // point.
       disk.inject({ operation: "write", effect: "short", code: "ENOSPC", skip, name: /^wal-\d+\.log$/ });
       return crashAtSegment(context, recovery, id);
   }

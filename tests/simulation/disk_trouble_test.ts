@@ -213,7 +213,8 @@ Deno.test("a leader whose fsync takes ten election timeouts keeps sending heartb
     await world.simulation.sleep(0.9 * timeoutMs);
     assertEquals([world.server(leader).status().role, world.server(leader).status().term], ["leader", term]);
     await world.until("another leader", () => world.server(leader).status().role !== "leader", 3 * timeoutMs);
-    // The first write waits at the old leader until it times out on that server. Other writes are served.
+    // The put of "during" stays pending at the old leader until that server times it out. Meanwhile the new leader
+    // serves other writes.
     await world.clerk().put("other", "meanwhile");
     assert(world.simulation.nowMs - startedMs < 4 * timeoutMs, `${world.simulation.nowMs - startedMs} ms`);
     await written;
@@ -235,7 +236,7 @@ function stallOnce(disk: SimulatedDisk): void {
   disk.observer = ({ operation, phase }) => {
     if (operation !== "sync" || phase !== "before") return;
     disk.observer = null;
-    // The duration of this fsync is drawn after the observer returns.
+    // The disk picks the duration of this fsync after the observer returns, so restore the profile only after that.
     queueMicrotask(() => disk.profile = defaultDiskProfile);
   };
 }

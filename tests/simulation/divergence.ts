@@ -20,12 +20,15 @@ const divergenceShare = 0.3;
 const maxEntries = 1000;
 
 /**
- * Parameters of the in-memory scan in `KvMachine.digest`: the number of entries between two scans, and the number of
- * keys and bytes that one scan covers.
+ * `KvMachine.digest` periodically scans a part of the store for memory corruption. These are the number of log entries
+ * between two scans, and the number of keys and bytes that one scan covers.
  */
 const scan = { entries: 256, keys: 64, bytes: 64 * 1024 };
 
-/** Maximum number of attempts to corrupt a replica that keeps being repaired by a snapshot from its peers. */
+/**
+ * Maximum number of attempts to corrupt a replica. An attempt fails if a snapshot from a peer repairs the replica
+ * before the divergence is detected.
+ */
 const maxAttempts = 5;
 
 /**
@@ -83,7 +86,7 @@ export async function checkDivergence(context: HealingContext): Promise<void> {
 async function corrupt(context: HealingContext, victim: NodeId, kind: DivergenceKind): Promise<LogIndex> {
   const { cluster, monitor } = context;
   // The monitor discovers a replica's state machine only when the replica applies a command. A replica that was just
-  // restored from a snapshot has not applied any command yet.
+  // restored from a snapshot has not applied any command yet, so make a few writes first.
   const applied = (): LogIndex => cluster.server(victim)?.status().lastApplied ?? 0;
   const before = applied();
   await drive(context, "before", victim, () => applied() > before + 2);
@@ -141,7 +144,9 @@ async function waitForCatchUp({ simulation, cluster }: HealingContext, victim: N
   }
 }
 
-/** Whether a restarted replica has the same state as a peer, which means that a snapshot has replaced its state. */
+/**
+ * Whether a restarted replica has the same state as a peer. If so, a peer's snapshot has replaced its corrupt state.
+ */
 function isHealed({ cluster }: HealingContext, victim: NodeId): boolean {
   const own = cluster.server(victim)?.status();
   return own !== undefined && cluster.ids.some((id) => {
@@ -195,7 +200,8 @@ async function driveUntilStopped(
   const isRepaired = (): boolean =>
     restores() > restoresBefore || (monitor.machineOf(victim) !== machine && isHealed(context, victim));
   const { keys, storeBytes } = machine?.inner.figures() ?? { keys: 0, storeBytes: 0 };
-  // Count the writers' keys too. Add one scan, because the current pass may already be past the corrupted key.
+  // The number of scans that cover the whole store, including the keys that the writers will add. Add one scan, because
+  // the current pass over the store may already be past the corrupted key.
   const scans = Math.ceil((keys + writers) / scan.keys + storeBytes / scan.bytes) + 1;
   const limit = kind === "memory" ? Math.max(maxEntries, scan.entries * (scans + 1)) : maxEntries;
   const appliedIndex = (): LogIndex => cluster.server(victim)?.service.node.appliedIndex ?? 0;
@@ -227,7 +233,8 @@ async function drive(
     return simulation.nowMs - latest.atMs > limitMs;
   };
   const write = async (place: number): Promise<void> => {
-    // A single client would batch all pending writes into one entry, which yields too few entries on a slow link.
+    // Each writer has its own Clerk. A shared Clerk would batch all pending writes into one entry, so on a slow link
+    // the log would grow too slowly.
     await using clerk = new Clerk(cluster.addresses, { network, clock, random, timeoutMs: 5_000 });
     for (let round = 0; !isReached() && !isStuck(); round++) {
       await clerk.put(`${name}-${place}`, `${round}`).catch((error) => {

@@ -1,13 +1,13 @@
 /**
- * Tracks what is durable on a node's disk, based on completed writes. It is independent of the core's own bookkeeping,
- * which may be wrong.
+ * Tracks what is durable on a node's disk, based on completed writes. The record is independent of the Raft core's own
+ * bookkeeping, which may be wrong.
  *
  * @module
  */
 import type { EntryId, LogIndex, Term } from "../../raft/core/types.ts";
 import type { WriteBatch } from "../../raft/storage/storage.ts";
 
-/** The durable log of one incarnation of a node. */
+/** The durable log of a node, tracked from one start of its process until that process ends. */
 export class DurableRecord {
   /** Every entry up to this index is covered by a snapshot, or was replaced by a snapshot. */
   #start: LogIndex;

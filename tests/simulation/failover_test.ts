@@ -61,7 +61,8 @@ Deno.test("when the leader goes silent, writes resume as soon as a new leader is
       const electedMs = simulation.nowMs;
       await isWritten;
       const tookMs = simulation.nowMs - electedMs;
-      // Followers hold a request for 400 ms. After that the Clerk retries every 100 ms.
+      // A follower keeps a request pending for up to 400 ms while it waits for a new leader. If the election takes
+      // longer, the Clerk retries every 100 ms, so the write may lag the election by that much.
       assert(tookMs < 110, `seed ${seed}: ${tookMs} ms`);
     });
   }

@@ -49,8 +49,8 @@ const patterns: readonly Pattern[] = [
     elections: () => 0,
   },
   {
-    // This looks like a process exit, so the leader is replaced. A node that has once wrongly declared a process dead
-    // does not declare the same process dead again.
+    // To the followers, this looks as if the leader's process had exited, so they declare it dead and elect another
+    // leader. A node never declares the same process dead twice, which limits the number of elections.
     name: "all links of the leader were closed briefly and repeatedly",
     mode: "finish",
     cut: around,
@@ -68,7 +68,7 @@ const patterns: readonly Pattern[] = [
   },
 ];
 
-/** Fraction of runs that perform this check even though their fault phase had no link flaps. */
+/** Probability that a run performs this check if its fault phase had no link flaps. Runs with flaps always do. */
 const flapShare = 0.2;
 
 /**

@@ -70,14 +70,14 @@ export type FocusName = typeof focusNames[number];
 export type PlannedFocus = typeof plannedNames[number];
 
 /**
- * These focuses were added later. They are drawn from a separate random stream, so that seeds which do not draw one of
- * them still produce the same runs as before.
+ * These focuses are drawn from a separate random stream. Adding a focus to this list therefore changes only the runs of
+ * seeds that draw from this list, and all other seeds keep their runs.
  */
 const laterNames: readonly PlannedFocus[] = ["segments", "tails", "operator", "founding", "flaps", "upgrades", "lines"];
 
 /**
- * The focuses that are drawn if no focus is given. `features` and `timeouts` are omitted, because ordinary runs cover
- * them.
+ * The focuses that are drawn, besides `laterNames`, if `--focus` is not given. `features` and `timeouts` are omitted,
+ * because ordinary runs cover them.
  */
 const drawnNames = plannedNames.filter((name) =>
   name !== "features" && name !== "timeouts" && !laterNames.includes(name)
@@ -85,7 +85,7 @@ const drawnNames = plannedNames.filter((name) =>
 
 /**
  * `share` is the fraction of runs that are focused. `time` is the duration of their fault phase, relative to the mean
- * duration. The other runs are longer to compensate.
+ * over all runs. Unfocused runs are longer, so that the mean stays the same.
  */
 const focused = { share: 0.2, time: 1 / 6 };
 const otherTime = (1 - focused.share * focused.time) / (1 - focused.share);
@@ -163,12 +163,13 @@ function drawHighLatency(random: SeededRandom, timing: Timing): MsRange | null {
 type Focus = (random: SeededRandom, plan: SwarmPlan) => Partial<SwarmPlan>;
 
 const focuses: Readonly<Record<PlannedFocus, Focus>> = {
-  // A leader does not know that it was deposed, and earlier read confirmations are still in flight to it.
+  // A leader does not know that it was deposed, and replies that confirmed its leadership for earlier reads are still
+  // in flight to it.
   coups: () => ({ faults: { ...noFaults, coups: 20 } }),
 
   // A node with the longest log and the lowest term competes with a node with a short log and a high term, and no third
-  // node is available. The latency may exceed a tick. In that case all nodes that have lost the leader campaign before
-  // hearing from each other, unless randomized timeouts separate them.
+  // node is available. The latency may exceed a tick. In that case all nodes that no longer hear the leader start a
+  // campaign before they hear from each other, unless their randomized timeouts are far enough apart.
   elections: (random, { timing }) => ({
     interimHeals: 4,
     latency: drawHighLatency(random.stream("wires"), timing),
@@ -198,8 +199,9 @@ const focuses: Readonly<Record<PlannedFocus, Focus>> = {
     },
   }),
 
-  // A leader times out waiting for an entry, the client times out before a retry succeeds, and then the entry commits.
-  // Alternatively, a sessionless client retries, and the retry is rejected because the first attempt took effect.
+  // A leader times out while waiting for an entry to commit, the client times out before a retry succeeds, and then the
+  // entry commits. Alternatively, a client without a session retries a conditional put, and the retry is rejected
+  // because the first attempt took effect.
   timeouts: (random, { workload }) => ({
     serverTimeoutMs: random.pick([100, 200]),
     workload: { ...workload, timeoutMs: random.pick([300, 500, 1_000]) },
@@ -295,8 +297,8 @@ const focuses: Readonly<Record<PlannedFocus, Focus>> = {
     faults: { ...noFaults, powerCuts: 20, blackouts: 10, crashesAtIo: 10, crashesAtSegment: 20 },
   }),
 
-  // A leader has many unreplicated entries, the next leader overwrites them, and a snapshot ends in the middle of that
-  // range.
+  // A leader has many unreplicated entries, and the next leader commits other entries at the same indexes. The old
+  // leader then receives a snapshot whose last index lies in the middle of its unreplicated entries.
   tails: (random, { workload }) => ({
     nodes: random.pick([3, 3, 5]),
     maxRaftState: random.pick([1_000, 2_000]),
@@ -341,8 +343,9 @@ const focuses: Readonly<Record<PlannedFocus, Focus>> = {
     faults: { ...noFaults, mistakes: { ...noMistakes, atBootstrap: 3 + random.integer(8) }, kills: 10 },
   }),
 
-  // Freshly started processes, which have not yet wrongly declared any process dead, declare the leader dead. At that
-  // moment the leader has a lease, has no lease, or has just started to acquire a lease.
+  // The leader's links close briefly, so its followers wrongly declare it dead. A node never declares the same process
+  // dead twice, so frequent restarts keep this possible. When it is declared dead, the leader has a lease, has no
+  // lease, or has just started to acquire a lease.
   flaps: (random) => ({
     nodes: random.pick([3, 3, 4, 5, 5]),
     leaseReads: random.pick([0, 0.002, 0.002, 1]),
@@ -376,7 +379,7 @@ const focuses: Readonly<Record<PlannedFocus, Focus>> = {
     faults: { ...noFaults, absences: random.pick([0, 5]), kills: 5, transfers: 5 },
   }),
 
-  // Locks and leases expire in the cluster before their holders notice. Successive leaders have different clocks.
+  // Locks and leases expire in the cluster before their holders notice. The clocks of successive leaders disagree.
   features: (random, { chaosMs }) => ({
     chaosMs: 2 * chaosMs,
     features: { share: 1, names: ["locks", "leases", "watches"], maxCount: 3 },

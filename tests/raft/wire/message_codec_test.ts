@@ -47,7 +47,7 @@ Deno.test("message codec: decoded commands share the frame's buffer instead of b
   assertStrictEquals(message.entries[0].data.buffer, item.buffer);
 });
 
-Deno.test("message codec: a copied message stays intact when the buffer that it was read from is overwritten", () => {
+Deno.test("message codec: a message copied by withOwnBytes stays intact when the original buffer is overwritten", () => {
   for (const [message] of sampleMessages) {
     const item = encodeMessage(message);
     const decoded = decodeMessage(item);

@@ -1,5 +1,7 @@
 /**
- * Tests which messages overtake other messages and which messages stay queued, on simulated links of various speeds.
+ * Tests the outbox, the send queue for one peer, on simulated links of various speeds: which messages overtake other
+ * messages, and which messages stay queued. The outbox splits a long message into *parts*, so that heartbeats can be
+ * sent between the parts. It estimates the link's speed from pings.
  */
 import { assert, assertEquals, assertLess, assertThrows } from "@std/assert";
 import type { AppendEntries, InstallSnapshot, PeerMessage } from "../../../raft/core/message.ts";
@@ -125,7 +127,7 @@ Deno.test("outbox: a queued chunk is deduplicated, and messages of an earlier te
   assertEquals(link.arrived.slice(2).map(({ message }) => message.term), [3, 3]);
 });
 
-Deno.test("outbox: a heartbeat that overtakes entries keeps its read round and its lease flag", async () => {
+Deno.test("outbox: a heartbeat that overtakes entries keeps its readRound and usesLease fields", async () => {
   for (const usesLease of [true, false]) {
     const link = new Link(250);
     const heartbeat = { ...append(8, 0), usesLease };

@@ -19,7 +19,7 @@ function messageNumber(n: number): Message {
   return { type: "TimeoutNow", from: "n1", to: "n2", term: n };
 }
 
-/** The hello of n1. */
+/** The hello of n1, which is the first frame of the handshake. */
 const hello: Hello = { ...anonymousHello, clusterName: "c", role: "peer", nodeId: "n1", clusterId: "7f", run: 5 };
 
 /** The hello reply of n2. */
@@ -179,7 +179,7 @@ Deno.test("peer link: jitter shortens the backoff by at most half", async () => 
   fixture.link.stop();
 });
 
-Deno.test("peer link: an unanswered dial is restarted when the peer connects to us", async () => {
+Deno.test("peer link: a dial that is stale (unanswered for 200 ms) is restarted when the peer connects to us", async () => {
   const fixture = new Fixture();
   fixture.send(1);
   fixture.clock.advanceNow(200);
@@ -197,7 +197,7 @@ Deno.test("peer link: an unanswered dial is restarted when the peer connects to 
   assertEquals(fixture.clock.pendingTimers, 0);
 });
 
-Deno.test("peer link: each restart doubles the staleness threshold, so a slow dial is not restarted forever", async () => {
+Deno.test("peer link: each restart doubles the time until a dial counts as stale, so a slow dial is not restarted forever", async () => {
   const fixture = new Fixture();
   fixture.send(1);
   /** Measures how long a dial lasts before it is restarted. */
@@ -261,7 +261,8 @@ Deno.test("peer link: while messages from the peer keep arriving, the backoff st
     if (dials > 1) assertEquals(fixture.network.dials.length, dials, "it is still backing off");
     fixture.clock.advanceNow(1);
     fixture.link.noteHeard();
-    // The first backoff has already expired.
+    // The first backoff lasts only 50 ms, so it was over before `noteHeard` could end it with a dial. A message
+    // triggers the next dial instead.
     if (dials === 1) fixture.send(2);
   }
   fixture.link.stop();
@@ -472,7 +473,7 @@ Deno.test("peer link: can be stopped in any state, and never dials afterwards", 
   }
 });
 
-Deno.test("peer link: the dial timeout doubles up to eight times its size, so a slow peer is reached", async () => {
+Deno.test("peer link: the dial timeout doubles, up to eight times its initial value, so a slow peer is reached", async () => {
   const fixture = new Fixture({ peerConnectTimeoutMs: 1_000 });
   const { clock, link, network } = fixture;
   for (const timeoutMs of [1_000, 2_000, 4_000, 8_000, 8_000]) {

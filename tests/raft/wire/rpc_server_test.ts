@@ -112,7 +112,7 @@ Deno.test("rpc server: a request that repeats one of the last 256 request ids is
   assertEquals(answers.length, 300);
 });
 
-Deno.test("rpc server: requests that wait for an event do not count toward the limit that pauses reading", () => {
+Deno.test("rpc server: reading pauses at the limit on requests in flight, but long-poll requests do not count", () => {
   for (const isHeld of [true, false]) {
     const { socket, answers } = serve(isHeld);
     for (let id = 1; id <= wireLimits.maxInflightRequests; id++) socket.receive(encodeCall(id, null));

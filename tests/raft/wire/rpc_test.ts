@@ -1,4 +1,7 @@
-/** Requests and replies: their exact bytes, calls over live sockets, and the three outcomes of a call. */
+/**
+ * Requests and replies: their exact bytes, calls over live sockets, and the three outcomes of a call (`reply`,
+ * `notSent` and `lost`).
+ */
 import { assert, assertEquals, assertMatch, assertRejects, assertStrictEquals } from "@std/assert";
 import { crc32 } from "node:zlib";
 import { type CborValue, encodeCbor } from "../../../raft/encoding/cbor.ts";
@@ -22,7 +25,7 @@ Deno.test("rpc codec: the bytes match the documented format", () => {
   assertEquals(frame.subarray(4).toHex(), head + checksum);
 });
 
-Deno.test("rpc codec: byte strings are copied unless the receiver owns the item's buffer", () => {
+Deno.test("rpc codec: decoded byte strings are copied unless the receiver owns the input buffer", () => {
   const item = encodeCall(1, Uint8Array.of(1, 2)).subarray(4);
   const kept = decodeCall(item, true, () => readAnyBody).body;
   const copied = decodeCall(item, false, () => readAnyBody).body;
@@ -120,7 +123,7 @@ Deno.test("rpc: a request that cannot be sent has the outcome notSent", async ()
   assertMatch(reasons[2] ?? "", /^the connection to n1 has ended: bored$/);
 });
 
-Deno.test("rpc: when the server closes, calls are reported as lost before onClosed is called", async () => {
+Deno.test("rpc: when the server closes, pending calls get the outcome lost before onClosed is called", async () => {
   await using server = await EchoServer.start({ handler: () => {} });
   const log: string[] = [];
   const onClosed = (): number => log.push("closed");

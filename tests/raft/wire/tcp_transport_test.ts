@@ -26,8 +26,8 @@ interface TalkingNodeOptions {
 }
 
 /**
- * A member that consists only of a transport. It dials a peer's configured address first, and then the address in that
- * peer's hello.
+ * A member that consists only of a transport. It dials a peer's configured address first, and then the address that the
+ * peer announced in its hello (its handshake frame).
  */
 class TalkingNode implements AsyncDisposable {
   readonly transport: TcpTransport;
@@ -276,7 +276,7 @@ Deno.test("tcp transport: when a member announces a new address, replies go to t
   assertEquals(a.transport.reachedAt("b"), addressOfB);
 });
 
-Deno.test("tcp transport: refresh drops only the links whose address has changed", async () => {
+Deno.test("tcp transport: refresh() drops only the links whose address has changed", async () => {
   const { a, b, addressOfB } = await pair();
   await using _a = a;
   await using _b = b;
@@ -296,7 +296,7 @@ Deno.test("tcp transport: refresh drops only the links whose address has changed
   assertEquals([b.terms, moved.terms], [[1], [2]]);
 });
 
-Deno.test("tcp transport: refresh drops the link to a former member once that member has disconnected", async () => {
+Deno.test("tcp transport: refresh() drops the link to a former member once that member has disconnected", async () => {
   const { a, b, addressOfB } = await pair();
   await using _a = a;
   await using _b = b;
@@ -385,7 +385,7 @@ class DeathObserver implements AsyncDisposable {
 
   /**
    * Starts a process of member `b`, exchanges messages with it, and advances the clock until the connections count as
-   * long-lived.
+   * long-lived. When a long-lived connection ends, `a` redials at once, and so finds out whether the port is closed.
    */
   async meet(run: number, address?: string): Promise<TalkingNode> {
     const b = new TalkingNode("b", { run });
@@ -447,7 +447,7 @@ Deno.test("tcp transport: a process is assumed dead at most once, but a new proc
   assertEquals(goneCounts, [1, 1, 2]);
 });
 
-Deno.test("tcp transport: a closed port is ignored unless the dialled address is the one that the process announced", async () => {
+Deno.test("tcp transport: a closed port is evidence that a process is dead only at the address that the process announced", async () => {
   await using observer = new DeathObserver();
   const { a } = observer;
   const address = freeAddress();

@@ -27,7 +27,7 @@ Deno.test("--advertise: every kind of server refuses a wildcard", async () => {
   }
 });
 
-Deno.test("shards snapshot restore: warns if it offers a loopback address to a group on another host", async () => {
+Deno.test("shards snapshot restore: warns if a group on another host would have to fetch the backup from a loopback address", async () => {
   // The file is missing, so the command ends before it connects to anything.
   const restore = (group: string, ...flags: string[]) =>
     run("shards", "snapshot", "restore", "missing", "--servers", "127.0.0.1:1", "--group", `1=${group}`, ...flags);

@@ -126,7 +126,7 @@ Deno.test("node --check: reports a port or a peer's address that is given twice"
   await Deno.remove(dataDir, { recursive: true });
 });
 
-Deno.test("node --check: with --join, reports a certificate of a client or of another node", async () => {
+Deno.test("node --check: with --join, reports a certificate that was issued to a client or to another node", async () => {
   const certificates = await TestCertificates.make();
   const extensions = "subjectAltName=IP:203.0.113.7";
   await certificates.add({ name: "n2", extensions });
@@ -140,7 +140,8 @@ Deno.test("node --check: with --join, reports a certificate of a client or of an
   assertStringIncludes(await problemsOf("server"), "its certificate is for another purpose");
   assertStringIncludes(await problemsOf("n2"), "its certificate is for 203.0.113.7, not for this machine");
   assertStringIncludes(await problemsOf("node", { advertise: "203.0.113.7:1" }), "not for 203.0.113.7");
-  // Behind NAT, a machine does not have the address at which it is reached.
+  // Behind NAT, a machine is reached at an address that is not its own. So a certificate for such an address is
+  // accepted if it is issued to the node's name, or if the node advertises that address.
   assertEquals([await problemsOf("n2", { id: "n2" }), await problemsOf("n2", { advertise: "203.0.113.7:1" })], [
     "",
     "",

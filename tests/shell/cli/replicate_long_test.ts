@@ -1,4 +1,7 @@
-/** Tests the operator's tools on a `replicate()` program: `state`, `call`, backups, and the commands of the store. */
+/**
+ * Tests the operator's tools on a `replicate()` program: `state`, `call`, backups, and the key/value commands, which
+ * must fail.
+ */
 import { assertEquals, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
 import { KvServer, NodeOptionsError, replicate, ReplicatedMap, type ReplicateOptions } from "../../../mod.ts";
 import { runProgram } from "../../../shell/program.ts";
@@ -12,7 +15,7 @@ class Host implements Disposable {
   readonly listen = `127.0.0.1:${freePorts(1)[0]}`;
   readonly node = { id: "n1", listen: this.listen, peers: { n1: this.listen }, dataDir: `${this.directory}/n1` };
 
-  /** Starts a shop. */
+  /** Starts a node that runs a sample program: a shop with stock and orders. */
   start(options: Partial<Pick<ReplicateOptions<object, unknown>, "backups">> = {}) {
     return replicate({
       ...this.node,
@@ -58,7 +61,8 @@ Deno.test("balsa call runs a command, and balsa state prints the state or a part
   for (const _time of [1, 2]) {
     assertEquals(await host.balsa('call sell "pen" --idempotency-key a'), [0, "[\n  1\n]", ""]);
   }
-  // A key from the environment would make all calls of a script the same call.
+  // An idempotency key in the environment must be ignored. Otherwise all calls of a script would share that key, and
+  // would be treated as retries of the first call.
   for (const line of ["call add", "call add -11"]) {
     assertEquals(await host.balsa(line, { BALSA_IDEMPOTENCY_KEY: "b" }), [0, "", ""]);
   }
@@ -71,7 +75,7 @@ Deno.test("balsa call runs a command, and balsa state prints the state or a part
   await host.assertFails("state orders[2].item", 1, "The state has nothing at orders[2]");
 });
 
-Deno.test("balsa state needs the right read, and balsa call the right write", async () => {
+Deno.test("balsa state needs a token with read access, and balsa call needs a token with write access", async () => {
   using host = new Host();
   await using app = await host.start();
   await app.read(() => null);
@@ -116,7 +120,7 @@ Deno.test("replicate() saves scheduled backups, and rejects an invalid schedule"
   }, { intervalMs: 200 });
 });
 
-Deno.test("the commands of the store say that the cluster runs a program", async () => {
+Deno.test("key/value commands fail, and say that the cluster runs a program", async () => {
   using host = new Host();
   await using app = await host.start();
   await app.read(() => null);
@@ -135,7 +139,7 @@ Deno.test("the commands of the store say that the cluster runs a program", async
   assertEquals(await app.read(({ stock }) => stock), 2);
 });
 
-Deno.test("balsa call and balsa state refuse a store, and leave it unchanged", async () => {
+Deno.test("balsa call and balsa state fail on a key/value store, and leave it unchanged", async () => {
   using host = new Host();
   await using server = await KvServer.start(host.node);
   await using clerk = server.clerk();

@@ -13,7 +13,10 @@ data = ./never-created
 servers = nowhere
 `;
 
-/** Runs a command that must fail, and returns its error message. The message reveals the command's settings. */
+/**
+ * Runs a command that must fail, and returns its error message. The message shows which setting values the command has
+ * used.
+ */
 async function errorOf(
   words: string,
   variables: Readonly<Record<string, string>> = {},

@@ -78,7 +78,7 @@ Deno.test("shards status: if groups wait for an interrupted restore, the advice 
   );
 });
 
-Deno.test("shards status: after the last group has left, it shows where the data is instead of reporting success", () => {
+Deno.test("shards status: after the last group has left, it warns that no key can be read and shows where the data is", () => {
   const abandoned = { ...configuration, shards: [0, 0, 0], groups: {}, abandoned: [2, 2, 2] };
   const kept = status(2, { shards: [0, 1, 2].map((shard) => row(shard, "lost", 1, 10)) });
   assertEquals(renderShards(abandoned, [report(2, [kept])], palette(false), false).split("\n").slice(3), [

@@ -160,7 +160,10 @@ for (const [text, problem] of refused) {
   });
 }
 
-/** Behaves like `redis-cli` in a pipe, which prints an error as a result unless it is given `-e`. */
+/**
+ * A fake `redis-cli`. Like the real one in a pipe, it prints an error message as if it were a value, unless it is given
+ * `-e`.
+ */
 const fakeRedisCli = String.raw`redis-cli() {
   local end='\n' fails=
   while :; do case $1 in -e) fails=1; shift ;; -D) end=$2; shift 2 ;; *) break ;; esac; done
@@ -255,7 +258,7 @@ Deno.test("import: keys that had a lease expire after its TTL, from an export an
     await using source = await KvServer.start({ id: "n1", listen, peers: { n1: listen }, dataDir: `${directory}/n1` });
     await using clerk = source.clerk();
     const [hour, day] = [await clerk.grantLease(3_600_000), await clerk.grantLease(86_400_000)];
-    // More keys than one frame, one batch or one lease holds.
+    // There are too many keys to fit in one frame, in one batch or on one lease.
     const keys = Array.from({ length: 3_300 }, (_, n) => `k${String(n).padStart(4, "0")}`);
     const options = [{}, { lease: hour }, {}, { lease: day }];
     await Promise.all(keys.map((key, n) => clerk.put(key, "v".repeat(50), options[n % 4])));
@@ -282,7 +285,7 @@ Deno.test("import: keys that had a lease expire after its TTL, from an export an
   }
 });
 
-Deno.test("import: a cluster that cannot use TTLs yet gets leases, and the rest is reported", async () => {
+Deno.test("import: if the cluster is too old for TTLs, leases are used instead, and keys whose TTL is too long for a lease are reported", async () => {
   const directory = await Deno.makeTempDir();
   try {
     const listen = "127.0.0.1:0";
@@ -305,7 +308,7 @@ Deno.test("import: a cluster that cannot use TTLs yet gets leases, and the rest 
   }
 });
 
-Deno.test("import: an invalid entry does not cost other keys their TTLs", async () => {
+Deno.test("import: after an invalid entry has been rejected, other keys still get their TTLs", async () => {
   await using server = await KvServer.inMemory();
   await using clerk = server.clerk();
   const [ttls, ttlMs] = [new ImportTtls(clerk), 2 ** 37];
@@ -316,7 +319,7 @@ Deno.test("import: an invalid entry does not cost other keys their TTLs", async 
   assertEquals(await clerk.ttl("years") === null, false);
 });
 
-Deno.test("import: rejects a TTL that no key can have", async () => {
+Deno.test("import: rejects a TTL that is not a positive integer", async () => {
   for (const ttlMs of ["0", "100.5", '"1000"', "null"]) {
     const { code, notes, keys } = await imported(`{"key":"a","value":"1","ttlMs":${ttlMs}}`);
     assertEquals([code, keys], [1, []]);

@@ -407,8 +407,8 @@ Deno.test("piped output quotes ambiguous keys and values, and leaves the others 
   for (const text of samples) await clerk.put(`value of ${text}`, text);
   await new LineRunner(context).run("scan");
   await new LineRunner(context).run(`watch --prefix "value of" --from 1 --limit ${samples.length}`);
-  // As specified in docs/shell.md, a field is JSON-quoted if it contains a line break, or if it could be mistaken for a
-  // field that was quoted for that reason.
+  // A field is printed as a JSON string if it contains a line break (docs/shell.md). A field that already looks like
+  // such a JSON string, as the second sample does, is quoted too, so that the two cannot be confused.
   const hasBreak = (text: string): boolean =>
     text.includes("\n") || (/^".*"$/.test(text) && hasBreak(JSON.parse(text)));
   const readField = (field: string): string => /^".+"$/.test(field) && hasBreak(field) ? JSON.parse(field) : field;

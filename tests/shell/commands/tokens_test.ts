@@ -52,7 +52,8 @@ Deno.test("tokens: add prints only the secret, list shows rights, and removing t
       "ops   admin        all",
       'app   read, write  "app/"',
     ]);
-    // The token has these forms when it comes from a file or from "docker run --env-file".
+    // A token from a file may have a byte-order mark and a line ending. A token from "docker run --env-file" may still
+    // have its quotes.
     for (const written of [`\ufeff${ops}\r\n`, `"${ops}"`]) {
       assertEquals((await balsa("token list", { ...env, BALSA_TOKEN: written }))[0], "0");
     }

@@ -1,4 +1,4 @@
-/** Tests amounts with units. A plain number keeps the unit that its option has always had. */
+/** Tests amounts with units. A number without a unit is read in the option's default unit. */
 import { assertEquals, assertThrows } from "@std/assert";
 import {
   bytes,

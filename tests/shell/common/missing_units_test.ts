@@ -1,11 +1,14 @@
-/** A plain number that was probably meant in a larger unit is accepted with a warning. */
+/**
+ * A number without a unit is accepted with a warning if the user probably meant a larger unit than the default one. For
+ * example, `--timeout 5` means 5 ms, but was probably meant as 5 s.
+ */
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { Flags } from "../../../shell/common/command.ts";
 import { missingUnits } from "../../../raft/settings/missing_units.ts";
 import { standardOutput } from "../../../shell/common/output.ts";
 import { runProgram } from "../../../shell/program.ts";
 
-Deno.test("missing units: only doubtful plain numbers get a warning", () => {
+Deno.test("missing units: a number without a unit gets a warning only if a larger unit was probably meant", () => {
   const cases = {
     upgradeAfter: { doubtful: ["60", "86_400"], clear: ["0", "60s", "60ms", "soon"] },
     backupEvery: { doubtful: ["3600"], clear: ["1h"] },

@@ -11,7 +11,7 @@ Deno.test("state JSON: plain data is formatted like JSON.stringify", () => {
   assertEquals(jsonOf(value), JSON.stringify(value, null, 2));
 });
 
-Deno.test("state JSON: no value of a state is printed as empty or null, and no control character is printed", () => {
+Deno.test("state JSON: sets, maps, NaN and other non-JSON values are not printed as {} or null, and control characters are escaped", () => {
   const values = [new Set([1]), new Date(0), Uint8Array.of(0, 255), 2n ** 64n, NaN, -Infinity, "\x1b\x9b"];
   const expected = [[1], "1970-01-01T00:00:00.000Z", "00ff", "18446744073709551616", "NaN", "-Infinity", "\x1b\x9b"];
   const json = jsonOf({

@@ -43,7 +43,7 @@ Deno.test("during an election, the notice says that there is no leader yet", () 
   );
 });
 
-Deno.test("while a cluster bootstraps, the notice counts no fewer members than nodes that answer", () => {
+Deno.test("while a cluster bootstraps, the notice counts every node that answers as a member", () => {
   const starting = ["a:1", "b:2", "c:3"].map((address) => ({ ...follower(address), peers: [] }));
   assertEquals(describeWaiting(state, starting).text, "Waiting for a leader: 3 of 3 nodes answer, none is leader yet");
 });

@@ -1,9 +1,15 @@
-/** Another process takes a chosen port before the child process binds it. */
+/**
+ * A parent process chooses free ports for its child processes. In these tests, one of the ports is taken before the
+ * child binds it, so the parent must retry with other ports.
+ */
 import { assert, assertEquals } from "@std/assert";
 import { LocalCoordinators } from "../../../shell/mapreduce/local_processes.ts";
 import { LocalCluster } from "../../../shell/process/local_cluster.ts";
 
-/** Takes the first port that the next search finds, as soon as the search has released it. */
+/**
+ * The search for free ports tests a port by listening on it briefly. This function occupies the next port that is
+ * tested, as soon as the search has released that port.
+ */
 function takeNextChosenPort() {
   const listen = Deno.listen;
   const taken = { address: "", listener: null, [Symbol.dispose]: () => taken.listener?.close() };

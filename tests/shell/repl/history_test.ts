@@ -40,7 +40,7 @@ Deno.test("the oldest lines are dropped when the history exceeds its limit", () 
 
 Deno.test("an unusable history file is ignored", () =>
   inDirectory((directory) => {
-    // Putting a file where a directory is expected causes an error for every user, including root.
+    // Put a file where a directory is expected. Unlike missing permissions, this causes an error even for root.
     Deno.writeTextFileSync(`${directory}/blocked`, "");
     for (const path of [`${directory}/blocked/balsa/history`, directory, null]) {
       const history = History.open(path);

@@ -52,7 +52,7 @@ Deno.test("JSON may span lines, and is stored as typed", async () => {
   assertEquals(output.notes, [`line ${input.split("\n").length - 1}: Cannot reach the key: it is broken`]);
 });
 
-Deno.test("a script may store an open bracket if a command follows, with one warning", async () => {
+Deno.test("in a script, an unclosed bracket is stored literally if the next line is a command, with one warning", async () => {
   const { context, output, store } = fakeContext();
   assertEquals(await runBatch(context, streamOf("put a [\nappend a [1,\n\nappend a 2]]\n")), 0);
   assertEquals([...store.values], [["a", "[[1,2]]"]]);

@@ -1,7 +1,7 @@
 /**
  * A scenario with high-latency links. It checks that:
  * - most elections between nodes that are equally far apart take one term;
- * - after the leader has failed, a former leader in the same place wins with the vote of a distant node;
+ * - after the leader has failed, a former leader at the same site wins the election with the vote of a distant node;
  * - a leader keeps its term while large values cross slow links.
  *
  * @module
@@ -21,13 +21,13 @@ import { Voters } from "./voters.ts";
 
 /**
  * The number of elections in a series, and how many of them may take more than one term. Under 1 % of elections take a
- * second term, so a correct core exceeds the limit in fewer than one in a million runs.
+ * second term, so a correct Raft implementation exceeds `maxRepeated` in fewer than one in a million runs.
  */
 const series = { elections: 8, maxRepeated: 3 };
 
 /**
- * One-way delay to the distant voters, in milliseconds. The round trip is just within the 600 ms that the default
- * timing allows.
+ * One-way delay to the distant voters, in milliseconds. The round trip is just below 600 ms, the longest that the
+ * default timing supports.
  */
 const farMs = 296;
 
@@ -42,9 +42,10 @@ async function electAtEqualDistances(simulation: Simulation, voters: Voters): Pr
 }
 
 /**
- * A bare majority of the voters is in one place, and the other voters are far away. n1 wins an election with the votes
- * of the nearby nodes. Then n2 becomes leader, commits a write that the distant voters miss, and loses power. Now only
- * a nearby node can win, and it needs the vote of a distant node.
+ * A bare majority of the voters (the nearby nodes) is at one site, and the other voters are far away. Each nearby node
+ * is made leader in turn. Finally n2 becomes leader, commits a write that the distant voters miss, and loses power. Now
+ * only a nearby node can win, because the distant voters lack that write. Without n2 the nearby nodes are no majority,
+ * so the winner needs the vote of a distant node.
  */
 export async function electWithDistantVote(simulation: Simulation, voters: Voters): Promise<void> {
   const near = voters.names.slice(0, (voters.names.length + 1) / 2);

@@ -20,7 +20,7 @@ for (const count of [3, 5]) {
   });
 }
 
-Deno.test("on a high-latency link, a send window that grew before a pause does not delay heartbeats after the pause", async () => {
+Deno.test("on a high-latency link, heartbeats are not delayed when a large value follows an idle period, even if the send window has grown", async () => {
   for (let seed = 1; seed <= 3; seed++) {
     using simulation = new Simulation({ seed });
     await simulation.run(() => leadOverSlowLinks(simulation, new Voters(simulation, 3)));

@@ -32,7 +32,7 @@ export async function repeatFailovers(
   const elections: Election[] = [];
   while (elections.length < count) {
     await voters.startAll();
-    // Varies the time since the last heartbeat.
+    // Sleep for a random time, so that the leader fails at a varying point between two heartbeats.
     await simulation.sleep(random.between(400, 500));
     elections.push(await voters.failOver());
   }

@@ -10,7 +10,7 @@ import { Violation } from "../violation.ts";
 
 /** Resolution of the measured times, in milliseconds. */
 const pollMs = 5;
-/** Timeout in milliseconds for any step that a connected majority must complete. */
+/** Timeout in milliseconds for an election, or for all nodes to catch up. Exceeding it is a liveness violation. */
 const timeoutMs = 60_000;
 
 /** One election. */

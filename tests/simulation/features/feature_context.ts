@@ -25,18 +25,21 @@ export interface FeatureContext {
   readonly onViolation: (violation: Violation) => void;
   /** Registers a listener that is called whenever a replica has executed a command. */
   readonly onExecuted: (listener: OperationListener) => void;
-  /** Whether clocks measure durations accurately, so that a lease must not expire before its holder expects it. */
+  /**
+   * Whether clocks measure durations accurately in this run. If they do, it is a violation for a lease to expire
+   * earlier than its holder expects.
+   */
   readonly hasAccurateClocks: boolean;
 }
 
 /** One client of a feature workload. It lives as long as its process. */
 export interface FeatureClient {
-  /** The client's name, including the incarnation number. */
+  /** The client's name, including the number of times that its process has been started, such as `locks1#2`. */
   readonly name: string;
   /** The client's number among the clients of its feature, starting at 0. */
   readonly number: number;
   readonly clerk: Clerk;
-  /** A Clerk without sessions. */
+  /** A Clerk without sessions, so its retried writes are not deduplicated. */
   readonly sessionless: Clerk;
   readonly random: SeededRandom;
   /** Sleeps according to the client's own clock. */
@@ -49,7 +52,7 @@ export interface FeatureWorkload {
   turn(client: FeatureClient): Promise<void>;
   /** Creates a Clerk that also records the calls that are made in the background. The default is an ordinary Clerk. */
   readonly makeClerk?: (addresses: readonly string[], options: ClerkOptions) => Clerk;
-  /** Makes the final reads after healing, which pin down the final state. */
+  /** Reads the final state, after all faults have been healed. */
   audit(client: FeatureClient): Promise<void>;
   /** Describes what is wrong with the recorded history, or returns null. */
   problem(): string | null;

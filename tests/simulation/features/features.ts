@@ -1,6 +1,6 @@
 /**
- * Workloads for individual features of the store. In some runs, they run alongside the put and append workload. Each
- * workload has its own clients, which are killed and paused like nodes.
+ * Workloads for individual features of the store. In some runs, they run alongside the main workload of puts and
+ * appends. Each workload has its own clients, which are killed and paused like nodes.
  *
  * @module
  */
@@ -59,7 +59,7 @@ export class Features {
   readonly #thinkMs: number;
   #isStopped = false;
 
-  /** Draws the features of this run. */
+  /** Randomly chooses the features of this run. */
   constructor(context: FeaturesContext) {
     this.#context = context;
     const { simulation, plan: { faults, features } } = context;
@@ -69,7 +69,8 @@ export class Features {
       ? this.#random.shuffle(features.names).slice(0, 1 + this.#random.integer(features.maxCount))
       : [];
     this.#thinkMs = this.#random.between(400, 1_400);
-    // Steps of wall clocks matter only to clusters that run an earlier release.
+    // A jump of a wall clock can shorten a lease only in an earlier release, and only runs with upgrades use that
+    // release.
     const hasAccurateClocks = faults.clockRates === 0 && (faults.wallJumps === 0 || faults.upgrades === 0);
     const onExecuted: FeatureContext["onExecuted"] = (listener) => context.monitor.operationListeners.push(listener);
     const featureContext = { ...context, hasAccurateClocks, onExecuted };
@@ -91,7 +92,7 @@ export class Features {
     }
   }
 
-  /** Makes the final reads after healing. */
+  /** Reads the final state, after all faults have been healed. */
   async audit(): Promise<void> {
     if (this.#workloads.length === 0) return;
     const process = this.#context.simulation.process("feature auditor");

@@ -12,7 +12,7 @@ import type { Operated } from "../monitor.ts";
 
 interface TrueLease {
   readonly ttlMs: number;
-  /** Cluster time at which the lease expires. */
+  /** When the lease expires, in cluster time (the clock formed by the timestamps of log entries). */
   endMs: number;
   /** Whether keys outside the tracked prefix are also attached to the lease. If so, the key count is unknown. */
   isShared: boolean;
@@ -49,7 +49,8 @@ export class LeaseTruth {
     const { sequence, clusterTimeMs: nowMs } = context;
     if (sequence <= this.#lastIndex) return null;
     this.#lastIndex = sequence;
-    // Steps of cluster time do not count. The clients check that the steps have the right size.
+    // If a wall clock jumps, cluster time jumps too, and the store postpones all expiry times by the size of the jump.
+    // Do the same here. The size is taken on trust, because the clients in `leases.ts` check how long leases last.
     for (const lease of this.#leases.values()) lease.endMs += previousMs - this.#lastMs;
     this.#lastMs = nowMs;
     if (operation.kind === "expireLeases") {
@@ -96,7 +97,7 @@ export class LeaseTruth {
     }
   }
 
-  /** Handles a write to an untracked key. */
+  /** Handles a write to an untracked key. If the write attaches the key to a lease, marks that lease as shared. */
   #shared(write: KeyWrite): undefined {
     const lease = write.kind === "putWithLease" ? this.#leases.get(write.lease) : undefined;
     if (lease !== undefined) lease.isShared = true;

@@ -3,7 +3,8 @@
  * are killed, paused and cut off. Four properties are checked:
  *
  * - Replicas handle leases and keys as the model in `lease_truth.ts` does.
- * - A lease never comes back once a client has seen it expire. A key attached to a revoked lease is never read again.
+ * - Once a client has seen that a lease has expired, no later call finds that lease alive. A key attached to a revoked
+ *   lease is never read again.
  * - With accurate clocks, a lease does not expire early according to its holder's clock.
  * - With accurate clocks, keys are deleted soon after their lease expires, even if no client sends a request.
  *
@@ -24,7 +25,7 @@ const ttlsMs = [300, 1_000, 3_000];
 /** Number of recent leases from which most calls pick their lease. */
 const knownLeases = 4;
 
-/** Time in milliseconds after healing within which all keys attached to a lease must be gone. */
+/** Once all faults are healed, all keys attached to a lease must be gone within this many milliseconds. */
 const auditMs = 20_000;
 
 /** A lease as clients know it. */

@@ -55,7 +55,8 @@ class RecordingClerk extends Clerk {
     super(addresses, options);
     this.#history = history;
     const wait = this.lockQueue.wait.bind(this.lockQueue);
-    // A waiter that has left the queue may have held the lock without noticing, so its outcome is unknown.
+    // A client that leaves the lock's wait queue may have been granted the lock without learning of it. So record the
+    // outcome of its call as unknown.
     this.lockQueue.wait = (name, ...rest) =>
       history.call(
         { f: "acquire", key: name, value: "another" },

@@ -1,5 +1,6 @@
 /**
- * Transactions, ranges, counts, increments and deletions on small groups of keys. Each group is checked as one store.
+ * Transactions, ranges, counts, increments and deletions on small groups of keys. The keys of a group share a prefix.
+ * The linearizability checker treats each group as a separate store, so the code calls a group a *store*.
  *
  * @module
  */
@@ -32,7 +33,7 @@ export class StoreCallsWorkload implements FeatureWorkload {
   readonly #context: FeatureContext;
   readonly #history: FeatureHistory;
   readonly #stores = new Set<string>();
-  /** The last value read for each full key. Usually it is still current. */
+  /** The last value read for each key, by the key's name including the store prefix. Usually it is still current. */
   readonly #seen = new Map<string, { readonly value: string; readonly version: number }>();
   #nextValue = 1;
 

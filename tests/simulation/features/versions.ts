@@ -1,8 +1,10 @@
 /**
- * Versioned puts, with and without sessions, mixed with plain writes to the same keys.
+ * Conditional puts (`putIfVersion`), mixed with plain writes to the same keys. The puts are made with and without
+ * client sessions, which deduplicate retries.
  *
- * A Clerk without sessions may execute a put twice: if the key was deleted in between, the second attempt succeeds too.
- * Versions alone cannot prevent that, so only clients with sessions write to keys that get deleted.
+ * Without a session, a retried put may take effect twice. Suppose that a put expects version 0 (no such key) and
+ * succeeds, but the reply is lost. If the key is then deleted, the retry succeeds too. Key versions alone cannot
+ * prevent that, so only clients with sessions write to keys that get deleted.
  *
  * @module
  */

@@ -12,7 +12,7 @@ export class WatchChecker {
   position: number | null = null;
   readonly #truth: WatchTruth;
   readonly #isWatched: (key: string) => boolean;
-  /** The changes delivered so far for an incomplete entry. */
+  /** The changes received so far from a log entry whose last change has not arrived yet. */
   #group: TrueChange[] = [];
 
   constructor(truth: WatchTruth, isWatched: (key: string) => boolean) {

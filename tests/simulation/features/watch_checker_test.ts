@@ -27,7 +27,7 @@ function checker(): WatchChecker {
   execute(4, [{ kind: "put", key: "other", value: "1" }]);
   execute(5, [{ kind: "append", key: "w/a", value: "2" }, { kind: "put", key: "w/b", value: "3" }]);
   execute(6, [{ kind: "delete", key: "w/a" }]);
-  // A second replica executes one of the commands later, which adds no information.
+  // A second replica executes one of the commands later. `truth` must ignore this repetition.
   truth.executed(new KvMachine(), 3);
   const made = new WatchChecker(truth, (key) => key.startsWith("w/"));
   made.begin(3);

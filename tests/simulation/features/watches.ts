@@ -16,7 +16,7 @@ import { Violation } from "../violation.ts";
 const prefix = "watch/";
 const keys = ["a", "ab", "b", "c"].map((name) => prefix + name);
 
-/** Time in milliseconds after healing within which a watcher must have received all changes. */
+/** Once all faults are healed, a watcher must receive all changes within this many milliseconds. */
 const auditMs = 20_000;
 
 /** The watchers' targets. Client 0 writes and has no target. */
@@ -28,10 +28,13 @@ export class WatchesWorkload implements FeatureWorkload {
   readonly #checkers = targets.map((target) =>
     new WatchChecker(this.#truth, (key) => "key" in target ? key === target.key : key.startsWith(target.prefix))
   );
-  /** The current owner of each watch. The auditor may take over from a client whose turn is still running. */
+  /**
+   * For each target, the abort signal of the latest `#watch` call. Only that call passes events to the checker. This
+   * matters because `audit` may start watching a target while a client is still watching it.
+   */
   readonly #turns: (AbortSignal | null)[] = targets.map(() => null);
   #nextValue = 1;
-  /** A lease that may have expired. Keys attached to it disappear without a delete. */
+  /** A lease that may have expired. When it expires, its keys are deleted without a client's request. */
   #lease: number | null = null;
 
   constructor(context: FeatureContext) {

@@ -1,6 +1,6 @@
 /**
- * Handing over a watch: the auditor takes over while a client's turn is still running, and the events that this client
- * still receives must not count as duplicates.
+ * At the end of a run, an auditor client takes over each watch to check that all changes arrive. The previous client
+ * may still be watching at that time. The events that it still receives must not count as duplicates.
  *
  * @module
  */
