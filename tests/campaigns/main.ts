@@ -17,7 +17,7 @@ const usage = "Usage: deno task kill-campaign [--kills N] [--power-losses N] [--
 
 function report(title: string, startedMs: number, statistics: readonly string[], problems: readonly string[]): void {
   console.log(`${title} in ${((performance.now() - startedMs) / 1000).toFixed(1)} s: ${statistics.join(", ")}`);
-  console.log(problems.length === 0 ? "  nothing lost, histories linearizable" : `  ${problems.length} PROBLEMS`);
+  console.log(problems.length === 0 ? "  no problems" : `  ${problems.length} PROBLEMS`);
   for (const problem of problems.slice(0, 10)) console.log(`  ${problem}`);
 }
 

@@ -6,7 +6,7 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { isDeepStrictEqual } from "node:util";
 import { connect, type Replicated, type ReplicatedMap } from "../../mod.ts";
-import { freePorts } from "../support/free_ports.ts";
+import { consecutivePorts, freePorts } from "../support/free_ports.ts";
 import { until } from "../support/until.ts";
 
 const examples = new URL("../../examples/", import.meta.url);
@@ -41,14 +41,11 @@ class Application implements AsyncDisposable {
   /** Starts a copy of the example in which only the ports are changed, to unused ones. */
   static async start(name: string): Promise<Application> {
     const folder = await Deno.makeTempDir({ prefix: `balsa-${name}-` });
-    const ports = freePorts(6);
+    const ports = [...freePorts(3), ...consecutivePorts(3)];
     const numbered = (from: number): string => String((ports[from] ?? 0) - 1);
     let code = await Deno.readTextFile(new URL(`${name}.ts`, examples));
     assert(code.split("\n").length <= 101, `examples/${name}.ts has more than 100 lines`);
     for (const at of [0, 1, 2]) code = code.replaceAll(`:700${at + 1}`, `:${ports[at]}`);
-    // The example needs consecutive web ports. `freePorts` searches in ascending order, so it normally returns such
-    // ports.
-    assertEquals(ports.slice(3).map((port) => port - (ports[3] ?? 0)), [0, 1, 2]);
     await Deno.writeTextFile(`${folder}/${name}.ts`, code.replace("8000 +", `${numbered(3)} +`));
     await Deno.copyFile(new URL("three.ts", examples), `${folder}/three.ts`);
     const imports = { "@balsa/balsa": new URL("../mod.ts", examples).href };

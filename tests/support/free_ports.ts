@@ -48,6 +48,15 @@ export function freePorts(count: number): number[] {
   }
 }
 
+/** Like {@link freePorts}, for a program that numbers its ports from a first one. */
+export function consecutivePorts(count: number): number[] {
+  for (let attempt = 0; attempt < usedPorts; attempt++) {
+    const ports = freePorts(count);
+    if (ports.every((port, at) => port - at === ports[0])) return ports;
+  }
+  throw new Error(`Cannot find ${count} consecutive free ports above ${guard.addr.port}`);
+}
+
 /** Returns a loopback address with a free port. */
 export function freeAddress(): string {
   return `127.0.0.1:${freePorts(1)}`;
