@@ -1,6 +1,6 @@
 /**
- * Runs the course's suites under their official names, in virtual time with a few seeds each. `deno task lab` runs more
- * seeds.
+ * Runs the test suites of MIT 6.5840 under their official names, in virtual time with a few seeds each. `deno task lab`
+ * runs more seeds.
  *
  * @module
  */

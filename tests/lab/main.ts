@@ -1,6 +1,6 @@
 /**
- * `deno task lab` runs the course's suites under their official names, either in virtual time with many seeds or in
- * real time.
+ * `deno task lab` runs the test suites of MIT 6.5840 ("the course") under their official names, either in virtual time
+ * with many seeds or in real time.
  *
  * @module
  */
@@ -146,7 +146,7 @@ async function main(args: readonly string[]): Promise<number> {
   const settings = parse(args);
   const { filters, seeds, seed, isReal } = settings;
   const tests = labCases.filter((test) => filters.length === 0 || filters.some((filter) => matches(test, filter)));
-  // These tests use real processes, so no seed can reproduce them.
+  // The MapReduce and memory tests use real processes, so no seed can reproduce them. `--seed` therefore skips them.
   const mapReduceCases = seed === null ? chosenMapReduceCases(filters) : [];
   const memoryCases = seed === null ? chosenMemoryCases(filters) : [];
   const count = tests.length + memoryCases.length + mapReduceCases.length;

@@ -1,5 +1,6 @@
 /**
- * Runs each scenario of the course's MapReduce suite once, and checks that the scenario meets its official time limit.
+ * Runs each scenario of the MapReduce suite of MIT 6.5840 once, and checks that the scenario meets its official time
+ * limit.
  */
 import { assertLess } from "@std/assert";
 import { mapReduceCases } from "./scenarios/mapreduce.ts";

@@ -1,6 +1,7 @@
 /**
- * The course's tests of its own simulated network (labrpc, tester1), ported to our simulated network. They make RPCs
- * between an {@link RpcClient} and an {@link RpcServer} over simulated sockets, in virtual time.
+ * MIT 6.5840 ("the course") has tests for its own simulated network (labrpc, tester1). This file ports them to our
+ * simulated network. The tests make RPCs between an {@link RpcClient} and an {@link RpcServer} over simulated sockets,
+ * in virtual time.
  *
  * In the course, a call fails as soon as the network loses it. Here the call keeps waiting, as it would over TCP, so
  * the callers use a timeout.
@@ -18,7 +19,7 @@ import { RpcServer } from "../../raft/wire/rpc_server.ts";
 /** Handles a request, and may respond later. */
 type Handler = (request: CborValue, respond: (reply: CborValue) => void) => void;
 
-/** The course's "junk server" and its clients. */
+/** A minimal RPC server (the course's "junk server") and its clients. */
 class Lab {
   readonly simulation: Simulation;
   /** Requests that reached the handler. */
@@ -144,7 +145,7 @@ labTest("TestUnreliable", async (lab) => {
   const successes = replies.filter((reply, own) => reply === `handler2-${own * 100}`).length;
   assertEquals(replies.filter((reply) => reply !== null).length, successes);
   assert(successes < 300 && successes > 0, `${successes} of 300 calls succeeded`);
-  // 90% of the requests arrive, and 90% of their replies arrive.
+  // 90% of the requests arrive, and 90% of their replies arrive, so about 243 of the 300 calls succeed.
   assert(successes > 243 - 30 && successes < 243 + 30, `${successes} of 300 calls succeeded`);
   assert(lab.handled > successes, "some requests were executed although their reply was lost");
 });

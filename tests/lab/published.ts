@@ -1,7 +1,8 @@
 /**
- * The results that the course's pages publish for each test, by edition. They consist of seconds, RPCs, bytes (only for
- * Raft in 2024) and operations. Operations are agreements in the Raft suite and client calls in the other suites. The
- * 2026 edition runs separate processes under the race detector.
+ * The sample results that the web pages of MIT 6.5840 ("the course") publish for each test, by edition (year). A result
+ * consists of seconds, RPCs, bytes (only for Raft in 2024) and operations. Operations are committed commands in the
+ * Raft suite and client calls in the other suites. The 2026 results were measured with separate processes and with Go's
+ * race detector enabled.
  *
  * @module
  */
@@ -13,7 +14,7 @@ export interface PublishedResults {
   readonly rpcs?: number;
   /** Bytes in both directions. */
   readonly bytes?: number;
-  /** The number of agreements or client calls. */
+  /** The number of committed commands (in the Raft suite) or client calls (in the other suites). */
   readonly operations?: number;
 }
 
@@ -113,8 +114,8 @@ const kvraft: Readonly<Record<string, Published>> = {
   TestConcurrent4A: published([15.9, 5884, 1160]),
   TestUnreliable4A: published([19.2, 3083, 441]),
   TestUnreliableOneKey4A: published([2.5, 218, 52]),
-  // This is the sum of three parts: progress in the majority, no progress in the minority, and completion after the
-  // partition heals.
+  // The course reports this test in three parts, which are added up here: progress in the majority, no progress in the
+  // minority, and completion after the partition heals.
   TestOnePartition4A: published([3.9, 275, 8]),
   TestManyPartitionsOneClient4A: published([23.8, 4501, 765]),
   TestManyPartitionsManyClients4A: published([23.5, 5692, 974]),
@@ -136,8 +137,8 @@ const kvraft: Readonly<Record<string, Published>> = {
 };
 
 /**
- * The published results are for clients that run for one second, whereas our clients run for five. The result of
- * TestOnePartition4B is the sum of its three parts.
+ * The published results are for clients that run for one second, whereas our clients run for five. The course reports
+ * TestOnePartition4B in three parts, which are added up here.
  */
 const kvraft1: Readonly<Record<string, Published>> = {
   TestBasic4B: published(null, [3.2, 1041, 183], [3.5, 395, 122]),
@@ -164,7 +165,7 @@ const kvraft1: Readonly<Record<string, Published>> = {
   TestSnapshotUnreliableRecoverConcurrentPartitionLinearizable4C: published(null, null, [19.6, 2957, 368]),
 };
 
-/** The 2024 page gives only the total time of its suite, which is 101.5 s. */
+/** The sharded store has no per-test results for 2024. That year's page gives only the suite's total time, 101.5 s. */
 const shardkv1: Readonly<Record<string, Published>> = {
   TestInitQuery5A: published(null, [0.0, 3]),
   TestStaticOneShardGroup5A: published(null, [5.1, 792, 180]),

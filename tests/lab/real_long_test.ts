@@ -1,7 +1,7 @@
 /**
- * Runs a few course tests in real time, with TCP and files. The servers run either in this process or in separate
- * processes, which are crashed with SIGKILL. `deno task lab --real` and `deno task lab --processes` run all course
- * tests in these two modes.
+ * Runs a few tests of MIT 6.5840 in real time, with TCP and files. The servers run either in this process or in
+ * separate processes, which are crashed with SIGKILL. `deno task lab --real` and `deno task lab --processes` run all
+ * the tests in these two modes.
  *
  * @module
  */

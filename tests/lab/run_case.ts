@@ -1,5 +1,5 @@
 /**
- * Runs one test of the course once, in virtual time or in real time.
+ * Runs one test of MIT 6.5840 once, in virtual time or in real time.
  *
  * @module
  */
@@ -15,13 +15,13 @@ export interface LabRun {
   readonly seed: number;
   /** The failure message, or null if the run passed. */
   readonly failure: string | null;
-  /** The duration on the world's clock. */
+  /** The duration of the run, in virtual time if the run was simulated. */
   readonly seconds: number;
   /** Requests sent. */
   readonly rpcs: number;
   /** Bytes sent in both directions. */
   readonly bytes: number;
-  /** The number of agreements or client calls. */
+  /** The number of committed commands (in the Raft suite) or client calls (in the other suites). */
   readonly operations: number;
   /** The hash of the trace. Equal seeds give equal hashes. The hash is empty for a run in real time. */
   readonly hash: string;
@@ -53,8 +53,8 @@ export async function runVirtual(
 }
 
 /**
- * Runs `test` on TCP and files. With `usesProcesses`, each server runs in its own process. The seed determines only the
- * scenario's choices.
+ * Runs `test` on TCP and files. With `usesProcesses`, each server runs in its own process. The seed determines the
+ * scenario's random choices but not the timing, so it does not reproduce a run.
  */
 export async function runReal(test: LabCase, seed: number, usesProcesses: boolean): Promise<LabRun> {
   let onRejection = (_reason: unknown): void => {};

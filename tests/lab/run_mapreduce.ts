@@ -1,5 +1,5 @@
 /**
- * Runs the course's MapReduce suite for `deno task lab`: always as processes and in real time, each scenario once.
+ * Runs the MapReduce suite of MIT 6.5840 for `deno task lab`: always as processes and in real time, each scenario once.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * The list of all course tests that run in a lab world.
+ * The tests of MIT 6.5840 ("the course") that can run in either virtual or real time. These are all of its tests except
+ * the MapReduce and memory tests.
  *
  * @module
  */

@@ -19,7 +19,7 @@ export function heading(): string {
   return `${"test".padEnd(nameWidth)}${[...columns, ...more].join("")}   ${published.join("")}`.trimEnd();
 }
 
-/** Returns the row of one test: the medians of its runs, next to the published results. */
+/** Returns the row of one test: the medians of its runs, next to the results that MIT 6.5840 publishes. */
 export function line(test: LabCase, runs: readonly LabRun[]): string {
   const passed = runs.filter(({ failure }) => failure === null).length;
   const median = (of: (run: LabRun) => number): number => {
@@ -39,7 +39,7 @@ export function line(test: LabCase, runs: readonly LabRun[]): string {
   return `${`${test.suite}/${test.name}`.padEnd(nameWidth)}${ours.join("")}   ${theirs.join("")}`.trimEnd();
 }
 
-/** Formats the published results of a test for the given editions. */
+/** Formats the published results of a test for the given editions (years) of the course. */
 export function describePublished({ suite, name }: Pick<LabCase, "suite" | "name">, of: readonly Edition[]): string {
   const published = publishedResults[suite]?.[name] ?? {};
   return of.map((edition) => describe(published[edition])).join("   ");

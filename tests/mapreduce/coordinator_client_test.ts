@@ -14,7 +14,8 @@ Deno.test("mapreduce: a claim with an unknown outcome is retried even after the 
     const client = new CoordinatorClient([listen], simulation.process("worker").start());
     const claim = { kind: "claim", worker: "w1", job: null } as const;
     assertEquals(await client.command(claim), { kind: "noJob" });
-    // The claim is executed, and the answer is lost. Then a day passes.
+    // The worker's claim (its request for a task) is executed, but the answer is lost. Then a day passes, so the
+    // client's session expires.
     simulation.network.block("c1", "worker");
     const claimed = client.command(claim);
     await simulation.sleep(1_000);

@@ -12,7 +12,7 @@ import { Simulation } from "../../raft/testing/mod.ts";
 
 const leaseMs = 10_000;
 
-/** A coordinator machine and its cluster time. */
+/** A coordinator's state machine, and the current time (`nowMs`) that is passed to it with each command. */
 class World {
   machine = new CoordinatorMachine();
   nowMs = 1_000_000;
@@ -196,7 +196,7 @@ Deno.test("coordinator: a task that keeps killing its workers fails the job", ()
   assertStringIncludes(world.status().message, `lost ${maxLosses} times`);
 });
 
-Deno.test("coordinator: a map task whose files are missing is executed again only once, even if several reduce tasks report it", () => {
+Deno.test("coordinator: a map task whose output is missing is executed again only once, even if several reduce tasks report the loss", () => {
   const world = started();
   world.work(3);
   const [reader, other] = [world.task("w1"), world.task("w2")];

@@ -18,7 +18,7 @@ export const countingJob = `
   export const reduce = (_key, values) => String([...values].length);
 `;
 
-/** A directory with a coordinator, a job and a client. */
+/** A coordinator and its client, with a temporary directory for the job's files. */
 export class InProcessCluster implements AsyncDisposable {
   private constructor(
     readonly directory: JobDirectory,

@@ -62,7 +62,8 @@ Deno.test("input: a gzip file yields all its members, and trailing bytes are ign
     head[3] = 8;
     return Buffer.concat([head, Buffer.from(`${name}\0`), rest]);
   };
-  // With this file name, the first member's compressed data ends exactly at a block boundary.
+  // The input is read in blocks of `inputBlockBytes`. With this file name in the gzip header, the first member's
+  // compressed data ends exactly at a block boundary.
   const aligned = "n".repeat(2 * inputBlockBytes - ((parts[0]?.length ?? 0) - 8 + 1) % inputBlockBytes);
   const read = async (bytes: Uint8Array): Promise<string> => {
     let text = "";

@@ -1,5 +1,6 @@
 /**
- * Helpers for tests that run jobs: input files, jobs as processes, and outputs to compare.
+ * Helpers for MapReduce tests. They write input files, run a job in separate processes, and compute the expected
+ * output.
  *
  * @module
  */

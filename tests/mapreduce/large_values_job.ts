@@ -1,5 +1,6 @@
 /**
- * A job whose map tasks each emit 16 MiB of values, spread over a thousand keys. The values cannot be combined.
+ * A job whose map tasks each emit 16 MiB of values, spread over a thousand keys. The job has no `combine` function, so
+ * all values reach the reduce tasks.
  *
  * @module
  */

@@ -24,13 +24,13 @@ const usualMs = 1500;
 export interface LeaderKillRun {
   /** Whether a leader was killed before the job was done. */
   readonly wasKilled: boolean;
-  /** Whether the output was equal to that of the same job in one process. */
+  /** Whether the output equals that of a sequential run of the same job. */
   readonly isEqual: boolean;
   /** Number of tasks in the job. */
   readonly tasks: number;
-  /** Number of attempts, including repeated ones. */
+  /** Number of times that a task was started, including retries. */
   readonly attempts: number;
-  /** Number of repeated attempts. */
+  /** Number of attempts that were retries of a task. */
   readonly repeated: number;
   /** Duration in seconds. */
   readonly seconds: number;

@@ -70,7 +70,8 @@ Deno.test("mistakes: after a job is edited, a worker that ran the old code produ
 Deno.test("mistakes: a map that hangs is reported and retried, and its worker continues with other tasks", async () => {
   await using directory = await JobDirectory.create();
   await directory.writeBooks(3, 10);
-  // Only the first attempt hangs. Later attempts fail to create the directory, and so skip the wait.
+  // Only the first attempt hangs. It creates the `mark` directory and then waits forever. In later attempts `mkdirSync`
+  // throws because the directory exists, which skips the wait.
   const mark = `${directory.output}.working/mark`;
   const job = await writeJob(
     directory,

@@ -26,7 +26,8 @@ Deno.test("partition: a key is always assigned to the same reduce task, and keys
   }
   for (const count of counts) assert(count > 800 && count < 1200, `${counts}`);
   assertEquals(hashPartition("anything", 1), 0);
-  // FNV-1a of the bytes 61 00, computed independently. Changing the hash would reassign keys while a job is running.
+  // The expected value is FNV-1a of the bytes 61 00 ("a" in UTF-16LE), computed independently. Changing the hash would
+  // reassign keys while a job is running.
   assertEquals(hashPartition("a", 2 ** 32), 0x2b24d044);
 });
 
@@ -38,8 +39,8 @@ Deno.test("partition: the results of a custom partition function are validated",
 });
 
 Deno.test("limits: the MapReduce limits are consistent with each other", () => {
-  // In a snapshot frame, a task takes 8 items plus one for each failed attempt, and a counter takes 3 items. A frame
-  // may have at most 65,536 items.
+  // A snapshot stores each job as one CBOR value, which may have at most 65,536 items. A task takes 8 items plus one
+  // for each failed attempt, and a counter takes 3 items.
   assertLess((maxMaps + maxReduces + 1) * (8 + maxFailures) + 3 * maxCounters, 65_536);
   assertLess(3 * maxPairCharacters, maxBlockBytes);
   assertLess(maxFailures, maxLosses);

@@ -1,4 +1,7 @@
-/** A job is done only when its whole output is durable under its final name. */
+/**
+ * Tests the publish task, which moves the files of the reduce tasks into the output directory. A job is done only when
+ * its whole output is durable under its final name.
+ */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { Progress, TaskContext } from "../../mapreduce/context.ts";
 import type { TaskGrant } from "../../mapreduce/protocol.ts";
@@ -22,7 +25,10 @@ Deno.test("publish: a missing output file fails the job, and nothing is publishe
   await assertRejects(() => Deno.stat(`${path}/out`), Deno.errors.NotFound);
 });
 
-/** Returns a task grant for a job that has one reduce task and keeps its files in `path`. */
+/**
+ * Returns a grant, which is what the coordinator sends to assign a task to a worker. The job has one reduce task and
+ * keeps its files in `path`.
+ */
 function grantOf(path: string, task: "reduce" | "publish"): TaskGrant {
   return {
     id: { job: "j1", task, index: 0, attempt: 1, worker: "w1" },

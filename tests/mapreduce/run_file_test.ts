@@ -1,5 +1,6 @@
 /**
- * Tests sorted run files: round trips, detection of corruption, and the order of merged pairs.
+ * A *run* is an intermediate file of key/value pairs, sorted by key. These tests cover round trips, detection of
+ * corruption, and the order of merged pairs.
  */
 import { assertEquals, assertLess, assertThrows } from "@std/assert";
 import { Progress, StoppedError } from "../../mapreduce/context.ts";

@@ -42,7 +42,8 @@ Deno.test("worker: a missing or damaged map output is regenerated", async () => 
 
 Deno.test("worker: a hanging task is reassigned and its worker continues, but a slow task that makes progress is not reassigned", async () => {
   await using cluster = await InProcessCluster.open();
-  // The first call never returns. The others take longer than two leases, but make progress.
+  // The first `map` call for a.txt never returns. The other calls take 5 s, more than twice the task's lease, but they
+  // keep making progress.
   await cluster.submit(
     `
     export async function* map(name) {

@@ -1,5 +1,6 @@
 /**
- * An in-process instance of a key/value server.
+ * A key/value server that runs in the test's own process. An *instance* is one run of a server, from its start until it
+ * crashes.
  *
  * @module
  */
@@ -9,7 +10,10 @@ import type { ServerHost } from "./world.ts";
 
 /** A key/value server, as seen by the cluster. */
 export interface KvInstance extends ServerInstance {
-  /** The size of the newest snapshot in bytes. See {@link ServerInstance.refresh}. */
+  /**
+   * The size of the newest snapshot in bytes. If the server runs in another process, call
+   * {@link ServerInstance.refresh} first to update this value.
+   */
   readonly snapshotBytes: number;
 }
 
@@ -19,7 +23,7 @@ export interface KvInstanceOptions {
   readonly name: string;
   /** The Raft state size in bytes that triggers a snapshot, or -1 for no snapshots. */
   readonly maxRaftState: number;
-  /** The names of the cluster's servers. Defaults to all servers in the world. */
+  /** The names of the cluster's servers. Defaults to all servers in `world`, the test's environment. */
   readonly members?: readonly string[];
   /** The cluster's name. Defaults to "balsa". */
   readonly clusterName?: string;

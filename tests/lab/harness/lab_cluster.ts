@@ -1,6 +1,6 @@
 /**
- * The base of all lab clusters: servers that can be disconnected, crashed and restarted. They are numbered from 0, as
- * in the course.
+ * The base class of the clusters in the lab tests of MIT 6.5840 ("the course"). The servers can be disconnected,
+ * crashed and restarted. They are numbered from 0, as in the course.
  *
  * @module
  */
@@ -35,8 +35,8 @@ export abstract class LabCluster<Instance extends ServerInstance> {
   readonly #isConnected: boolean[];
 
   /**
-   * Names the servers, but does not start them (see {@link bootAll}). If the world holds several clusters, initialize
-   * the world first and pass `names`.
+   * Names the servers, but does not start them (see {@link bootAll}). If several clusters share one `world`, call
+   * `world.init` with all their servers first, and pass the names of this cluster's servers as `names`.
    */
   constructor(world: LabWorld, size: number, profile: WorldProfile = {}, names?: readonly string[]) {
     this.world = world;
@@ -79,7 +79,7 @@ export abstract class LabCluster<Instance extends ServerInstance> {
     await Promise.all(this.instances.map((instance) => instance.isAlive ? instance.refresh() : null));
   }
 
-  /** The largest Raft state of any server, in bytes; see {@link refresh}. */
+  /** The largest Raft state of any server, in bytes. Call {@link refresh} first to get a current value. */
   get raftStateBytes(): number {
     return Math.max(...this.instances.map((instance) => instance.raftStateBytes));
   }
@@ -100,8 +100,8 @@ export abstract class LabCluster<Instance extends ServerInstance> {
   }
 
   /**
-   * Starts all servers for the first time, and waits until they have formed a cluster. In the course, the servers know
-   * each other from the start, so a test may inject faults only after the bootstrap.
+   * Starts all servers for the first time, and waits until they have formed a cluster. A test may inject faults only
+   * after this bootstrap, because the course's tests assume that the servers know each other from the start.
    */
   async bootstrap(): Promise<void> {
     await this.bootAll();
@@ -128,8 +128,8 @@ export abstract class LabCluster<Instance extends ServerInstance> {
   }
 
   /**
-   * Crashes a server if it is up, connects it, and starts it again. The server is connected first because it may have
-   * to ask its peers about its last write before it can start.
+   * Crashes a server if it is up, connects it, and starts it again. The server is connected first because the crash may
+   * have torn its last log write. To start, it must then ask its peers whether it had acknowledged that write.
    */
   async restart(server: number): Promise<void> {
     await this.crash(server);

@@ -1,5 +1,5 @@
 /**
- * The interface between a course test and the test runner.
+ * The interface between a test of MIT 6.5840 ("the course") and the test runner.
  *
  * @module
  */
@@ -22,15 +22,16 @@ export type SuiteName =
 /** The result of a scenario that passed. */
 export interface LabReport {
   /**
-   * The number of operations as the course counts them: agreements in the Raft suite, client calls in the other suites.
+   * The number of operations as the course counts them: committed commands in the Raft suite, client calls in the other
+   * suites.
    */
   readonly operations: number;
 }
 
-/** One official test. */
+/** One of the course's tests. */
 export interface LabCase {
   readonly suite: SuiteName;
-  /** The test's official name. */
+  /** The test's name in the course. */
   readonly name: string;
   /** The number of servers. */
   readonly peers: number;

@@ -1,6 +1,7 @@
 /**
- * The course's Raft test harness: it proposes commands, disconnects, crashes and restarts servers, and checks
- * invariants.
+ * The Raft test harness of MIT 6.5840 ("the course"): it proposes commands, disconnects, crashes and restarts servers,
+ * and checks invariants. As in the course, an index here counts only commands, starting at 1. It skips the log's no-op
+ * and configuration entries.
  *
  * @module
  */
@@ -59,12 +60,15 @@ export class RaftCluster extends LabCluster<RaftInstance> {
     return String(1_000_000 * ++this.#commandsMade + this.world.random.integer(1_000_000));
   }
 
-  /** The course's GetState. */
+  /** Returns the server's term and whether it believes it is the leader, like the course's `GetState`. */
   state(server: number): LabState {
     return this.instance(server).state();
   }
 
-  /** The course's Start. Returns null unless the server believes it is the leader. */
+  /**
+   * Proposes a command to one server, like the course's `Start`. Returns null unless the server believes it is the
+   * leader.
+   */
   async start(server: number, command: string): Promise<Started | null> {
     return await this.instance(server).start(command);
   }
@@ -130,8 +134,9 @@ export class RaftCluster extends LabCluster<RaftInstance> {
   }
 
   /**
-   * Commits a command on at least `expected` servers within 10 s, and returns its index. With `retries`, the command is
-   * proposed again if the leader that accepted it fails, so it may be committed twice.
+   * Commits a command on at least `expected` servers within 10 s, and returns its index. Once a leader has accepted the
+   * command, those servers have 2 s to apply it. If they do not, the test fails, unless `retries` is set. The command
+   * is then proposed again, so it may be committed twice.
    */
   async one(command: string, expected: number, retries: boolean): Promise<CommandIndex> {
     const deadlineMs = this.#nowMs() + 10_000;
@@ -169,7 +174,7 @@ export class RaftCluster extends LabCluster<RaftInstance> {
     return command;
   }
 
-  /** Proposes a command to the connected servers in turn. */
+  /** Proposes a command to the connected servers in turn, until one accepts it. Returns null if none does. */
   async #propose(command: string): Promise<Started | null> {
     for (let tries = 0; tries < this.size; tries++) {
       const server = ++this.#proposals % this.size;

@@ -1,6 +1,7 @@
 /**
- * An instance of the course's Raft server: a production {@link RaftNode} with production storage and transport, and an
- * applier that records every command.
+ * The Raft server for the tests of MIT 6.5840 ("the course"): a production {@link RaftNode} with production storage and
+ * transport, and an applier that records every command. The course's indexes count only commands, starting at 1. They
+ * differ from log indexes, because the log also holds no-op and configuration entries.
  *
  * @module
  */
@@ -42,7 +43,7 @@ export interface RaftServerOptions {
   readonly agreed: AppliedObserver;
   /** Whether the server takes snapshots. */
   readonly takesSnapshots: boolean;
-  /** Called when the state changes. */
+  /** Called when the server's {@link LabState} changes. */
   readonly onState?: (state: LabState) => void;
 }
 
@@ -216,8 +217,8 @@ export class RaftServer implements Applier, RaftInstance {
   #resolveIndex(entry: EntryId, settle: (started: Started | null) => void): void {
     const index = this.#map?.commandIndex(entry) ?? null;
     if (index !== null) return settle({ index, term: entry.term });
-    // The term's no-op is not written yet, or a snapshot is not restored yet. Either takes only one disk operation, so
-    // retry soon.
+    // The index is unknown until this term's no-op has been written and any pending snapshot has been restored. Each of
+    // these takes only one disk operation, so retry soon.
     if (this.#isAlive) this.#options.world.clock.after(1, () => this.#resolveIndex(entry, settle));
   }
 }

@@ -1,6 +1,6 @@
 /**
- * A TCP proxy from one machine to one server. It drops, delays and duplicates whole frames, and can be cut. A cut link
- * stays open and drops all traffic.
+ * A *link* is a TCP proxy from one machine to one server. It drops, delays and duplicates whole frames, and can be cut.
+ * A cut link keeps its connections open, but drops all their traffic.
  *
  * @module
  */
@@ -54,7 +54,10 @@ export class RealLink {
     return this.#isCut;
   }
 
-  /** Cuts or restores the link. Restoring the link closes any connection that lost its handshake during the cut. */
+  /**
+   * Cuts or restores the link. Restoring the link closes any connection whose handshake was dropped while the link was
+   * cut.
+   */
   set isCut(isCut: boolean) {
     this.#isCut = isCut;
     if (isCut) return;
@@ -78,7 +81,7 @@ export class RealLink {
   }
 }
 
-/** One connection through the proxy. */
+/** One connection through the proxy. Its *near* side is the dialing machine, and its *far* side is the server. */
 class ProxiedConnection {
   /** Whether part of the handshake was dropped, which makes the connection unusable. */
   isBroken = false;

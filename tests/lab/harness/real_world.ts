@@ -1,7 +1,7 @@
 /**
- * A {@link LabWorld} that runs on the host, with TCP, files and the real clock. Each of the world's machines reaches
- * each server through a dedicated proxy. A server therefore listens on one address, but every other machine dials it at
- * a different address.
+ * A test environment ({@link LabWorld}) that runs on the host, with TCP, files and the real clock. Each machine (a
+ * server or a client) reaches each server through a dedicated proxy, called a *link*. A server therefore listens on one
+ * address, but every other machine dials it at a different address.
  *
  * @module
  */

@@ -24,7 +24,7 @@ function emit(event: ServerEvent): void {
   for (let written = 0; written < bytes.length;) written += Deno.stdout.writeSync(bytes.subarray(written));
 }
 
-/** Returns the host of a server that is alone in its process. */
+/** Returns the environment (clock, platform, addresses and data directory) for the one server in this process. */
 function hostOf({ listen, addresses, dataDir }: ServerSettings): ServerHost {
   return {
     clock: realClock,
@@ -103,5 +103,5 @@ for await (const line of linesOf(Deno.stdin.readable)) {
   if (request.kind === "refresh") emit({ kind: "reply", call, value: served.metrics() });
   else void served.handle(request).then((value = null) => emit({ kind: "reply", call, value }));
 }
-// The harness has exited.
+// The end of stdin means that the harness has exited.
 Deno.exit(0);

@@ -1,6 +1,6 @@
 /**
- * The harness's handles to servers in separate processes. After a short delay, each handle mirrors the state that its
- * process reports.
+ * The harness's handles to servers in separate processes. Each handle keeps a copy of the state that its process
+ * reports, so the copy lags slightly behind the server.
  *
  * @module
  */

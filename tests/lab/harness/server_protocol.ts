@@ -31,7 +31,7 @@ export type ServerRequest =
     | { readonly kind: "shutDown" }
   );
 
-/** Metrics that change too often to be sent as events. */
+/** Metrics that change too often to be sent as events. The harness fetches them with a `refresh` request. */
 export interface ServerMetrics {
   /** Bytes of Raft state. */
   readonly raftStateBytes: number;

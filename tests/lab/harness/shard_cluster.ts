@@ -1,5 +1,7 @@
 /**
- * The course's harness for a sharded store: controller servers, replica groups, and clients whose calls are recorded.
+ * The harness for the sharded store tests of MIT 6.5840 ("the course"). It runs the replica groups, which store the
+ * shards, and the *controller*, a cluster that assigns shards to groups. The calls of all clients are recorded for a
+ * linearizability check.
  *
  * @module
  */
@@ -26,7 +28,10 @@ export interface ShardLabOptions {
   readonly groups: readonly GroupId[];
   /** The number of controller servers. Defaults to 3. */
   readonly controllers?: number;
-  /** The number of servers in a second controller, which is unknown to the groups. Defaults to 0. */
+  /**
+   * The number of servers in a second controller cluster. The groups do not know this controller, so a test can use it
+   * to give clients a wrong shard configuration. Defaults to 0.
+   */
   readonly falseControllers?: number;
   readonly shardCount: number;
   /** The Raft state size in bytes that triggers a snapshot, or -1 for no snapshots. */
@@ -44,8 +49,9 @@ export const groupSize = 3;
 const attemptTimeoutMs = 250;
 
 /**
- * The name of an extra machine. Shard configurations list the groups' addresses as seen from that machine, so that all
- * machines dial the same addresses.
+ * The name of an extra machine that runs nothing. Over real TCP, each machine dials a server through its own proxy, and
+ * so at a different address. But a shard configuration lists only one address per server, which all machines dial. It
+ * therefore lists the addresses of this extra machine's proxies.
  */
 const commonMachine = "common";
 
@@ -234,8 +240,8 @@ export class ShardLab {
   }
 
   /**
-   * Fails if any server's Raft state exceeds eight times its limit, or if a snapshot was taken although snapshots are
-   * disabled.
+   * Fails if any server's Raft state exceeds eight times `maxRaftState`, or if a snapshot was taken although snapshots
+   * are disabled.
    */
   checkSizes(): void {
     for (const instance of this.instances) {
@@ -318,7 +324,7 @@ export class LabController {
     return await this.client.query() ?? firstConfiguration(this.#lab.shardCount);
   }
 
-  /** Cuts this client off from the controller's servers, or connects it again. */
+  /** Cuts this client off from all servers, or connects it again. */
   setConnected(isConnected: boolean): void {
     const { world, controllers } = this.#lab;
     world.confine(this.name, isConnected ? [...controllers.names, ...this.#groupNames()] : []);

@@ -1,5 +1,5 @@
 /**
- * A {@link LabWorld} that runs in virtual time, built on {@link Simulation}.
+ * A test environment ({@link LabWorld}) that runs in virtual time, built on {@link Simulation}.
  *
  * @module
  */
@@ -14,7 +14,7 @@ import {
 } from "../../../raft/testing/mod.ts";
 import type { LabWorld, Traffic, WorldProfile } from "./world.ts";
 
-/** The port of every simulated server. */
+/** The base port. The first server listens on `port + 1`, the second on `port + 2`, and so on. */
 const port = 7000;
 
 export class SimulatedWorld implements LabWorld, Disposable {

@@ -1,7 +1,7 @@
 /**
- * The environment of a scenario. Scenarios are written once, against this interface, which has two implementations. One
- * is a deterministic simulation in virtual time. The other runs on the host, with TCP, files and fault-injecting
- * proxies.
+ * A *world* is the environment in which a test scenario of MIT 6.5840 ("the course") runs. Scenarios are written once,
+ * against the {@link LabWorld} interface, which has two implementations. One is a deterministic simulation in virtual
+ * time. The other runs on the host, with TCP, files and fault-injecting proxies.
  *
  * @module
  */
@@ -35,8 +35,8 @@ export interface ServerHost {
   /** Boots a machine. If `name` is not the name of a server, the machine is a client. */
   boot(name: string): Platform;
   /**
-   * Crashes a machine without warning. In virtual time this is an immediate kill or power failure. A real server that
-   * runs in the test's own process cannot be killed, so `stop` is called to close its resources.
+   * Crashes a machine without warning. In virtual time this is an immediate kill or power failure. In real time, a
+   * server that runs in the test's own process cannot be killed, so `stop` is called to close its resources.
    */
   crash(name: string, stop: () => Promise<void>): Promise<void>;
   /** Returns a server's listening address. */

@@ -1,4 +1,4 @@
-/** Map tasks that take 2 to 5 seconds. Each call creates a file, so that calls can be counted. */
+/** Map tasks that take 2 to 5 seconds. Each call of `map` creates a file, and `reduce` counts the files. */
 import type { JobContext, KeyValue } from "../../../mapreduce/mod.ts";
 import { scratchOf } from "./presence.ts";
 

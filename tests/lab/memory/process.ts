@@ -2,8 +2,8 @@
  * Runs one memory test in a separate process that can force garbage collection:
  * `deno run -A --v8-flags=--expose-gc process.ts SUITE/NAME CLIENTS memory|tcp`. Prints a {@link MemoryReport} as JSON.
  *
- * The disk is real, so that persisted data does not count as memory. Unless TCP is requested, the network is in memory,
- * so that 100,000 clients do not exhaust the machine's ports.
+ * The disk is real, so that persisted data does not count as memory, unless the test sets `isDiskSmall`. Unless TCP is
+ * requested, the network is in memory, so that 100,000 clients do not exhaust the machine's ports.
  *
  * @module
  */
@@ -40,8 +40,6 @@ async function settledBytes(server: KvServer, enoughBytes: number): Promise<numb
   const endMs = performance.now() + settleMs;
   for (;;) {
     await new Promise((resolve) => setTimeout(resolve, 100));
-    // `status()` makes the server count its connections. Counting also frees the memory of up to a few hundred closed
-    // connections.
     server.status();
     const bytes = reachableBytes();
     if (bytes <= enoughBytes || performance.now() >= endMs) return bytes;
@@ -53,7 +51,10 @@ function platformInMemory({ isDiskSmall = false }: MemoryCase): Platform {
   return isDiskSmall ? memory : { ...realPlatform, network: memory.network };
 }
 
-/** Runs a test once and reports the memory growth. If `isMeasured`, waits for the growth to fall within the limit. */
+/**
+ * Runs a test once and reports the memory growth. If `isMeasured` is true, waits up to {@link settleMs} for the growth
+ * to fall within the test's limit. The warm-up run passes false.
+ */
 async function runOnce(test: MemoryCase, clients: number, network: "memory" | "tcp", isMeasured: boolean) {
   const dataDir = await Deno.makeTempDir();
   const platform = network === "tcp" ? realPlatform : platformInMemory(test);

@@ -9,7 +9,7 @@ import { describePublished, nameWidth } from "../table.ts";
 import type { MemoryCase } from "./memory_case.ts";
 import type { MemoryReport } from "./process.ts";
 
-/** The number of clients that the course uses. */
+/** The number of clients in the original tests of MIT 6.5840. */
 export const courseClients = 100_000;
 
 /** The outcome of a memory test. */

@@ -1,5 +1,5 @@
 /**
- * Turns a key/value scenario into a test case.
+ * Turns a key/value scenario of MIT 6.5840 ("the course") into a test case.
  *
  * @module
  */
@@ -17,13 +17,16 @@ export interface KvCaseOptions {
   readonly maxRaftState?: number;
   /** The number of seeds in `deno task test`. Defaults to 3. */
   readonly seeds?: number;
-  /** See `KvClusterOptions`. */
+  /** Milliseconds that a client waits for a reply before it tries another server. See `KvClusterOptions`. */
   readonly attemptTimeoutMs?: number;
   /** One-way latency in virtual time. Defaults to the latency of a fast local network. */
   readonly latency?: MsRange;
 }
 
-/** Defines a test in one of the course's key/value suites. The history of client calls is checked at the end. */
+/**
+ * Defines a test in one of the course's key/value suites. At the end, the history of client calls is checked for
+ * linearizability.
+ */
 export function kvCase(
   suite: Exclude<SuiteName, "raft" | "rsm">,
   name: string,

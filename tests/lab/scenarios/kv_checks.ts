@@ -19,8 +19,8 @@ export function checkSpeed(tookMs: number, calls: number): void {
 }
 
 /**
- * Fails if the snapshot of a store with one short key and one client is large. This checks that the deduplication state
- * is small.
+ * Fails unless the largest snapshot has 1 to 500 bytes. The store must have only one short key and one client, so that
+ * a larger snapshot means that the server keeps too much state for deduplicating requests.
  */
 export function checkSnapshotSize(cluster: KvCluster): void {
   const bytes = Math.max(...cluster.instances.map((instance) => instance.snapshotBytes));

@@ -1,6 +1,6 @@
 /**
- * The shared part of the course's generic key/value tests: clients run for a few seconds while servers are partitioned,
- * crashed and restarted.
+ * The shared part of the *generic* key/value tests of MIT 6.5840 ("the course"). These tests all run one scenario with
+ * different options: clients run for a few seconds while servers are partitioned, crashed and restarted.
  *
  * @module
  */
@@ -23,7 +23,10 @@ export interface GenericOptions {
   readonly partitions?: boolean;
   /** The Raft state size in bytes that triggers a snapshot. Defaults to -1, for no snapshots. */
   readonly maxRaftState?: number;
-  /** Whether clients use shared random keys. In the 2024 suite, such clients make puts as well as appends and gets. */
+  /**
+   * Whether clients pick their keys at random from a shared set. In the 2024 suite, this option also makes the clients
+   * send puts, in addition to appends and gets.
+   */
   readonly randomKeys?: boolean;
   /** The number of seeds in `deno task test`. Defaults to 2. */
   readonly seeds?: number;
@@ -31,7 +34,10 @@ export interface GenericOptions {
   readonly clientsMs?: number;
   /** The number of iterations. Defaults to 3. */
   readonly iterations?: number;
-  /** One-way latency in virtual time. The default yields about as many calls as in the course. */
+  /**
+   * One-way latency in virtual time. The default is chosen so that the clients make about as many calls as in the
+   * course.
+   */
   readonly latency?: MsRange;
 }
 

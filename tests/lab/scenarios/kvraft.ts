@@ -1,5 +1,5 @@
 /**
- * Labs 4A and 4B of 2024: the key/value store on Raft, without and with snapshots.
+ * Labs 4A and 4B of MIT 6.5840 (2024): the key/value store on Raft, without and with snapshots.
  *
  * @module
  */

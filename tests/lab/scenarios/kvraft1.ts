@@ -1,6 +1,7 @@
 /**
- * Labs 4B and 4C of 2025 and 2026: the key/value store with versioned puts, without and with snapshots. The clients run
- * for five seconds, as in 2024. The 2025 edition runs them for one second, which would rarely overlap with a partition.
+ * Labs 4B and 4C of MIT 6.5840 ("the course"), 2025 and 2026: the key/value store with versioned puts, without and with
+ * snapshots. The clients run for five seconds, as in 2024. The 2025 edition runs them for only one second, but then the
+ * clients would rarely run during a partition.
  *
  * @module
  */
@@ -49,7 +50,7 @@ async function check(client: KvClient, key: string, value: string, version: numb
 
 /**
  * The test allows only three seconds to retry lost calls, so the attempt timeout is short. The clients then notice a
- * lost call almost as quickly as the course's clients do.
+ * lost call almost as quickly as in the course, whose network reports a loss immediately.
  */
 const onePartitionOptions = { peers: 5, isReliable: false, attemptTimeoutMs: 100 };
 

@@ -1,5 +1,6 @@
 /**
- * The course's generic key/value test of 2025: clients that race to put the next version of a key.
+ * The scenario that most key/value tests of MIT 6.5840 ("the course") run in 2025, each with different options: clients
+ * race to put the next version of a key.
  *
  * @module
  */
@@ -78,12 +79,13 @@ async function checkVersions(main: KvClient, tallies: Tallies): Promise<void> {
   );
 }
 
-/** Defines one of the generic tests. */
+/** Defines a test that runs the scenario with these options. */
 export function versionedCase(name: string, options: GenericOptions, suite: "kvsrv1" | "kvraft1" = "kvraft1"): LabCase {
   const { isUnreliable = false, crashes = false, partitions = false, iterations = defaultIterations } = options;
   return kvCase(suite, name, caseOptions(options), async (cluster) => {
     const keys = options.randomKeys ? Array.from({ length: 100 }, (_, at) => `k${at}`) : ["k"];
-    // Even seeds run without sessions, like the course's clients, so a retried put may return `maybe`.
+    // With an even seed, the clients have no sessions, as in the course. The servers then cannot deduplicate a retried
+    // put, so it may return `maybe` (outcome unknown).
     const sessions = cluster.world.seed % 2 === 1;
     const main = cluster.client();
     const tallies: Tallies = new Map();

@@ -1,6 +1,6 @@
 /**
- * The course's generic key/value test of 2024: in each of three iterations, clients append and read for five seconds
- * while servers are partitioned, crashed and restarted.
+ * The scenario that most key/value tests of MIT 6.5840 run in 2024, each with different options. By default, in each of
+ * three iterations, clients append and read for five seconds while servers are partitioned, crashed and restarted.
  *
  * @module
  */
@@ -68,7 +68,7 @@ async function iterate(cluster: KvCluster, options: GenericOptions, main: KvClie
   await cluster.checkSizes();
 }
 
-/** Defines one of the generic tests. */
+/** Defines a test that runs the scenario with these options. */
 export function genericCase(name: string, options: GenericOptions, suite: "kvsrv" | "kvraft" = "kvraft"): LabCase {
   const { iterations = defaultIterations } = options;
   return kvCase(suite, name, caseOptions(options), async (cluster) => {

@@ -1,5 +1,6 @@
 /**
- * Lab 2 of 2025 and 2026: versioned puts on a single server. The memory test is in `memory.ts`.
+ * Lab 2 of MIT 6.5840 ("the course"), 2025 and 2026: versioned puts on a single server. The memory test is in
+ * `memory.ts`.
  *
  * @module
  */
@@ -25,8 +26,9 @@ const reliablePut = kvCase("kvsrv1", "TestReliablePut", { peers: 1 }, async (clu
 });
 
 /**
- * Retries a put until its outcome is definite, and returns the number of `maybe` results. No other client writes, so a
- * `maybe` put was applied and its retry must be rejected.
+ * Repeats a put until it returns something other than `maybe`, and returns the number of `maybe` results. A put returns
+ * `maybe` if the client had to resend it and the key's version had changed by then. No other client writes here, so the
+ * put itself changed the version. Repeating that put must therefore return `versionMismatch`.
  */
 async function putUntilDefinite(client: KvClient, key: string, round: number): Promise<number> {
   for (let maybes = 0;; maybes++) {
@@ -51,7 +53,7 @@ const unreliableNet = kvCase("kvsrv1", "TestUnreliableNet", unreliableOptions, a
   }
   demand(maybes > 0, "no put returned maybe although one reply in ten is lost");
 
-  // This check is not in the course: with a session, the outcome is always definite.
+  // This check is not in the course: with a session, the server deduplicates retries, so a put never returns `maybe`.
   const inSession = cluster.client();
   for (let round = 0; round < rounds; round++) {
     demand(await putUntilDefinite(inSession, "s", round) === 0, `round ${round}: a put in a session returned maybe`);

@@ -1,5 +1,5 @@
 /**
- * The lock tests of lab 2 (2025 and 2026), on a single server.
+ * The lock tests of lab 2 of MIT 6.5840 ("the course"), 2025 and 2026, on a single server.
  *
  * @module
  */

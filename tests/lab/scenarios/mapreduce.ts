@@ -1,6 +1,6 @@
 /**
- * The course's MapReduce suite, reimplemented from its description: 8 books, 10 reduce tasks, and worker processes that
- * are replaced when they die. Each scenario runs a whole job on real processes.
+ * The MapReduce suite of MIT 6.5840 ("the course"), reimplemented from its description: 8 input files ("books"), 10
+ * reduce tasks, and worker processes that are replaced when they die. Each scenario runs a whole job on real processes.
  *
  * @module
  */
@@ -135,7 +135,8 @@ const crash: MapReduceCase = {
       await runJob(directory.options(module, { parameters: [["calm", "yes"]] }));
       const expected = await directory.outputLines();
       await Deno.remove(directory.output, { recursive: true });
-      // The lease is shorter than the longest delay, so some tasks run on two workers concurrently.
+      // The job stalls for up to 10 s, but a task's lease lasts only 3 s. So some tasks are reassigned while they still
+      // run, and then run on two workers concurrently.
       const status = await runJob(directory.options(module, { workers: 3, leaseMs: 3000 }));
       assertEquals(await directory.outputLines(), expected);
       return { operations: status.attempts };

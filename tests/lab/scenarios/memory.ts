@@ -1,10 +1,11 @@
 /**
- * The course's memory tests, lab 2: a server must not retain its replies, and may retain only a little state per
- * client.
+ * The memory tests of lab 2 of MIT 6.5840 ("the course"): a server must not retain its replies, and may retain only a
+ * little state per client.
  *
  * These tests differ from the course's in two ways. First, values are limited to 1 MiB here, so ten keys hold the data
  * that the course stores under one key. Second, in the many-clients tests each client opens a connection and closes it
- * when it is done. This does not affect the measurement, which is the state that the *server* retains per client.
+ * when it is done. Closing the connection does not affect the result, because these tests measure the state that the
+ * *server* retains per client.
  *
  * @module
  */

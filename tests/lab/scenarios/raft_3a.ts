@@ -1,5 +1,5 @@
 /**
- * Lab 3A: leader election.
+ * Lab 3A of MIT 6.5840 ("the course"): leader election.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Lab 3B: agreement on a log.
+ * Lab 3B of MIT 6.5840: agreement on a log.
  *
  * @module
  */
@@ -75,7 +75,8 @@ const failNoAgree = raftCase("TestFailNoAgree3B", 5, async (cluster) => {
   await demandUncommitted(cluster, leader, 2);
 
   for (const server of away) cluster.connect(server);
-  // The other servers may have elected a leader that lacks the command, or the old leader may still be the leader.
+  // The next command gets index 2 if the current leader lacks the uncommitted command, and index 3 if it has that
+  // command (for example, because the old leader still leads).
   const started = await cluster.start(await cluster.checkOneLeader(), cluster.command());
   demand(started !== null, "the leader refused a command");
   demand(started.index === 2 || started.index === 3, `expected the index 2 or 3, got ${started.index}`);

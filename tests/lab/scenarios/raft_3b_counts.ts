@@ -1,5 +1,5 @@
 /**
- * Lab 3B: concurrent proposals, and how many RPCs and bytes it takes to commit a command.
+ * Lab 3B of MIT 6.5840 ("the course"): concurrent proposals, and how many RPCs and bytes it takes to commit a command.
  *
  * @module
  */
@@ -23,7 +23,10 @@ const rpcBytes = raftCase("TestRPCBytes3B", 3, async (cluster) => {
   demand(bytes <= 3 * payload + 50_000, `too many bytes: ${bytes} for ${payload} bytes of commands`);
 });
 
-/** Retries `attempt` until it reports that the term did not change, as the course does. */
+/**
+ * Runs `attempt` up to five times, as the course does. An attempt returns false if the term changed while it ran, and
+ * is then retried.
+ */
 async function retryUntilTermIsStable(
   cluster: RaftCluster,
   attempt: (leader: number) => Promise<boolean>,

@@ -1,5 +1,5 @@
 /**
- * Lab 3C: persistence across crashes, and agreement on an unreliable network.
+ * Lab 3C of MIT 6.5840: persistence across crashes, and agreement on an unreliable network.
  *
  * @module
  */
@@ -67,10 +67,13 @@ const persist3 = raftCase("TestPersist33C", 3, async (cluster) => {
   await cluster.one(cluster.command(), 3, true);
 });
 
-/** Rounds last 0 to 12 ms, so with this latency a leader can fail before its entries are fully replicated. */
+/**
+ * In most rounds of {@link figure8}, the leader has only 0 to 12 ms between a proposal and its failure. A round trip
+ * with this latency takes about as long, so the leader can fail before its entries are fully replicated.
+ */
 const figure8Latency = { minMs: 1, maxMs: 6 };
 
-/** How the two Figure 8 tests differ. */
+/** How the two tests that run {@link figure8} differ. One crashes leaders, and the other disconnects them. */
 interface Figure8Options {
   /** Called before each round. */
   readonly before: (round: number) => void;
@@ -84,7 +87,10 @@ interface Figure8Options {
   readonly restore: (server: number) => Promise<void>;
 }
 
-/** Repeats Figure 8 of the paper a thousand times: leaders fail before their entries are fully replicated. */
+/**
+ * Runs a thousand rounds of the situation in Figure 8 of the Raft paper. In each round the leader accepts a command,
+ * and may fail before the entry is fully replicated.
+ */
 async function figure8(cluster: RaftCluster, options: Figure8Options): Promise<void> {
   const { world } = cluster;
   const { random } = world;

@@ -1,5 +1,5 @@
 /**
- * Lab 3C: clients keep proposing while servers crash, restart and disconnect.
+ * Lab 3C of MIT 6.5840: clients keep proposing while servers crash, restart and disconnect.
  *
  * @module
  */
@@ -9,7 +9,7 @@ import type { RaftCluster } from "../harness/raft_cluster.ts";
 import { demand } from "../harness/world.ts";
 import { raftCase } from "./raft_case.ts";
 
-/** The delays between a client's polls for its command, in milliseconds. */
+/** The delays between a client's checks of whether its command is committed, in milliseconds. */
 const pausesMs = [10, 20, 50, 100, 200];
 
 /** Proposes commands until stopped. Returns the commands that the client saw committed. */

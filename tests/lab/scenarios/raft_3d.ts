@@ -1,5 +1,5 @@
 /**
- * Lab 3D: log compaction and InstallSnapshot.
+ * Lab 3D of MIT 6.5840: log compaction and InstallSnapshot.
  *
  * @module
  */
@@ -9,10 +9,10 @@ import { snapshotInterval } from "../harness/raft_server.ts";
 import { demand } from "../harness/world.ts";
 import { raftCase } from "./raft_case.ts";
 
-/** The maximum size of a server's Raft state at the end of a round, in bytes. */
+/** The maximum size of a server's Raft state in each round of {@link snapshots}, in bytes. */
 const maxRaftStateBytes = 2_000;
 
-/** The fault injected into the victim of a round. */
+/** The fault that each round of {@link snapshots} injects into one server, the victim. */
 type Fault = "none" | "disconnect" | "crash";
 
 /** Commits `count` commands on all servers. */
@@ -53,8 +53,9 @@ function snapshotCase(name: string, fault: Fault, isReliable: boolean): LabCase 
 }
 
 /**
- * The 2024 edition runs these tests on the reliable network, and later editions run them on the unreliable network.
- * Here even seeds use the reliable network and odd seeds use the unreliable network.
+ * Defines a test in which all servers crash. The 2024 edition of the lab runs these tests on the reliable network, and
+ * later editions run them on the unreliable network. Here even seeds use the reliable network and odd seeds use the
+ * unreliable network.
  */
 function allCrashCase(name: string, scenario: (cluster: RaftCluster) => Promise<void>): LabCase {
   return raftCase(name, 3, async (cluster) => {

@@ -12,7 +12,7 @@ export interface RaftCaseOptions extends RaftClusterOptions {
   readonly seeds?: number;
 }
 
-/** A test of the course's Raft suite. */
+/** Defines a test in the Raft suite of MIT 6.5840. */
 export function raftCase(
   name: string,
   peers: number,

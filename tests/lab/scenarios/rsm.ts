@@ -1,5 +1,5 @@
 /**
- * Labs 4A and 4C of 2025: the generic replicated state machine.
+ * Labs 4A and 4C of MIT 6.5840 ("the course"), 2025: the generic replicated state machine.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import type { LabCase } from "../harness/lab_test_case.ts";
 import { CounterProcess } from "../harness/server_processes.ts";
 import { demand, LabFailure, type LabWorld } from "../harness/world.ts";
 
-/** A cluster of three counter servers. It also acts as the client in the course's tests. */
+/** A cluster of three counter servers. This class also submits the commands, so the tests need no separate client. */
 class CounterCluster extends LabCluster<CounterInstance> {
   /** The number of calls made. */
   operations = 0;
@@ -53,7 +53,10 @@ class CounterCluster extends LabCluster<CounterInstance> {
     }
   }
 
-  /** Waits until `servers` servers have reached `total`, and checks that no server has exceeded it. */
+  /**
+   * Waits until the counter equals `total` on at least `servers` servers, and checks that no server's counter is
+   * higher.
+   */
   async checkTotal(total: number, servers = 3): Promise<void> {
     const agreeing = (): number => this.instances.filter((instance) => instance.total === total).length;
     await this.until(`${servers} servers to have counted to ${total}`, () => agreeing() >= servers);
@@ -171,7 +174,8 @@ export const rsmCases: readonly LabCase[] = [
     await Promise.all(submitted);
     await world.sleep(electionTimeoutMs);
     await cluster.restartAll();
-    // Call ids from before the restart must not be confused with new ones.
+    // The restarted servers replay the old commands. The new call must get its own result, not that of a replayed
+    // command.
     await cluster.count(1, 101);
     await cluster.checkTotal(102);
   }),

@@ -1,5 +1,5 @@
 /**
- * Helpers shared by the suites of the sharded store.
+ * Helpers shared by the two sharded store suites of MIT 6.5840, from 2024 and 2025.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * The shard controller suite of 2024, and the configuration test of 2025.
+ * The shard controller suite (2024) and the shard configuration test (2025) of MIT 6.5840 ("the course"). The
+ * controller is a cluster that stores numbered *configurations*, each of which assigns the shards to replica groups.
  *
  * @module
  */
@@ -67,7 +68,8 @@ class Controllers {
       attemptTimeoutMs: 250,
       timeoutMs: Infinity,
     };
-    // The controller is an ordinary cluster here, and the groups' servers do not exist.
+    // An ordinary key/value cluster acts as the controller here. It lacks the controller's usual cluster name, so the
+    // client must accept any name. The groups' servers do not exist.
     const client = new ShardController(this.cluster.world.random.shuffle(addresses), { ...options, clusterName: "" });
     this.cluster.world.atEnd(() => client[Symbol.asyncDispose]());
     return client;
@@ -139,7 +141,8 @@ async function historicalQueries(
   history: readonly ShardConfiguration[],
 ): Promise<void> {
   const { cluster } = controllers;
-  // The store's id is left out of the comparison, because the id is assigned only when the first group joins.
+  // A configuration also holds the id of the sharded store. The comparison leaves that id out, because it is assigned
+  // only when the first group joins.
   const textOf = ({ shards, groups }: ShardConfiguration): string => JSON.stringify({ shards, groups });
   for (const server of cluster.everyone) {
     await cluster.crash(server);

@@ -1,5 +1,5 @@
 /**
- * Lab 5 of 2024: shards that move between groups while clients use them.
+ * Lab 5 of MIT 6.5840 (2024): shards that move between groups while clients use them.
  *
  * @module
  */
@@ -53,8 +53,8 @@ const staticShards = case2024("TestStaticShards5A", {}, async (lab) => {
 });
 
 /**
- * A group rejects calls for shards that it does not own. The calls come from clients that use a configuration that the
- * groups have never seen.
+ * A group rejects calls for shards that it does not own. To provoke such calls, the clients get their configuration
+ * from a second controller, which assigns all shards to group 100. In fact, that group owns only half of them.
  */
 const rejection = case2024("TestRejection5A", { falseControllers: 1 }, async (lab) => {
   const controller = lab.controller();

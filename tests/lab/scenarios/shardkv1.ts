@@ -1,5 +1,5 @@
 /**
- * Lab 5A of 2025: groups join, leave and go down while clients race to write keys.
+ * Lab 5A of MIT 6.5840 ("the course"), 2025: groups join, leave and go down while clients race to write keys.
  *
  * In the course the controller moves the shards itself, and its calls return once the shards have moved. Here the
  * groups move shards in the background, so a test that depends on a move waits for it explicitly.
@@ -52,7 +52,7 @@ export async function writeAll(client: KvClient, length = 0): Promise<Expected> 
   return expected;
 }
 
-/** Reads all keys, one after the other. */
+/** Reads all keys, one after the other. Fails unless each has its expected value and the key version `version`. */
 export async function checkKeys(client: KvClient, expected: Expected, version = 1): Promise<void> {
   for (const [key, value] of expected) {
     const got = await client.getWithVersion(key);

@@ -1,6 +1,7 @@
 /**
- * Labs 5B and 5C of 2025: controllers wait for crashed groups, get disconnected in the middle of a change, and race
- * with each other. As in the course, a controller here is a client that changes the configuration.
+ * Labs 5B and 5C of MIT 6.5840 ("the course"), 2025: controllers wait for crashed groups, get disconnected in the
+ * middle of a change, and race with each other. As in the course, a controller here is a client that changes the shard
+ * configuration. A *change* adds or removes a replica group.
  *
  * @module
  */
@@ -44,8 +45,8 @@ const joinLeave = case2025("TestJoinLeave5B", { groups: [1, 2] }, async (lab) =>
 });
 
 /**
- * Starts a change, disconnects its controller at a random point, and has another controller wait for the shards to
- * settle.
+ * Starts a change, disconnects its controller at a random point, and has another controller wait until every shard is
+ * served by its owner.
  */
 async function interrupted(lab: ShardLab, change: (controller: LabController) => Promise<unknown>): Promise<void> {
   const { world } = lab;
@@ -58,7 +59,7 @@ async function interrupted(lab: ShardLab, change: (controller: LabController) =>
   checkEven(await lab.controller().client.settled());
 }
 
-/** Makes `rounds` interrupted changes, and checks the keys after each change. */
+/** Makes `rounds` changes, each {@link interrupted} by a disconnection, and checks the keys after each change. */
 async function interruptedChanges(lab: ShardLab, rounds: number): Promise<void> {
   const controller = lab.controller();
   await controller.joinAndSettle(1);
@@ -133,7 +134,10 @@ const partitionJoin = case2025("TestPartitionControllerJoin5C", { groups: [1, 2,
 
 const noClerk = (rounds: number) => (lab: ShardLab): Promise<void> => interruptedChanges(lab, rounds);
 
-/** Makes interrupted changes for a minute, while five clients race on a few keys. */
+/**
+ * For a minute, makes changes that are {@link interrupted} by a disconnection. Meanwhile, five clients race to write a
+ * few keys.
+ */
 async function withClerks(lab: ShardLab): Promise<void> {
   const { world } = lab;
   let isDone = false;

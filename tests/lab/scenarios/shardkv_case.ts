@@ -1,5 +1,5 @@
 /**
- * Turns a scenario of the sharded store into a test case.
+ * Turns a sharded store scenario of MIT 6.5840 ("the course") into a test case.
  *
  * @module
  */
@@ -16,7 +16,10 @@ import { shardCount2024, shardCount2025 } from "./shard_checks.ts";
 export interface ShardCaseOptions {
   /** The ids of the groups to start. */
   readonly groups: readonly GroupId[];
-  /** The number of servers in a second controller, which is unknown to the groups. */
+  /**
+   * The number of servers in a second controller cluster. The groups do not know this controller, so a test can use it
+   * to give clients a wrong shard configuration.
+   */
   readonly falseControllers?: number;
   /** False for the course's unreliable network. Defaults to true. */
   readonly isReliable?: boolean;
@@ -28,7 +31,10 @@ export interface ShardCaseOptions {
   readonly latency?: MsRange;
 }
 
-/** Defines a test in one of the two sharded store suites. The history of client calls is checked at the end. */
+/**
+ * Defines a test in one of the two sharded store suites. At the end, the history of client calls is checked for
+ * linearizability.
+ */
 export function shardCase(
   suite: "shardkv" | "shardkv1",
   name: string,
@@ -108,8 +114,8 @@ export function randomString({ world }: ShardLab, length: number): string {
 }
 
 /**
- * Reads each key with a separate client, and returns the keys that were read within `waitMs`. The other calls stay in
- * flight.
+ * Reads each key with a separate client, and returns the keys that were read within `waitMs`. The other reads stay in
+ * flight, and the returned `rest` function waits for them.
  */
 export async function readWithin(
   lab: ShardLab,

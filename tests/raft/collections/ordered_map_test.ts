@@ -75,7 +75,7 @@ Deno.test("OrderedMap: keys stay sorted whether they are inserted in ascending o
 
 Deno.test("OrderedMap: keys are ordered by UTF-16 code units", () => {
   const map = new OrderedMap<number>();
-  // U+FF61 sorts after the surrogates of U+1F600 in UTF-16 but before it in UTF-8.
+  // U+FF61 sorts after the surrogates of U+1F600 in UTF-16 but before U+1F600 in UTF-8.
   for (const key of ["\uff61", "\u{1f600}", "a", "Z", ""]) map.set(key, 1);
   assertEquals([...map.range()].map(([key]) => key), ["", "Z", "a", "\u{1f600}", "\uff61"]);
 });
@@ -109,7 +109,7 @@ Deno.test("OrderedMap: set() works correctly right after a get() of the same key
   assertEquals([...map.range()], [...model].sort(([a], [b]) => a < b ? -1 : 1));
 });
 
-Deno.test("OrderedMap: a single pass yields the range as it was when the pass was taken", () => {
+Deno.test("OrderedMap: singlePass() yields the range as it was at the time of the call, despite later writes", () => {
   const random = seededRandom(1);
   const key = (): string => Math.floor(random() * 20_000).toString(36);
   const map = new OrderedMap<number>();

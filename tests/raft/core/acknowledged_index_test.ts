@@ -1,5 +1,6 @@
 /**
- * A leader tells a follower which index the follower has acknowledged, so that the follower can detect lost entries.
+ * If a follower rejects an AppendEntries at or below an index that it has already acknowledged, the leader sends it
+ * that index in an AcknowledgedIndex message. The follower can then detect that its disk has lost entries.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * Bootstrapping a log: from the entry that all initial members of a cluster share, or from a leader's entries.
+ * Tests the two ways to bootstrap an empty log. The initial members of a cluster all append the same first entry,
+ * through a `begin` event. Any other node receives its first entries from a leader.
  *
  * @module
  */
@@ -18,7 +19,7 @@ const first: ConfigurationEntry = {
   configuration: simpleConfiguration(["a", "b", "c"]),
 };
 
-/** A node whose directory has no configuration yet. */
+/** Returns a node whose stored state has no Raft configuration, unless `entries` contains one. */
 function newNode(id = "a", entries: readonly Entry[] = [], config: Partial<RaftConfig> = {}): TestNode {
   return new TestNode(testConfig(id, config), {
     hardState: { currentTerm: entries.at(-1)?.term ?? 0, votedFor: null },
@@ -84,7 +85,7 @@ Deno.test("a node without a configuration never campaigns, and sends no messages
   assertEquals([node.raft.status().role, node.raft.status().currentTerm], ["follower", 0]);
 });
 
-Deno.test("a node without a configuration accepts a leader's entries and grants votes, because the candidate decides which votes count", () => {
+Deno.test("a node without a configuration accepts a leader's entries, and grants votes because the candidate decides which votes count", () => {
   const node = newNode();
   const lastLog = { index: 5, term: 3 };
   const request = { type: "RequestVote", from: "c", to: "a", term: 4, lastLog, leadershipTransfer: false } as const;

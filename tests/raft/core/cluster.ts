@@ -1,6 +1,6 @@
 /**
- * A cluster of Raft cores without clocks, disks or sockets. Messages and writes are kept in lists, so that a test can
- * process them in any order.
+ * A cluster of Raft cores without clocks, disks or sockets. A *core* is the Raft algorithm without any I/O, like etcd's
+ * RawNode. Messages and writes are kept in lists, so that a test can process them in any order.
  *
  * @module
  */
@@ -14,8 +14,8 @@ import type { Configuration, Entry, HardState, NodeId, SnapshotMeta } from "../.
 import { capture, checkBasic, checkDelta } from "../../simulation/core_invariants.ts";
 
 /**
- * Returns settings that make elections predictable. In a {@link TestCluster}, node k times out after
- * electionTimeoutTicks + k ticks.
+ * Returns settings that make elections predictable. In a {@link TestCluster}, the node at position k (counting from 0)
+ * times out after electionTimeoutTicks + k ticks.
  */
 export function testConfig(id: NodeId, overrides: Partial<RaftConfig> = {}): RaftConfig {
   return {
@@ -35,7 +35,7 @@ export function testConfig(id: NodeId, overrides: Partial<RaftConfig> = {}): Raf
   };
 }
 
-/** One core with the stable storage and state machine that a driver would give it. */
+/** One core, with in-memory stand-ins for the stable storage and the state machine. */
 export class TestNode {
   readonly config: RaftConfig;
   raft: Raft;
@@ -43,7 +43,7 @@ export class TestNode {
   hardState: HardState = { currentTerm: 0, votedFor: null };
   stored: Entry[] = [];
   snapshot: SnapshotMeta;
-  /** Commands applied, in order. */
+  /** The entries applied since the last restart or snapshot restore, in order. */
   applied: Entry[] = [];
   readStates: ReadState[] = [];
   /** The write in flight. */
@@ -115,7 +115,8 @@ export class TestNode {
   }
 
   /**
-   * Simulates a crash: loses all volatile state, and discards entries that are not contiguous with the newest snapshot.
+   * Simulates a crash and a restart, which loses all volatile state. If the stored log does not continue from the
+   * newest snapshot, the log is discarded.
    */
   restart(): void {
     this.writing = null;
@@ -128,7 +129,10 @@ export class TestNode {
     this.raft = this.#start({ hardState, snapshot, entries: this.stored });
   }
 
-  /** Creates a core that acts as if it had run for an election timeout, so that it votes immediately. */
+  /**
+   * Creates a core that can vote immediately. A core normally refuses to vote for one election timeout after it starts,
+   * so this one pretends that the timeout has passed.
+   */
   #start(initial: InitialState): Raft {
     const raft = new Raft(this.config, initial);
     raft.state.ticksSinceLeader = raft.state.ticksSincePromise = this.config.electionTimeoutTicks;
@@ -202,7 +206,7 @@ export class TestCluster {
     }
   }
 
-  /** Carries out all of a node's effects. Its writes complete immediately unless `finishWrites` is false. */
+  /** Processes a node's Readys until none is left. Its writes complete immediately unless `finishWrites` is false. */
   drain(id: NodeId, finishWrites = true): void {
     const node = this.node(id);
     while (node.raft.hasReady() || (finishWrites && node.writing !== null)) {

@@ -1,6 +1,6 @@
 /**
  * Tests of the rules that make elections converge: the tie-break between pre-candidates, and how long a candidate waits
- * for votes from distant nodes.
+ * for votes from nodes with a long round-trip time. The loser of the tie-break *yields*: it becomes a follower again.
  *
  * @module
  */

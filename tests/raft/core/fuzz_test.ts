@@ -1,7 +1,7 @@
 /**
- * Runs random schedules on Raft cores without a driver. Messages are lost, duplicated and reordered, writes are
- * delayed, nodes restart, logs are compacted, and the membership changes. After every step, the invariants of each node
- * and of the whole cluster must hold.
+ * Runs random sequences of events directly on Raft cores (the Raft algorithm without any I/O). Messages are lost,
+ * duplicated and reordered, writes are delayed, nodes restart, logs are compacted, and the membership changes. After
+ * every step, the invariants of each node and of the whole cluster must hold.
  *
  * @module
  */

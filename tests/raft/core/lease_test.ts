@@ -1,6 +1,9 @@
 /**
  * Lease reads (thesis section 6.4.1): when a leader may serve a read locally, and why no other node can have been
- * elected by then. In these tests a lease lasts (10 - 3) ticks * 10 ms / 2 = 35 ms.
+ * elected by then. A *round* is one broadcast of heartbeats. A follower that replies to a round *promises* not to vote
+ * for one election timeout, and the leader's lease relies on a quorum of these promises. In these tests a lease lasts
+ * (10 - 3) * 10 ms / 2 = 35 ms: the election timeout is 10 ticks, 3 ticks are a safety margin, a tick is 10 ms, and the
+ * clock drift bound is 2.
  *
  * @module
  */
@@ -17,7 +20,10 @@ import { acknowledge, answer, appendFrom, collect, makeLeader, startNode, type S
 
 const leaseMs = leaseDurationMs(testConfig("a"));
 
-/** Returns node `a` as leader of term 1, with its no-op committed and a lease requested. */
+/**
+ * Returns node `a` as leader of term 1, with its no-op committed. `leaseIndex` has been called once, which makes the
+ * leader request a lease with its next round.
+ */
 function leader(options: StartOptions = {}): TestNode {
   const node = startNode(options);
   makeLeader(node);
@@ -250,7 +256,7 @@ Deno.test("thesis 6.4.1 and 3.10: a node votes immediately for the target of a l
 
 Deno.test("thesis 6.4.1: a node that has just started does not vote, because it may have promised a lease before the restart", () => {
   const node = startNode({ currentTerm: 1 });
-  // Use a freshly started core; `startNode` skips the first election timeout.
+  // Use a fresh `Raft` instance, because the one from `startNode` pretends that an election timeout has already passed.
   node.raft = new Raft(node.config, { hardState: node.hardState, snapshot: node.snapshot, entries: [] });
   assertEquals(askForVotes(node, 2), [false, false]);
   for (let tick = 1; tick < 10; tick++) node.step({ type: "tick", nowMs: 0 });

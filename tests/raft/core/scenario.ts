@@ -1,7 +1,7 @@
 /**
- * Runs a scenario. A scenario is a text file in which each line that begins with `$` is a command to a cluster of
- * cores, and the lines below the command are its output. The files are golden traces (as in etcd-io/raft's testdata):
- * the actual output must match them exactly.
+ * Runs a scenario. A scenario is a text file in which each line that begins with `$` is a command to a cluster of Raft
+ * cores (the Raft algorithm without any I/O), and the lines below the command are its output. The files are golden
+ * traces (as in etcd-io/raft's testdata): the actual output must match them exactly.
  *
  * In these commands, `N`, `A` and `B` are nodes:
  *
@@ -87,7 +87,10 @@ function describeMessage(message: Message, showsRounds: boolean): string {
 class ScenarioRunner {
   #cluster = new TestCluster(["a"]);
   #shownMessages = 0;
-  /** Every heartbeat starts a round, but rounds are printed only in scenarios with reads. */
+  /**
+   * Whether to print each message's `readRound`, the number of the heartbeat broadcast that it belongs to. The number
+   * is printed only from the scenario's first `read` command on.
+   */
   #showsRounds = false;
   readonly #shownRoles: Map<NodeId, string> = new Map();
   readonly #shownApplied: Map<NodeId, number> = new Map();

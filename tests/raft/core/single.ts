@@ -1,5 +1,5 @@
 /**
- * Helpers for tests that send a single core one message at a time and check its replies.
+ * Helpers for tests that send one message at a time to a single Raft node, `a`, and check its replies.
  *
  * @module
  */
@@ -14,7 +14,7 @@ export function entryOf(index: number, term: Term, text = `${index}.${term}`): E
   return { kind: "command", index, term, clusterTimeMs: 0, data: new TextEncoder().encode(text) };
 }
 
-/** Entries 1, 2, ... of the given terms. */
+/** Returns a log with one command entry for each of the given terms, starting at index 1. */
 export function logOf(...terms: Term[]): Entry[] {
   return terms.map((term, position) => entryOf(position + 1, term));
 }

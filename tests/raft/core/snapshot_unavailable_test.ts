@@ -3,7 +3,7 @@ import { simpleConfiguration } from "../../../raft/core/configuration.ts";
 import { testConfig, TestNode } from "./cluster.ts";
 import { makeLeader } from "./single.ts";
 
-Deno.test("a leader whose latest snapshot is unavailable requests it again only after a timeout", () => {
+Deno.test("if a leader's latest snapshot is unavailable, the leader tries to send it again only after a timeout", () => {
   const last = { index: 3, term: 1 };
   const node = new TestNode(testConfig("a"), {
     hardState: { currentTerm: 1, votedFor: null },

@@ -2,7 +2,7 @@ import { assert, assertEquals } from "@std/assert";
 import { KvServer, MemoryPlatform } from "../../../mod.ts";
 import { budgetOf } from "../../../raft/embed/connection_budget.ts";
 
-Deno.test("connection budget: all sockets together leave descriptors for the disk, and members keep their slots", () => {
+Deno.test("connection budget: the socket limits leave file descriptors for the disk, and reserve connections for cluster members", () => {
   for (const wanted of [1, 20, 4_096, 100_000]) {
     for (let free = 80; free < 2 ** 21; free = Math.ceil(1.1 * free)) {
       const { limits, httpConnections, isLimitLowered } = budgetOf(free, wanted);

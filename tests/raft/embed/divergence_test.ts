@@ -1,5 +1,6 @@
 /**
- * A replica that diverges is detected. It stops and reports the reason, while the others continue.
+ * A replica that diverges is detected. It stops and reports the reason, while the others continue. To detect
+ * divergence, the replicas exchange digests of their states and results at regular log indexes, called *checkpoints*.
  *
  * @module
  */
@@ -10,7 +11,7 @@ import { digestOf } from "../../../raft/node/value_digest.ts";
 import { Cluster, type Member } from "../node/support/cluster.ts";
 import { Journal } from "../node/support/journal.ts";
 
-/** A journal that provides a digest of its state. */
+/** A {@link Journal} (a state machine that records its commands) that also provides a digest of its state. */
 class JournalWithDigest extends Journal {
   digest(): number {
     return digestOf(this.lines);
