@@ -4,7 +4,7 @@
  * - Within ten election timeouts a quorum serves writes again, even if a minority is still down.
  * - Leadership is stable, even while some links stay cut.
  * - All replicas converge and hold every acknowledged write.
- * - A replica that is then made to diverge is detected.
+ * - Finally one replica is corrupted on purpose, and the cluster must detect the divergence.
  *
  * @module
  */
@@ -28,7 +28,7 @@ const finalReadsMs = 60_000;
 
 /** The result of the healing phase. */
 export interface Healing {
-  /** Time from the heal to the first write, in election timeouts. */
+  /** Time from healing the faults until the first write was served, in election timeouts. */
   readonly recoveryTimeouts: number;
 }
 
@@ -46,15 +46,18 @@ export async function healAndCheck(context: HealingContext): Promise<Healing> {
   await checkFlaps(context);
   await converge(context);
   await checkWrites(context);
-  // Audit before corrupting a replica. A corrupted replica would send wrong events to watches until it is detected, and
-  // once it stops, the cluster version can no longer be raised.
+  // The audits must run before `checkDivergence` corrupts a replica. That replica sends wrong events to watches until
+  // the corruption is detected, and then it stops. With a member down, the cluster version can no longer be raised.
   await context.features.audit();
   await context.newestCalls?.audit();
   await checkDivergence(context);
   return { recoveryTimeouts };
 }
 
-/** Heals temporarily and checks that a quorum serves writes. Then restarts all nodes, so that faults can resume. */
+/**
+ * Heals temporarily and checks that a quorum serves writes. Then starts the nodes that stayed down, so that faults can
+ * resume.
+ */
 export async function healTemporarily(context: HealingContext): Promise<void> {
   await healAndProbe(context);
   context.nemesis.heal(new Set());
@@ -84,7 +87,10 @@ function drawDown(context: HealingContext): Set<NodeId> {
   return drawMinority(cluster.ids, configurations, (name) => cluster.memberOf(name), (ids) => random.shuffle(ids));
 }
 
-/** Nodes outside the configuration give instructions. Makes the operator follow them until all nodes are voters. */
+/**
+ * Makes all nodes voters again. A node that is not in the configuration reports in its status which command would add
+ * it, and the simulated operator runs that command.
+ */
 async function rejoinAllNodes(context: HealingContext): Promise<void> {
   const { simulation, cluster, monitor, operator } = context;
   const configuration = (): Configuration | undefined => {

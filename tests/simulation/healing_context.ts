@@ -20,8 +20,8 @@ import { Violation } from "./violation.ts";
 import type { Workload } from "./workload.ts";
 
 /**
- * Extra time allowed for a cluster that has not bootstrapped yet. The bootstrap needs all nodes at the same time. A
- * lost request delays it by 3 seconds, and the pause before the retry adds another half second.
+ * Extra time allowed for the first write if the cluster has not bootstrapped yet. The bootstrap needs all nodes at the
+ * same time. A lost request delays it by 3 seconds, and the pause before the retry adds another half second.
  */
 const maxBootstrapMs = 3_500;
 
@@ -84,8 +84,9 @@ function linkDelaysOf(
   { latency, bytesPerSecond, paddingBytes }: SwarmPlan,
 ): { roundTripMs: number; backlogMs: number } {
   if (bytesPerSecond === Infinity) return { roundTripMs: 0, backlogMs: 0 };
-  // A returning follower may receive three snapshots: one queued while it was silent, the newer one that replaced it,
-  // and one for the entries that were compacted during those transfers.
+  // The largest backlog is three snapshots, each about `paddingBytes` large. A follower that comes back may receive the
+  // snapshot that was queued while it was unreachable, then a newer snapshot that replaced the first, and then a third
+  // for the entries that were compacted during the first two transfers.
   return { roundTripMs: 2 * (latency?.maxMs ?? 0), backlogMs: 3 * 1_000 * paddingBytes / bytesPerSecond };
 }
 

@@ -1,6 +1,6 @@
 /**
- * Each invariant accepts correct states and reports incorrect states. The mutants show that the invariants also work in
- * a running cluster.
+ * Each invariant accepts correct states and reports incorrect states. The mutants (deliberate bugs, see `mutants/`)
+ * show that the invariants also work in a running cluster.
  *
  * @module
  */
@@ -22,7 +22,7 @@ import { releases } from "./upgrades.ts";
 interface Scene {
   readonly cluster: TestCluster;
   readonly committed: CommittedLog;
-  /** The test adds the nodes that hold a lease. */
+  /** The nodes that count as holding a leader lease. Empty until a test adds some. */
   readonly leaseHolders: NodeView[];
   view(id: string, promises?: NodePromises): NodeView;
   check(name: string): Invariant;
@@ -214,7 +214,7 @@ Deno.test("commit-rule and durable-log check the disk's contents instead of the 
   const node = view("a");
   const before = { ...capture(node.state), committed: { index: 1, term: 1 } };
   assertEquals(check("durable-log").stepped?.(node, before), null);
-  // The same slot is overwritten by a write of another leader.
+  // On disk, entry 2 is overwritten by an entry of another term, while the core still counts the original as durable.
   node.disk.written({ hardState: null, logStart: null, entries: [entry(2, 9, "other")] });
   assertMatch(check("durable-log").stepped?.(node, before) ?? "", /a#1 counts entry 2 as durable/);
   assertEquals(node.holdsDurably({ index: 2, term: 1 }), false);

@@ -13,10 +13,10 @@ import type { Recovery } from "./recovery.ts";
 /**
  * The leader transfers leadership, and its inbound messages are delayed from the moment it sends TimeoutNow. For an
  * election timeout or two, the old leader believes that it still leads although its successor has been elected. During
- * that time it receives its followers' earlier replies.
+ * that time it receives the replies that its followers sent before the election.
  *
  * Sometimes the TimeoutNow is delayed instead. It then arrives after the leader has aborted the transfer and really
- * does still lead. The successor's messages to the leader are delayed by the same amount.
+ * does still lead. In this case the successor's messages to the leader are delayed as long as the TimeoutNow.
  */
 export function deposeUnnoticed(context: NemesisContext, recovery: Recovery): void {
   const { simulation, plan, cluster, monitor, readers, counters, random } = context;
@@ -49,10 +49,12 @@ export function deposeUnnoticed(context: NemesisContext, recovery: Recovery): vo
 }
 
 /**
- * The leader is cut off before it has replicated its latest commands. Each new candidate is muted as it starts to
- * campaign and is unmuted too late to win, so terms grow while logs do not. A candidate that is two terms ahead of the
- * leader stays muted until the fault ends. Once there is such a candidate, even the old leader's PreVote has a stale
- * term, and the old leader can learn the current term only from a rejection.
+ * The leader is cut off before it has replicated its latest commands. Each new candidate is muted (its outbound
+ * messages are blocked) as it starts to campaign, and is unmuted too late to win. So terms grow while logs do not.
+ *
+ * A candidate that is two terms ahead of the old leader stays muted until the fault ends. The old leader's PreVote
+ * carries its own term plus one, so even that term is then stale. The old leader can learn the current term only from a
+ * rejection.
  */
 export function disruptElections(context: NemesisContext, recovery: Recovery): void {
   const { simulation: { network }, plan, cluster, monitor, counters } = context;
@@ -87,9 +89,9 @@ export function disruptElections(context: NemesisContext, recovery: Recovery): v
 }
 
 /**
- * The leader's outbound messages are lost, while its followers' earlier replies are delayed. The leader therefore keeps
- * hearing from all followers, and keeps committing, after they have elected a new leader. The disks of the other nodes
- * then stall.
+ * The followers' replies to the leader are delayed, and a little later all of the leader's outbound messages are lost.
+ * The delayed replies keep arriving, so the old leader still hears from all followers, and still commits, after they
+ * have elected a new leader. As soon as the new leader is elected, the disks of all nodes except the old leader stall.
  */
 export function muteLeader(context: NemesisContext, recovery: Recovery): void {
   const { simulation: { network }, plan, cluster, monitor, readers, counters, random } = context;
@@ -125,9 +127,9 @@ export function muteLeader(context: NemesisContext, recovery: Recovery): void {
 }
 
 /**
- * The leader is cut off from its peers while clients keep writing to it. It is reconnected as soon as a new leader's
- * snapshot ends inside the old leader's uncommitted entries. The old leader then has an entry at the snapshot's last
- * index, but that entry belongs to a different history.
+ * The leader is cut off from its peers while clients keep writing to it. Its log thus grows a tail of uncommitted
+ * entries. It is reconnected as soon as a new leader has a snapshot whose last index lies within that tail. The old
+ * leader then has an entry at the snapshot's last index, but not the entry that the snapshot covers.
  */
 export function leaveStaleTail(context: NemesisContext, recovery: Recovery): void {
   const { plan, cluster, monitor, counters } = context;
@@ -155,9 +157,9 @@ export function leaveStaleTail(context: NemesisContext, recovery: Recovery): voi
 
 /**
  * For a while, only some followers hear the leader: either just enough for a quorum, or a single follower. When one of
- * the other nodes is about to campaign, the connected followers are all restarted and also cut off from the leader. If
- * a restarted node granted a vote immediately, it would depose a leader whose lease relies on that node's
- * acknowledgement.
+ * the other followers is about to campaign, the followers that still hear the leader are all restarted and cut off from
+ * it. The leader's lease still relies on their acknowledgements. So if a restarted node granted its vote immediately, a
+ * new leader could be elected during that lease.
  */
 export function restartConnectedFollowers(context: NemesisContext, recovery: Recovery): void {
   const { simulation: { network }, plan, cluster, monitor, readers, counters, random } = context;

@@ -5,7 +5,7 @@
  * @module
  */
 
-/** The outcome of a write, as its client knows it. */
+/** The outcome of a write, as its client knows it. "open" means that the write is still in flight. */
 export type WriteOutcome = "open" | "done" | "unknown" | "notDone";
 
 interface Written {
@@ -17,10 +17,13 @@ interface Written {
   endedAt: number;
 }
 
-/** Terminates every token, so that no token is a prefix of another. */
+/** Ends the value of every write, so that appended values can be split apart and `<1` is not mistaken for `<17`. */
 const terminator = ";";
 
-/** All writes of a run. Each carries a unique token in its value. */
+/**
+ * All writes of a run. The value of each write contains a *token*: a unique string that identifies the write, such as
+ * `<17`.
+ */
 export class Ledger {
   readonly #writes = new Map<string, Written>();
   /** Keys that were ever the target of a put, which may have overwritten earlier appends. */
@@ -54,7 +57,7 @@ export class Ledger {
     return token;
   }
 
-  /** The value that carries a token. */
+  /** Returns the value to write: the token, followed by padding and the terminator. */
   value(token: string, paddingBytes: number): string {
     return `${token}${".".repeat(paddingBytes)}${terminator}`;
   }
@@ -68,8 +71,8 @@ export class Ledger {
   }
 
   /**
-   * Describes what is wrong with the final value of a key, or returns null. The caller passes the value of
-   * {@link ended} at the start of the read, because a write acknowledged later need not be visible.
+   * Describes what is wrong with the final value of a key, or returns null. The argument `ended` is what {@link ended}
+   * returned when the key's read started. A write that was acknowledged after that moment need not be visible.
    */
   problemOf(key: string, value: string, ended: number): string | null {
     const counts = new Map<string, number>();

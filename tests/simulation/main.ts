@@ -24,7 +24,7 @@ async function main(): Promise<number> {
   const given = parseArguments(Deno.args);
   const options = { ...runOptions(given), record: given.trace };
   if (given.replayFile !== null) {
-    // Loaded on demand, because it needs the bundler.
+    // Imported on demand, because this module needs the bundler.
     const { replaySeed } = await import("./trace_replay.ts");
     try {
       await Deno.writeTextFile(given.replayFile, "");

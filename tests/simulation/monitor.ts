@@ -1,5 +1,9 @@
 /**
- * Checks every invariant against every observed event, and counts the rare events.
+ * Checks every invariant against every observed event, and counts the rare events that runs should reach, such as split
+ * votes.
+ *
+ * An *incarnation* is one run of a node's process, from start to exit. Its *label* consists of the member id and the
+ * incarnation number. A *step* is the handling of one input by a node's Raft core. A *machine* is a state machine.
  *
  * @module
  */
@@ -29,7 +33,10 @@ import { Violation } from "./violation.ts";
 
 interface MachineView {
   replica: string;
-  /** Whether `replica` is reliable. Until the machine executes its first command, its owner is unknown. */
+  /**
+   * Whether the machine has executed a command. Until then it is unknown which incarnation the machine belongs to, so
+   * the label in `replica` may be wrong.
+   */
   hasExecuted: boolean;
   previousIndex: number | null;
   /** Hash of the state after the last command. It is null after a start or after a snapshot was restored. */
@@ -40,11 +47,11 @@ interface MachineView {
 
 /** Settings of a {@link Monitor}. */
 export interface MonitorOptions {
-  /** Whether clock drift stays within the bound that leases rely on. */
+  /** Whether clock drift stays within the bound that leader leases rely on. */
   readonly hasLeases: boolean;
-  /** See `MachineOptions`. */
+  /** The nodes' snapshot threshold, in bytes; see `MachineOptions`. */
   readonly maxRaftState: number;
-  /** The version that an incarnation of a node supports, given its label. */
+  /** Returns the highest cluster version that an incarnation supports, given its label. */
   readonly versionOf: (label: string) => number;
   /** Whether nodes may be downgraded to an older release. */
   readonly allowsDowngrades: boolean;
@@ -57,11 +64,11 @@ export type StepListener = (node: NodeView, event: CoreEvent) => void;
 export interface Operated {
   readonly store: KvMachine;
   readonly operation: Operation;
-  /** The operation's position in the log. */
+  /** The operation's sequence number and cluster time (the clock formed by the log's timestamps). */
   readonly context: CommandContext;
-  /** The command's result. */
+  /** The operation's result. */
   readonly outcome: Outcome;
-  /** Cluster time of the store's previous command, plus the steps of cluster time since then. */
+  /** Cluster time of the store's previous command, plus any jumps of cluster time since then. */
   readonly previousMs: number;
 }
 
@@ -91,14 +98,14 @@ export class Monitor implements Observer {
   readonly #machines = new WeakMap<KvReplica, MachineView>();
   /** The machine of each node's latest incarnation. */
   readonly #machineOf = new Map<NodeId, KvReplica>();
-  /** Machines and nodes that were made to diverge. */
+  /** Machines and nodes that were corrupted on purpose, and that the checks therefore ignore. */
   readonly #disregarded = new Set<KvReplica | NodeId>();
   /** The id of the bootstrapped cluster. Null until one of its nodes has written something. */
   #clusterId: string | null = null;
   /** The label of the node incarnation that is currently executing. */
   #current = "";
 
-  /** `onViolation` is called at most once for each invariant that fails, and must not throw. */
+  /** `onViolation` is called for each violation, and must not throw. */
   constructor(
     simulation: Simulation,
     counters: Counters,
@@ -189,7 +196,10 @@ export class Monitor implements Observer {
     this.stepListener?.(view, event);
   }
 
-  /** See {@link Observer.asked}. Entries queued during a snapshot restore are applied without a step. */
+  /**
+   * See {@link Observer.asked}. Records which node is executing. `beforeStep` alone is not enough for that, because
+   * entries that were queued during a snapshot restore are applied without a preceding step.
+   */
   asked(raft: Raft): void {
     if (this.#isOutside(raft)) return;
     const view = this.#viewOfRaft.get(raft);
@@ -242,7 +252,8 @@ export class Monitor implements Observer {
     }
     view.hasExecuted = true;
     this.#machineOf.set(nameOf(this.#current), machine);
-    // A machine restores its snapshot before its core takes a step, so its owner is known only now.
+    // A machine restores its snapshot before its core takes a step, so only now is it known which incarnation it
+    // belongs to.
     view.replica = this.#current;
     if (this.#disregarded.has(nameOf(view.replica))) return;
     const { replica, previousIndex, hash: hashBefore } = view;
@@ -286,7 +297,10 @@ export class Monitor implements Observer {
     view.restores++;
   }
 
-  /** Whether the core belongs to a node outside the cluster. Such a node is still recorded as the executing node. */
+  /**
+   * Whether the core belongs to a node outside the cluster. If so, also records that node as the one that is executing,
+   * so that its commands are not attributed to a member.
+   */
   #isOutside({ state: { config: { id } } }: Raft): boolean {
     if (!isOutsider(id)) return false;
     this.#current = id;
@@ -294,8 +308,8 @@ export class Monitor implements Observer {
   }
 
   /**
-   * Whether a node holds a lease according to its own clock. A paused node cannot answer reads now, but its clock keeps
-   * running during the pause.
+   * Whether a node holds a leader lease according to its own clock. This includes a paused node: it cannot answer reads
+   * now, but could resume at any moment. Its clock keeps running during the pause, so its lease expires as usual.
    */
   #holdsLease(view: NodeView): boolean {
     const { time } = this.#simulation.process(view.name);
@@ -352,7 +366,10 @@ export class Monitor implements Observer {
     }
   }
 
-  /** The code of a killed process keeps running until its next await, but has no effect. */
+  /**
+   * Whether this incarnation is still running. The code of a killed process keeps running until its next await. It has
+   * no effect on the simulation, so its events must be ignored.
+   */
   #isAlive(view: NodeView): boolean {
     const process = this.#simulation.process(view.name);
     return process.isAlive && this.#latest.get(view.name) === view;

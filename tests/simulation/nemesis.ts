@@ -1,5 +1,6 @@
 /**
- * The fault injector: at random times it injects one of the plan's faults, and undoes it after a while.
+ * The fault injector: at random times it injects a fault, and undoes it after a while. The run's plan, which is drawn
+ * from the seed, gives the rate of each kind of fault.
  *
  * @module
  */
@@ -228,8 +229,9 @@ export class Nemesis implements Recovery {
   }
 
   /**
-   * Pauses a node. Half of all pauses affect the leader and last about as long as one election. The leader is thus
-   * deposed during the pause, and afterwards answers the requests that arrived before it resumed.
+   * Pauses a node. Half of all pauses affect the leader and last about as long as one election, so that it is deposed
+   * during the pause. When it resumes, it still believes that it leads, and handles the requests that arrived
+   * meanwhile.
    */
   #pause(picked: NodeId): void {
     const { plan, cluster, counters, readers, random } = this.#context;
@@ -252,7 +254,7 @@ export class Nemesis implements Recovery {
       if (isShortPause) this.later(timeoutMs / 2, 3 * timeoutMs, resume);
       else this.later(20, 8_000, resume);
     };
-    // Give the rival writer time to start.
+    // `readers.doubt` has started a client that writes through the other nodes. Give that client time to start up.
     if (isShortPause) this.later(0, 100, pause);
     else pause();
   }
@@ -270,7 +272,8 @@ export class Nemesis implements Recovery {
     // The jump is up to three hours, which is enough to make sessions expire. Usually it is much smaller.
     const byMs = 10_800_000 * random.next() ** 3;
     const stepMs = random.chance(0.5) ? byMs : -byMs;
-    // The members outvote a single wrong clock, so sometimes all clocks step, including those of nodes that are down.
+    // The members use the median of their clocks, so a single wrong clock has little effect. Therefore all clocks
+    // sometimes jump together, including those of nodes that are down.
     const kind = random.next();
     const ids = kind < 0.6 ? [id] : cluster.ids;
     if (kind > 0.9) { for (const awake of cluster.awake) this.#kill(awake); }
@@ -278,7 +281,9 @@ export class Nemesis implements Recovery {
     counters.add("wall clock jump");
   }
 
-  /** Switches the network to another set of frame faults, or none, for a while. */
+  /**
+   * Switches the network to another set of frame faults (such as loss, delay or corruption), or to none, for a while.
+   */
   #changeFrameFaults(): void {
     const { simulation, plan, random } = this.#context;
     simulation.network.setFaults(random.chance(0.4) ? null : random.pick(plan.faults.frameFaults));
@@ -289,9 +294,10 @@ export class Nemesis implements Recovery {
 }
 
 /**
- * Whether the recovery limit is short compared with `peerFrameTimeoutMs`. A corrupted frame length makes a receiver
- * wait for a frame that never completes, and ignore the peer for up to `peerFrameTimeoutMs`. That is safe, but with a
- * short recovery limit, healing must reset the affected connections.
+ * Whether `recoveryMs`, the time that a healed cluster has to serve writes again, is short compared with
+ * `peerFrameTimeoutMs`. After a corrupted frame length, the receiver waits for a frame that never completes, and so
+ * hears nothing from that peer for up to `peerFrameTimeoutMs`. That is safe, but the cluster could miss a short time
+ * limit. In that case healing must also reset the connections.
  */
 function isShort(recoveryMs: number): boolean {
   return recoveryMs < 2 * wireLimits.peerFrameTimeoutMs;

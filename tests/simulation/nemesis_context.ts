@@ -33,7 +33,10 @@ export const maxStallMs = 1_500;
 /** Recovery time limit, in election timeouts. After healing, writes must be served again within this time. */
 export const maxRecoveryTimeouts = 10;
 
-/** Policies for which unsynced data survives a power cut. A policy that is listed twice is drawn twice as often. */
+/**
+ * The policies that decide which unsynced data survives a power cut. A policy that is listed twice is drawn twice as
+ * often.
+ */
 export const crashPolicies: readonly CrashPolicy[] = ["none", "all", "prefix", "random", "random"];
 
 /** Draws a way to block links. */

@@ -1,6 +1,6 @@
 /**
  * The monitor's record of a node: its current incarnation (one run of its process, from start to exit), and the
- * promises that it made in all its incarnations.
+ * promises (votes and acknowledged entries) that it made in all its incarnations.
  *
  * @module
  */
@@ -32,11 +32,13 @@ export interface LogChange {
 
 /** One incarnation of a node, as an observer sees it. */
 export class NodeView {
-  /** The member id. It changes when the node gives up its identity and rejoins. */
+  /** The member id. A node gets a new one when it rejoins as a new member, for example after losing its disk. */
   readonly id: NodeId;
-  /** The node's name. Unlike the member id, it never changes, and neither does the machine that the node runs on. */
+  /**
+   * The node's name. Unlike the member id, it never changes. It also names the simulated machine that the node runs on.
+   */
   readonly name: string;
-  /** The member id and the incarnation number, for example `n1#2`. */
+  /** The member id and the incarnation number, for example `n1#k3#2` for the second incarnation. */
   readonly label: string;
   /** The core's state. */
   readonly state: RaftState;
@@ -46,11 +48,11 @@ export class NodeView {
   readonly disk: DurableRecord;
   /** The node's storage, or null until the node has written something in this incarnation. */
   storage: Pick<Storage, "status"> | null = null;
-  /** The state before the current step. */
+  /** The core's state before the current step. A step is the handling of one input, such as a message or a tick. */
   before: StateCapture;
   /** Whether the last log change truncated entries without a conflict. */
   wasShortened = false;
-  /** Whether reads waited for confirmation before the step. */
+  /** Whether, before the current step, reads were waiting for a quorum to confirm this node's leadership. */
   hadReads = false;
   /** The terms of all entries seen in this incarnation, by index. Entries stay here after log compaction. */
   readonly #terms = new Map<number, Term>();

@@ -1,7 +1,8 @@
 /**
- * Instruments production code without adding hooks to it. While an observer is installed, the central methods (a step
- * of the core, a message to the transport, a command to the state machine) also call the observer. The methods are
- * patched on the prototypes, so the observer sees the very objects that production code creates.
+ * Instruments production code without adding hooks to it. While an observer is installed, the central methods also call
+ * the observer: those that pass an input to the Raft core (a *step*), a message to the transport, or a command to the
+ * state machine. The methods are patched on the prototypes, so the observer sees the very objects that production code
+ * creates.
  *
  * @module
  */
@@ -41,7 +42,8 @@ export interface Observer {
   /** The core has completed the step without throwing. */
   afterStep(raft: Raft, event: CoreEvent): void;
   /**
-   * A core is polled for pending work. Its node is now the running node, even if the core has not just taken a step.
+   * A core is polled for pending work. This shows which node's code is executing now, even if its core has not just
+   * taken a step.
    */
   asked(raft: Raft): void;
   /**
@@ -51,9 +53,9 @@ export interface Observer {
   readByLease(id: NodeId, isAnswered: boolean): void;
   /** A message is handed to the transport. */
   sent(message: Message): void;
-  /** A batch has become durable; the caller has not been notified yet. */
+  /** A batch of log writes has become durable. The node that requested the write has not been notified yet. */
   written(storage: FileStorage, batch: WriteBatch): void;
-  /** A store has executed an operation. */
+  /** A store has executed one operation. The command of a log entry may contain several operations. */
   operated(store: KvMachine, operation: Operation, context: CommandContext, outcome: Outcome, previousMs: number): void;
   /** A machine has executed the command of an entry. */
   executed(machine: KvReplica, command: KvCommand, context: ApplyContext, result: KvResult): void;

@@ -108,9 +108,10 @@ function cutOffLeader(
 }
 
 /**
- * Draws a minority of nodes that may stay down. Even without these nodes, every configuration that any node may still
- * use has a quorum. `memberOf` maps a name to its member id. A member whose directory is lost counts as permanently
- * down.
+ * Draws a minority of nodes that may stay down. `configurations` lists the configurations that nodes may still be
+ * using, and each of them keeps a quorum without the drawn nodes. `memberOf` maps a node's name to its current member
+ * id. A member whose data directory was lost counts as permanently down, because its node comes back under a new member
+ * id.
  */
 export function drawMinority(
   ids: readonly string[],

@@ -1,6 +1,7 @@
 /**
- * Nodes outside the cluster, which an operator started by mistake or for another purpose. They must never join the
- * cluster, and the cluster's nodes must never join a cluster of outsiders.
+ * *Outsiders* are nodes that an operator started by mistake or for another purpose. They must never join the cluster
+ * under test, and its nodes must never join a cluster of outsiders. One outsider, the *neighbour*, forms a single-node
+ * cluster of its own.
  *
  * @module
  */
@@ -23,8 +24,8 @@ const firstPort = 8001;
 const dataDir = "data";
 
 /**
- * The string that follows the node name in an outsider's member id. Any other node draws this string with probability
- * 36^-6.
+ * The string that follows the node name in an outsider's member id. For other nodes that part of the id is random, and
+ * starts with this string with a probability of only 36^-6.
  */
 const outsiderPrefix = "zzzzzz";
 
@@ -45,7 +46,7 @@ export class Outsiders {
   readonly #plan: SwarmPlan;
   readonly #onViolation: (violation: Violation) => void;
   readonly #strays: Outsider[] = [];
-  /** A single-node cluster whose node has the same name as a node of the cluster under test. */
+  /** The neighbour. It has the same name as a node of the cluster under test. */
   #neighbour: Outsider | null = null;
   #count = 0;
 
@@ -70,15 +71,15 @@ export class Outsiders {
     return outsider.address;
   }
 
-  /** Returns the address of the other cluster's node. The first call starts that node under the given name. */
+  /** Returns the neighbour's address. The first call starts the neighbour under the given name. */
   neighbour(name: string): string {
     this.#neighbour ??= this.#start(name, (address) => ({ peers: { [name]: address } }), null);
     return this.#neighbour.address;
   }
 
   /**
-   * Stops all outsiders except the other cluster's node. Throws a {@link Violation} if one of the stopped outsiders has
-   * joined a cluster.
+   * Stops all outsiders except the neighbour. Throws a {@link Violation} if one of the stopped outsiders has joined a
+   * cluster.
    */
   stopAll(): void {
     for (const { process, server, address } of this.#strays.splice(0)) {
@@ -89,7 +90,7 @@ export class Outsiders {
     }
   }
 
-  /** Throws a {@link Violation} if the other cluster's leader or membership has changed. */
+  /** Throws a {@link Violation} unless the neighbour is still the leader and the only member of its cluster. */
   checkNeighbour(): void {
     const status = this.#neighbour?.server?.service.node.status();
     if (this.#neighbour === null || status === undefined) return;
@@ -131,8 +132,8 @@ export class Outsiders {
 }
 
 /**
- * Wraps `random` so that its first number is a constant. That number determines the first half of the member id, so the
- * id gets the outsider prefix.
+ * Wraps `random` so that its first number is a constant. That number determines the first six random characters of the
+ * member id, which thus become {@link outsiderPrefix}.
  */
 function markedRandom(random: Random): Random {
   let isFirst = true;

@@ -95,9 +95,7 @@ function cutOneWay({ simulation, cluster, workload, counters, random }: NemesisC
   recovery.later(200, 15_000, () => simulation.network.unblock(from, to));
 }
 
-/**
- * Cuts random pairs of nodes off from each other. Every pair is equally likely to be cut, so any topology can result.
- */
+/** Cuts random pairs of nodes off from each other. Each pair is cut independently, so any topology can result. */
 function cutPartially({ simulation, cluster, counters, random }: NemesisContext, recovery: Recovery): void {
   const mode = drawBlockMode(random);
   const share = random.next();

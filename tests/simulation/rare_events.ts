@@ -1,5 +1,6 @@
 /**
- * Detects and counts the rare events among all observed events.
+ * Detects and counts rare events, such as split votes and truncated configuration entries. The counts show whether the
+ * runs reach these situations at all.
  *
  * @module
  */
@@ -24,10 +25,10 @@ export class RareEvents {
   readonly #transfers = new Set<Term>();
   /** Configuration entries seen, by term and index. */
   readonly #configurationEntries = new Set<number>();
-  /** The latest chunk sent on each link. */
+  /** The latest snapshot chunk sent on each link. */
   readonly #chunks = new Map<string, string>();
 
-  /** Indexes of writes whose session had expired. */
+  /** Log indexes of the writes that were rejected because their session had expired. */
   readonly #expired = new Set<number>();
 
   constructor(counters: Counters, committed: CommittedLog) {
@@ -35,7 +36,7 @@ export class RareEvents {
     this.#committed = committed;
   }
 
-  /** A node has started. `former` is its previous incarnation. */
+  /** A node has started. `former` is the same member before the restart, or undefined at its first start. */
   started({ state }: NodeView, former: NodeView | undefined): void {
     if (state.log.snapshot.last.index > 0) this.#counters.add("start from a snapshot");
     if (former === undefined) return;
@@ -44,7 +45,7 @@ export class RareEvents {
     if (votedFor !== null && isLost) this.#counters.add("vote lost by a crash");
   }
 
-  /** A node has started for the first time with a new directory. */
+  /** A node has restarted with an empty data directory, and therefore under a new member id. */
   replaced(): void {
     this.#counters.add("node rejoined with an empty directory");
   }
@@ -64,7 +65,10 @@ export class RareEvents {
     }
   }
 
-  /** A node has taken a step. Call this after adding the entries that it committed to the committed log. */
+  /**
+   * A node's Raft core has handled one input. Call this after adding the entries that it committed to the committed
+   * log.
+   */
   stepped(view: NodeView, event: CoreEvent): void {
     const { state, before } = view;
     if (state.role !== before.role) this.#roleChanged(view, event);

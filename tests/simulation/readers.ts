@@ -1,9 +1,11 @@
 /**
  * Readers that bypass the Clerks. A stale read is possible only while a deposed leader is unaware of its successor or a
  * follower lags, and Clerks rarely hit those windows because they follow the leader. These readers therefore query a
- * node's replica directly, as in-process code can, regardless of network faults. They read from all nodes evenly. When
- * a leader is cut off or paused, and so may have been deposed, they read from that leader continuously while a rival
- * client writes through the other nodes.
+ * node's replica directly, as in-process code can, regardless of network faults.
+ *
+ * Normally they read from all nodes evenly. But a leader that is cut off or paused may have been deposed. They then
+ * read from that leader continuously, while a *rival* client writes through the other nodes so that a stale read
+ * becomes visible.
  *
  * @module
  */

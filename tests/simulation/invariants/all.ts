@@ -30,17 +30,17 @@ import { versions } from "./versions.ts";
 /** The dependencies of the invariants. */
 export interface InvariantContext {
   readonly committed: CommittedLog;
-  /** The latest incarnation of a node. */
+  /** Returns the latest incarnation of a node. An incarnation is one run of its process, from start to exit. */
   readonly viewOf: (id: string) => NodeView | undefined;
-  /** Whether a node holds a lease at this moment. */
+  /** Whether a node holds a leader lease at this moment. */
   readonly holdsLease: (node: NodeView) => boolean;
-  /** The nodes that currently hold a lease. */
+  /** The nodes that currently hold a leader lease. */
   readonly leaseHolders: () => readonly NodeView[];
   /** Called when a duplicate write was answered with the original result. */
   readonly onRepeat: () => void;
-  /** See `MachineOptions`. */
+  /** The nodes' snapshot threshold, in bytes; see `MachineOptions`. */
   readonly maxRaftState: number;
-  /** The version that an incarnation of a node supports, given its label. */
+  /** Returns the highest cluster version that an incarnation supports, given its `NodeView.label`. */
   readonly versionOf: (label: string) => number;
   /** Whether nodes may be downgraded to an older release. */
   readonly allowsDowngrades: boolean;

@@ -8,7 +8,7 @@ import type { CommittedLog } from "../committed_log.ts";
 import type { NodeView } from "../node_view.ts";
 import type { Invariant } from "./invariant.ts";
 
-/** `viewOf` finds the latest incarnation of a node. */
+/** `viewOf` returns the state of a node since its latest start. */
 export function commitRule(committed: CommittedLog, viewOf: (id: string) => NodeView | undefined): Invariant {
   return {
     name: "commit-rule",
@@ -30,7 +30,10 @@ export function commitRule(committed: CommittedLog, viewOf: (id: string) => Node
   };
 }
 
-/** Counts the majority independently of the core under test. An empty set needs no majority. */
+/**
+ * Whether `holds` is true for a majority of `members`. The core's quorum code is not used, because it is under test.
+ * Returns true for an empty list, which is what `outgoing` is outside a joint configuration.
+ */
 function isMajority(members: readonly string[], holds: (member: string) => boolean): boolean {
   return members.length === 0 || 2 * members.filter(holds).length > members.length;
 }

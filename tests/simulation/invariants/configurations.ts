@@ -2,7 +2,8 @@
  * Membership: a node uses the latest configuration in its log, committed or not, and never a truncated one (thesis
  * 4.1). A snapshot carries the configuration in effect at its last index (thesis 5). Only voters campaign and lead.
  *
- * The latest configuration is derived from the entries, independently of the core's bookkeeping.
+ * These checks find the latest configuration by scanning the log entries. They do not trust the core's own record of
+ * it.
  *
  * @module
  */
@@ -18,7 +19,10 @@ interface SeenEntry {
   readonly configuration: Configuration;
 }
 
-/** The active configuration matches the log, and a snapshot's configuration matches the committed one. */
+/**
+ * A node's active configuration is the latest one in its log. A snapshot's configuration is the latest one that was
+ * committed up to the snapshot's last index.
+ */
 export function configurationMatchesLog(committed: CommittedLog): Invariant {
   /** Every configuration entry that any node ever had. */
   const seen: SeenEntry[] = [];

@@ -1,5 +1,6 @@
 /**
- * Every entry that a node has acknowledged, or counted as durable, is in its log after a restart.
+ * Every entry that a node has acknowledged, or counted as durable, is in its log after a restart. The last such entry
+ * is the node's *promise* (`promises.durable`).
  *
  * @module
  */
@@ -12,7 +13,8 @@ export function durableLog(): Invariant {
     name: "durable-log",
     started({ label, state, promises }) {
       const { durable } = promises;
-      // A received snapshot holds committed state. It may have superseded the promise before the core was notified.
+      // If the snapshot covers the promised index, the promised entry need not exist. The node may have stored a
+      // leader's snapshot, which holds committed state and replaces the log, and crashed before its core learned of it.
       if (durable.index <= state.log.snapshot.last.index) return null;
       if (state.log.last.index >= durable.index && state.log.contains(durable)) return null;
       return `${label} starts with a log up to ${state.log.last.index} of term ${state.log.last.term}, but it has ` +
@@ -20,13 +22,14 @@ export function durableLog(): Invariant {
     },
     logChanged({ label, state, promises, wasShortened }, removed) {
       const first = removed[0];
-      // If the log contains a snapshot's last entry, the entries after that entry must be retained (paper, Figure 13,
-      // receiver step 6).
+      // Only a conflict may delete entries. In particular, a node that receives a snapshot whose last entry is already
+      // in its log must retain the entries that follow (paper, Figure 13, receiver step 6).
       if (first !== undefined && wasShortened) {
         return `${label} deletes entry ${first.index}, although no entry conflicts with it`;
       }
       if (first === undefined || promises.durable.index < first.index) return null;
-      // A newer leader has overruled the promise. The entries before the truncation stay promised.
+      // The promised entry conflicted with a newer leader's log and was truncated, which is allowed. The promise now
+      // covers only the entries before the truncation.
       const index = first.index - 1;
       promises.durable = { index, term: state.log.termAt(index) ?? 0 };
       return null;
@@ -41,8 +44,8 @@ export function durableLog(): Invariant {
     },
     sent(node, message) {
       if (message.type !== "AppendEntriesReply" || !message.success) return null;
-      // A reply of an earlier term describes the log as it was then. A leader of a later term may have replaced the
-      // entries while they were being written.
+      // Ignore a reply of an earlier term. The reply has waited for a disk write, and meanwhile a leader of a later
+      // term may have replaced the entries that it acknowledges.
       if (message.term < node.state.currentTerm) return null;
       const { matchIndex } = message;
       if (matchIndex > node.state.log.last.index) {

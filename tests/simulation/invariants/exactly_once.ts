@@ -1,5 +1,6 @@
 /**
- * A session's write changes the state at most once, however often it appears in the log, alone or in a batch.
+ * A write in a client session changes the state at most once, however often retries put it into the log, alone or in a
+ * batch.
  *
  * @module
  */

@@ -13,14 +13,17 @@ import type { KvCommand, KvResult } from "../observation.ts";
 
 /** A command that a replica has just executed. */
 export interface Execution {
-  /** The replica's label, including the incarnation number. Example: `n2#3`. */
+  /** The replica's label: its member id, followed by how often its process has started. Example: `n2#k3#2`. */
   readonly replica: string;
-  /** Index of the previous command on the same replica. It is null after a start or after a snapshot was restored. */
+  /**
+   * Index of the previous command on the same replica. It is null for the first command after a start or after a
+   * snapshot was restored.
+   */
   readonly previousIndex: number | null;
   readonly command: KvCommand;
-  /** The entry's index, term and cluster time. */
+  /** The index, term and timestamp (cluster time) of the command's log entry. */
   readonly context: ApplyContext;
-  /** The operation's result. */
+  /** The command's result. */
   readonly result: KvResult;
   /**
    * Hash of the state before the command. It is null for the first command after a start or after a snapshot was
@@ -35,9 +38,9 @@ export interface Execution {
 export interface Invariant {
   /** The name used in reports. */
   readonly name: string;
-  /** A node has started, and its core was restored from disk. */
+  /** A node has started, and its Raft core was restored from disk. */
   started?(node: NodeView): string | null;
-  /** A core has taken a step. */
+  /** A node's Raft core has taken a step: it has handled one input, such as a message, a tick or a proposal. */
   stepped?(node: NodeView, before: StateCapture): string | null;
   /** A step has changed the log: `removed` was truncated, then `added` was appended. Called before `stepped`. */
   logChanged?(node: NodeView, removed: readonly EntryId[], added: readonly Entry[]): string | null;
@@ -45,7 +48,7 @@ export interface Invariant {
   sent?(node: NodeView, message: Message): string | null;
   /** A core has handled a message. */
   received?(node: NodeView, message: Message): string | null;
-  /** A node has answered a lease read. */
+  /** A leader has answered a read under its lease, without contacting a quorum. */
   readByLease?(node: NodeView): string | null;
   /** A replica has executed a command. */
   executed?(execution: Execution): string | null;

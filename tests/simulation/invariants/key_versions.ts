@@ -1,6 +1,6 @@
 /**
- * No key has the same version twice, even if it was deleted in between. This holds after the `keepVersions` entry,
- * which enables monotonic key versions.
+ * No key has the same version twice, even if it was deleted in between. This holds from the moment the operation
+ * `keepVersions` is applied, which enables monotonic key versions.
  *
  * @module
  */
@@ -25,14 +25,17 @@ function versionedKeyOf(operation: Operation): string | null {
 export function keyVersions(): Invariant {
   /** The highest version that each key has had. */
   const highest = new Map<string, number>();
-  /** Session writes already executed. Duplicates are answered with the original result. */
+  /**
+   * The writes executed so far, as `session.serial`. A duplicate of such a write returns the original version again,
+   * which is not a violation.
+   */
   const done = new Set<string>();
   let isEnabled = false;
   let lastIndex = 0;
   return {
     name: "key-versions",
     executed({ replica, command, result, context: { index } }: Execution) {
-      // All replicas execute the same commands, so checking the first replica is enough.
+      // All replicas execute the same commands, so each index is checked only on the replica that executes it first.
       if (index <= lastIndex || (command.kind !== "batch" && command.kind !== "plain")) return null;
       lastIndex = index;
       if (result.kind !== "results") return null;

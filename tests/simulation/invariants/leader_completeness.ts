@@ -12,7 +12,8 @@ export function leaderCompleteness(committed: CommittedLog): Invariant {
     name: "leader-completeness",
     stepped({ label, state }, before) {
       if (state.role !== "leader" || before.role === "leader") return null;
-      // By Log Matching, a log that has the highest entry committed in an earlier term also has all entries before it.
+      // Find the last entry that was committed in an earlier term. Checking that entry is enough: by Log Matching, a
+      // log that contains it also contains all entries before it.
       for (let index = committed.lastIndex; index > state.log.snapshot.last.index; index--) {
         const slot = committed.at(index);
         if (slot === undefined || slot.committedInTerm >= state.currentTerm) continue;

@@ -1,7 +1,10 @@
 /**
- * Lease Promise: once a leader has started its lease, the replies to every later heartbeat round count toward the
- * lease. A follower that receives a message of such a round must therefore promise not to vote or campaign, even if the
- * transport has rewritten the message.
+ * Lease Promise: a leader lease is safe only if the followers whose replies extend it have promised not to vote or
+ * campaign for an election timeout. A follower makes this promise when an AppendEntries has the flag `usesLease`.
+ *
+ * Once a leader has started its lease, it counts the replies to every later round (broadcast) of heartbeats toward the
+ * lease. So every AppendEntries of such a round must make the follower promise. This includes the modified copies of
+ * heartbeats that the transport sends on a slow link.
  *
  * @module
  */

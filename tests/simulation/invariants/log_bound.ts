@@ -1,6 +1,6 @@
 /**
- * A leader accepts no command while its log is at its size bound (see `raft/node/snapshots.ts`). The log therefore
- * exceeds the bound by less than the last accepted command.
+ * A leader accepts no command while its log is at its size bound (see `raft/node/snapshots.ts`). The log can therefore
+ * exceed the bound, but only by less than the size of the last accepted command.
  *
  * @module
  */
@@ -8,7 +8,7 @@ import { entryBytes, entryOverheadBytes } from "../../../raft/core/log.ts";
 import { logBoundBytes } from "../../../raft/node/snapshots.ts";
 import type { Invariant } from "./invariant.ts";
 
-/** `maxRaftState` is the setting shared by all nodes. */
+/** `maxRaftState` is the snapshot threshold of all nodes, in bytes. The bound is derived from it. */
 export function logBound(maxRaftState: number): Invariant {
   return {
     name: "log-bound",

@@ -1,14 +1,17 @@
 /**
- * Election timeouts are random (paper section 5.2). This needs its own check: the tie-break between pre-candidates
- * resolves most collisions, so equal timeouts would rarely leave the cluster without a leader. But a node yields only
- * once per term, and after that only the random timeouts separate the candidates.
+ * Election timeouts are random (paper section 5.2).
+ *
+ * This needs its own check, because the liveness checks would rarely notice equal timeouts. When two nodes start a
+ * pre-vote at the same time, one of them yields to the other, so a leader is usually elected anyway. But a node yields
+ * only once per term, and after that only random timeouts prevent repeated split votes.
  *
  * @module
  */
 import type { Invariant } from "./invariant.ts";
 
 /**
- * A timeout has at least three possible values, so the probability that this many draws are all equal is below 1e-9.
+ * The number of election timeouts to compare. A timeout has at least three possible values, so the probability that
+ * this many random timeouts are all equal is below 1e-9.
  */
 const draws = 20;
 

@@ -1,6 +1,6 @@
 /**
  * During an upgrade, no replica executes an operation that its node does not support. Unless nodes are downgraded, no
- * node even receives an unsupported cluster version.
+ * node even receives a configuration entry with a cluster version that it does not support.
  *
  * @module
  */
@@ -8,8 +8,8 @@ import { isNewest, releases } from "../upgrades.ts";
 import type { Invariant } from "./invariant.ts";
 
 /**
- * `versionOf` returns the version that an incarnation of a node supports, given its label. `allowsDowngrades` is true
- * if nodes may be downgraded.
+ * `versionOf` returns the highest cluster version that a node supports. It takes a `NodeView.label`, which identifies
+ * one run of the node's process. `allowsDowngrades` is true if nodes may be downgraded.
  */
 export function versions(versionOf: (label: string) => number, allowsDowngrades: boolean): Invariant {
   return {

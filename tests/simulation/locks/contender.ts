@@ -1,5 +1,5 @@
 /**
- * The programs of the lock scenario.
+ * The client programs that contend for the lock in the lock scenario (`locks.ts`).
  *
  * @module
  */
@@ -16,7 +16,10 @@ export const lockName = "job";
 export interface Contest {
   readonly simulation: Simulation;
   readonly addresses: readonly string[];
-  /** Whether transactions may compare the lock. That would end an upgrade early. */
+  /**
+   * Whether the programs may send transactions that compare the lock's fencing token. False in runs that test an
+   * upgrade, because such a transaction would raise the cluster version and so end the upgrade early.
+   */
   readonly comparesLocks: boolean;
   /** Every acquisition so far. */
   readonly holders: { readonly name: string; readonly held: HeldLock }[];
@@ -29,7 +32,10 @@ export class Contender {
   readonly #contest: Contest;
   readonly #lockClerk: LockClerk;
 
-  /** Starts the process `name`. A polling program uses only the calls that earlier releases have. */
+  /**
+   * Starts the process `name`. With `isPolling`, the program polls for the lock instead of joining its queue, as
+   * clients of earlier releases do.
+   */
   constructor(contest: Contest, name: string, isPolling = false) {
     this.name = name;
     this.#contest = contest;

@@ -1,5 +1,5 @@
 /**
- * Checks each grant of a lock against the commands in the log. It shares no code with the lock table.
+ * Checks each grant of a lock against the commands in the log. The checker shares no code with the store's lock table.
  *
  * @module
  */
@@ -11,14 +11,17 @@ import type { Counters } from "../counters.ts";
 import type { Operated } from "../monitor.ts";
 import { Violation } from "../violation.ts";
 
-/** Follows one lock on all replicas until it is disposed of. */
+/** Observes one lock on all replicas, until the checker is disposed of. */
 export class GrantChecker implements Disposable {
   readonly #name: string;
   readonly #counters: Counters;
   readonly #apply = KvMachine.prototype.apply;
-  /** The waiters by ticket. Each is certainly alive before the cluster time `aliveUntilMs`. */
+  /**
+   * The waiters, by ticket (the number that gives a waiter's place in the queue). A waiter's lease cannot expire before
+   * `aliveUntilMs`, which is in cluster time, the clock formed by the log's timestamps.
+   */
   readonly #waiters = new Map<number, { readonly leaseMs: number; aliveUntilMs: number }>();
-  /** The holder's token after each command, or 0, by sequence number. */
+  /** The holder's fencing token after each command (0 if the lock is free), keyed by the command's sequence number. */
   readonly #tokenAfter = new Map<number, number>();
   #latestToken = 0;
   /** Cluster time of the last command. */
@@ -51,7 +54,8 @@ export class GrantChecker implements Disposable {
       return known === token ? null : new Violation("mutual-exclusion", text);
     }
     this.#tokenAfter.set(sequence, token);
-    // Steps of cluster time do not count.
+    // When a wall clock jumps, cluster time jumps too, and the store postpones all leases by that amount. Do the same
+    // here: `previousMs` is the time of the last command plus any such jumps since then.
     for (const waiter of this.#waiters.values()) waiter.aliveUntilMs += previousMs - this.#lastMs;
     this.#lastMs = clusterTimeMs;
     this.#track(operation, outcome, clusterTimeMs);

@@ -1,9 +1,10 @@
 /**
- * Programs contend for one lock, while nodes and programs are killed, paused and cut off, and wall clocks step. Some
- * programs give up waiting, and one polls as earlier releases do. No two programs may hold the lock at once, and no
- * live waiter may be overtaken.
+ * Programs contend for one lock, while nodes and programs are killed, paused and cut off, and wall clocks jump. Some
+ * programs give up waiting. One polls for the lock instead of joining its queue, as clients of earlier releases do. No
+ * two programs may hold the lock at once, and no waiter may be overtaken unless its lease has expired.
  *
- * After the faults, the scenario checks that the lock passes on promptly, and expires on a quiet cluster.
+ * After the faults, the scenario checks that the lock passes promptly to the next waiter, and that it expires even if
+ * no client writes.
  *
  * @module
  */
@@ -24,10 +25,13 @@ const programs = ["p1", "p2", "p3", "p4", "poller"];
 
 const faultCount = 10;
 
-/** How long a handover may take on a healthy cluster, in milliseconds. A renewal comes much later. */
+/**
+ * How long it may take on a healthy cluster until the next waiter has the lock, in milliseconds. A waiter with a long
+ * lease renews it much less often, so it meets this limit only if it is notified of the grant.
+ */
 const promptMs = 500;
 
-/** A lease that is not renewed during the checks on the healthy cluster, in milliseconds. */
+/** A lease duration, in milliseconds. It is so long that no renewal is due during the checks on the healthy cluster. */
 const longLeaseMs = 60_000;
 
 /** Injects a fault, and returns the function that ends it. */
@@ -37,7 +41,10 @@ class Locks implements Scenario, Contest {
   readonly simulation: Simulation;
   readonly counters = new Counters();
   readonly holders: Contest["holders"] = [];
-  /** Whether the cluster starts without queues. Nodes that restart then run the current release. */
+  /**
+   * Whether this run tests an upgrade. The nodes then start with a release that has no lock queues, and each switches
+   * to the current release when it restarts.
+   */
   readonly #isUpgraded: boolean;
   readonly #random: SeededRandom;
   readonly #machines: Machines;
@@ -81,7 +88,8 @@ class Locks implements Scenario, Contest {
       if (this.#isUpgraded && count < names.length) await this.#restart(names[count] ?? "");
       await simulation.sleep(this.#random.between(0, 1_000));
       const end = this.#random.pick(this.#faults)();
-      // Clocks step during the fault, for example while a node is down. Earlier releases do not tolerate steps.
+      // Clocks jump during the fault, for example while a node is down. Upgrade runs skip this, because in earlier
+      // releases a jump can end a lease early.
       if (!this.#isUpgraded) this.#stepClocks();
       await simulation.sleep(this.#random.pick([100, 800, 2_500]));
       end();
@@ -124,7 +132,10 @@ class Locks implements Scenario, Contest {
     ];
   }
 
-  /** Sometimes steps the wall clock of one node or of all nodes: by less than the tolerated offset, or by much more. */
+  /**
+   * Sometimes makes the wall clock of one node, or of all nodes, jump. The jump is either just below the clock
+   * difference that members tolerate (one second), or much larger.
+   */
   #stepClocks(): void {
     if (this.#random.chance(0.5)) return;
     const byMs = this.#random.pick([900, 900, 5_000, 7_200_000]) * (this.#random.chance(0.75) ? 1 : -1);
@@ -145,7 +156,10 @@ class Locks implements Scenario, Contest {
     await this.simulation.sleep(500);
   }
 
-  /** Passes the lock down a queue of which one waiter gives up, one closes its Clerk, and two die holding the lock. */
+  /**
+   * Passes the lock down a queue in which one waiter gives up, one closes its Clerk, and one dies while it holds the
+   * lock. Then checks that a lock that is never renewed expires although no client writes.
+   */
   async #checkHandovers(): Promise<void> {
     const { simulation } = this;
     const join = async (name: string, leaseMs: number, signal?: AbortSignal) => {

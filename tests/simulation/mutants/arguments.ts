@@ -21,7 +21,7 @@ export interface MutantsArguments {
   readonly list: boolean;
   /** Whether to run only the mutants of the sharded store. */
   readonly shards: boolean;
-  /** Whether to also run each check alone against the mutants that list that check in `provokes`. */
+  /** Whether to run a mutant again for each check in its `provokes` list, with only that check enabled. */
   readonly checks: boolean;
   /** Whether to ignore the record of which runs caught the mutants last time. */
   readonly afresh: boolean;

@@ -81,7 +81,8 @@ Deno.test("the run that last caught a mutant is tried first; if that run now pas
   const lastCatch = focus === undefined ? { seed } : { seed, focus };
   const again = await tryMutant(copy, mutant, { ...budget, firstSeed: 1000 }, { lastCatch });
   assertEquals(again.verdict, { ...verdict, seeds: 1, isAgain: true });
-  // The mutant does not violate this check, so both the recorded run and the other runs pass.
+  // Only the check "determinism" is enabled. The mutant does not violate it, so the recorded run and all other runs
+  // pass.
   const nothing = await tryMutant(copy, mutant, { ...budget, seeds: 1 }, { lastCatch, only: "determinism" });
   assertEquals(nothing.verdict, { kind: "passed" });
 });

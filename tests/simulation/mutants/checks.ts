@@ -7,7 +7,10 @@ import { CommittedLog } from "../committed_log.ts";
 import { allInvariants } from "../invariants/all.ts";
 import type { EndCheckName } from "../violation.ts";
 
-/** For each check, the reason why it needs no mutant, or null if the check must catch at least one mutant. */
+/**
+ * The checks other than the invariants. The value is null if the check must catch at least one mutant, and otherwise
+ * the reason why it is exempt.
+ */
 const endChecks: Readonly<Record<EndCheckName, string | null>> = {
   "node-failure": null,
   "node-start": null,
@@ -45,7 +48,7 @@ export const checkNames: readonly string[] = [
   ...Object.keys(endChecks),
 ];
 
-/** Checks that do not look for bugs in the system under test. */
+/** Checks that need not catch a mutant, because they do not look for bugs in the system under test. */
 export const exemptChecks: ReadonlySet<string> = new Set(
   Object.entries(endChecks).filter(([, reason]) => reason !== null).map(([name]) => name),
 );

@@ -1,5 +1,5 @@
 /**
- * Bugs in the handling of wall clocks that step.
+ * Bugs in the handling of clock steps, which are sudden jumps of a wall clock.
  *
  * @module
  */
@@ -7,7 +7,7 @@ import type { Mutant } from "./mutant.ts";
 
 const timestamps = "raft/node/timestamps.ts";
 
-/** The lock scenario exposes these mutants, unless they name another focus. */
+/** The lock scenario exposes these mutants, except for those whose `focus` names another kind of run. */
 export const clockStepMutants: readonly Mutant[] = ([
   {
     name: "clock-step-unmarked",

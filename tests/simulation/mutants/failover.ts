@@ -8,7 +8,7 @@ import type { Mutant } from "./mutant.ts";
 const follower = "raft/core/follower.ts";
 const transport = "raft/wire/tcp_transport.ts";
 
-/** Link flaps expose all of these mutants. */
+/** Runs with the focus "flaps", which cut the leader's links briefly and repeatedly, expose all of these mutants. */
 export const failoverMutants: readonly Mutant[] = [
   {
     name: "early-vote-under-a-lease",

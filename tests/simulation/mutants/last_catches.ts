@@ -1,7 +1,7 @@
 /**
  * Records the run that last caught each mutant. This is only a hint: that run is tried first and usually catches the
  * mutant again, in seconds instead of minutes. After a change to the sources, the same seed may produce a different
- * run. If that run passes, the usual search follows.
+ * run. If that run does not catch the mutant, other seeds are tried as usual.
  *
  * `deno task mutants --remember` writes these records to `last_catches.json`.
  *
@@ -12,7 +12,7 @@ import { type FocusName, focusNames } from "../focused_plans.ts";
 /** A run that caught a mutant. */
 export interface Catch {
   readonly seed: number;
-  /** The focus of the run, if it had one. */
+  /** The run's `--focus` (a family of faults, or a scenario), if it had one. */
   readonly focus?: FocusName;
 }
 

@@ -139,5 +139,7 @@ const mutants: readonly Mutant[] = [
   },
 ];
 
-/** Mutants that name no focus get the focus "operator", in which an operator makes mistakes. */
+/**
+ * A mutant's `focus` is the kind of run that exposes it. The default here is "operator": runs with operator mistakes.
+ */
 export const memberMutants: readonly Mutant[] = mutants.map((mutant) => ({ focus: "operator", ...mutant }));

@@ -29,12 +29,15 @@ export interface Mutant extends Edit {
   readonly whyItMatters: string;
   /** Additional edits that the bug needs in order to have an effect. */
   readonly also?: readonly Edit[];
-  /** A focus that exposes the bug quickly. Focused runs are tried before unfocused ones. */
+  /**
+   * The `--focus` that exposes the bug quickly. A focus restricts a run to one family of faults or to one scenario.
+   * Runs with this focus are tried before runs without a focus.
+   */
   readonly focus?: FocusName;
-  /** The swarm that must catch the bug. Defaults to the single-cluster swarm. */
+  /** The simulation that must catch the bug: "shards" for the sharded store. The default simulates a single cluster. */
   readonly swarm?: "shards";
   /**
-   * Names of checks. Each of them must catch the bug when it is the only check enabled, which proves that it can fail.
+   * Names of checks that must each catch the bug when all other checks are disabled. This proves that the check works.
    */
   readonly provokes?: readonly string[];
 }

@@ -55,7 +55,8 @@ export const nodeMutants: readonly Mutant[] = [
     origin: "etcd 13766: state and applied index diverge",
     knownBug: 18,
     file: "raft/node/apply.ts",
-    // Disables both guards, `hasWork` and the loop in `run`. Disabling only one has no effect.
+    // Leaving `#restoring` unset disables both guards that test it: `hasWork` and the loop in `run`. Disabling only one
+    // guard has no effect.
     find: "this.#restoring = applier.restore(snapshot, storage.readSnapshot()).then(",
     replace: "applier.restore(snapshot, storage.readSnapshot()).then(",
     whyItMatters: "entries change a state that is about to be replaced",
@@ -87,7 +88,8 @@ export const nodeMutants: readonly Mutant[] = [
     file: driver,
     find: "if (entry.clusterTimeMs > this.#clusterTimeMs) this.#advanceTime(entry);",
     replace: "if (entry.clusterTimeMs > 0) this.#advanceTime(entry);",
-    // The session layer has its own guard against time going back, because shards move between groups.
+    // Also remove the session layer's own guard against time going back, which would hide the bug. That guard exists
+    // because a shard can move to a Raft group whose time is behind.
     also: [{
       file: sessions,
       find: "if (clusterTimeMs > this.#clusterTimeMs) this.#clusterTimeMs = clusterTimeMs;",

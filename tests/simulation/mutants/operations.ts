@@ -1,5 +1,5 @@
 /**
- * Bugs in rarely used operations of the store, in reply size limits, and in the read access of tokens.
+ * Bugs in rarely used operations of the store, in reply size limits, and in what an access token may read.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Bugs in disaster recovery: how a recovered or restored cluster tracks its predecessor, which sequence numbers it
- * issues, and how a lost disk is replaced.
+ * Bugs in disaster recovery: how a recovered or restored cluster keeps track of the cluster that it replaces, which
+ * sequence numbers it issues, and how a lost disk is replaced.
  *
  * @module
  */

@@ -38,7 +38,7 @@ export const replicateMutants: readonly Mutant[] = [
     file: sessions,
     find: "after !== this.#lastId || after === 0 || ",
     replace: "",
-    // Entries are rarely lost in the middle of a sequence, so inject such losses.
+    // The bug shows only if an entry is lost while later entries are committed. That is rare, so inject such losses.
     also: [{
       file: runs,
       find: "    replica.submitDecoded(entry, sessions.commandCodec.encode(entry), (outcome) => {",
@@ -65,7 +65,7 @@ export const replicateMutants: readonly Mutant[] = [
       replace:
         'const begin = { kind: "begin", id: this.#newId() } as const;\n    const early = sessions.inner.running?.(false);',
     }, {
-      // The token check also waits until the inherited log is applied, so disable that wait too.
+      // The check of access tokens also waits until the inherited log is applied, so disable that wait too.
       file: "raft/service/server/access.ts",
       find: "return appliedIndex >= log.last.index || log.termAt(appliedIndex + 1) === currentTerm;",
       replace: "return appliedIndex >= 0 || log.termAt(appliedIndex + 1) === currentTerm;",
@@ -93,7 +93,8 @@ export const replicateMutants: readonly Mutant[] = [
     file: entry,
     find: "if (results.length === 0) return !isAccepted(sessions, batch);",
     replace: "if (results.length === 0) return true;",
-    // A leader that was replaced does not know the newest sessions.
+    // Makes the leader occasionally treat a live session as expired. This imitates a deposed leader, which does not
+    // know the newest sessions.
     also: [{
       file: runs,
       find: "const results = isAccepted(known, position) ?",
@@ -162,7 +163,8 @@ export const replicateMutants: readonly Mutant[] = [
     file: sessions,
     find: "if (duplicate !== null && entry.rejectsDuplicates) return null;",
     replace: "",
-    // Makes the leader produce such entries, but only at cluster versions where replicas reject them.
+    // Makes the leader produce entries with a duplicate, but only at cluster versions where correct replicas reject
+    // them.
     also: [{
       file: runs,
       find: "isFull || this.#isInFlight(position)",
@@ -178,7 +180,8 @@ export const replicateMutants: readonly Mutant[] = [
     file: "raft/service/session_table.ts",
     find: "if (this.#serial === serial) return;",
     replace: "",
-    // Imitates an entry from release 13b5482 that contains a duplicate.
+    // Stores each result twice. This imitates an entry that contains the same call twice, as the old release 13b5482
+    // could write.
     also: [{
       file: sessions,
       find: "        if (result === null) return session.find(serial) ?? null;",
@@ -215,13 +218,13 @@ export const replicateMutants: readonly Mutant[] = [
     find: "      const failure = this.#reportFailure(request, error);\n",
     replace:
       '      if ((error as Error).name === "CborError") throw error;\n      const failure = this.#reportFailure(request, error);\n',
-    // Produces such a reply. On its own, this edit violates the check "connect" but stops no node.
+    // Produces a reply that cannot be encoded. On its own, this edit violates the check "connect" but stops no node.
     also: [{
       file: "raft/replicate/feed_protocol.ts",
       find: "to.array(2 * answer.changes.length);",
       replace: "to.array(answer.changes.length > 2 ? 70_000 : 2 * answer.changes.length);",
     }, {
-      // Removes the second line of defence.
+      // Also removes the request handler's own `catch`, which would otherwise keep the node running.
       file: "raft/service/server/requests.ts",
       find: "    } catch (error) {\n      respond(failWith(error));",
       replace: "    } catch (error) {\n      throw error;",

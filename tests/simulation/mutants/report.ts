@@ -8,7 +8,7 @@ import type { Catch } from "./last_catches.ts";
 import { type Mutant, trialName } from "./mutant.ts";
 import { focusSeeds, type Trial } from "./trial.ts";
 
-/** The result of trying one mutant. */
+/** The result of a trial, which is one attempt to catch one mutant by running seeds. */
 export interface Tried {
   readonly mutant: Mutant;
   /** The only check that was enabled, or null if all checks were enabled. */

@@ -19,7 +19,7 @@ const controlSeeds = 25;
 /** Time limit for those seeds, in milliseconds. */
 const controlMs = 900_000;
 
-/** A trial to run. */
+/** A mutant to try. `only` is the single check to enable, or null for all checks. */
 interface Task {
   readonly mutant: Mutant;
   readonly only: string | null;
@@ -35,7 +35,10 @@ function tasksOf({ filter, shards, checks }: MutantsArguments): Task[] {
   ];
 }
 
-/** Runs each required swarm on the unmodified sources. Returns an error message if one fails. */
+/**
+ * Runs the swarms that the tasks need (single cluster, sharded store or both) on the unmodified sources. Returns an
+ * error message if a swarm fails.
+ */
 async function control(
   tasks: readonly Task[],
   given: MutantsArguments,

@@ -81,9 +81,9 @@ export const storageMutants: readonly Mutant[] = [
     file: recovery,
     find: "if (number !== newest) throw corruptError",
     replace: "if (number <= newest) throw corruptError",
-    // Log repair then finds that nothing else is missing and rewrites the log, so the node still starts. The only
-    // remaining symptom is that every power loss is reported as damage and leaves a copy of the log behind. A check of
-    // the data alone would never reveal this.
+    // With this edit, a torn tail counts as corruption. The automatic log repair then finds that only the tail is
+    // missing and rewrites the log, so the node still starts. The only symptom is that every power loss is reported as
+    // damage and leaves a copy of the log behind. A check of the data alone would never reveal this bug.
     whyItMatters:
       "every power loss leaves a copy of the log marked as damaged; without repair the node would not start",
     focus: "segments",

@@ -1,5 +1,7 @@
 /**
- * Runs the swarm on a copy of the sources until it finds a violation or exhausts its budget.
+ * A *trial* applies a mutant to a copy of the sources, and simulates seeds there until a check fails or the budget is
+ * exhausted. The seeds run in batches. Each batch is a *swarm*, and has its own child process. A *focus* restricts runs
+ * to one family of faults or to one scenario.
  *
  * @module
  */
@@ -23,13 +25,13 @@ interface SwarmOptions {
   /** Whether to run the swarm of the sharded store. */
   readonly shards: boolean;
   /**
-   * Whether to skip the scenarios, which double the cost of a seed. If only a scenario can catch a mutant, the mutant
-   * names that scenario as its focus.
+   * Whether to skip the scenarios, the separate simulations that follow a seed's main run and double its cost. If only
+   * a scenario can catch a mutant, the mutant names that scenario as its focus.
    */
   readonly skipScenarios: boolean;
 }
 
-/** How much a swarm may spend on one mutant. */
+/** The seeds and the time that may be spent on one mutant. */
 export interface Budget {
   /** The first seed. */
   readonly firstSeed: number;
@@ -132,7 +134,10 @@ async function runAll(
   return await runSwarms(copy, budget, options, deadlineMs);
 }
 
-/** Runs swarms of increasing size in sequence, so that progress is known when the time limit is reached. */
+/**
+ * Runs swarms of increasing size in sequence, so that the number of passed seeds is known when the time limit is
+ * reached. A swarm that is killed reports nothing.
+ */
 async function runSwarms(
   copy: ScratchCopy,
   budget: Budget,

@@ -1,6 +1,6 @@
 /**
- * Generators for exports, backups, the status and tokens. Exports, backups and status requests can time out, although
- * the client itself sets no timeout.
+ * Generators for exports, backups, node status and access tokens. A generator is a function that makes random calls and
+ * checks their results. Unlike the client's other calls, exports, backups and status requests can time out.
  *
  * @module
  */
@@ -56,7 +56,10 @@ export function snapshot(client: Client): Promise<void> {
   }, ["timeout"]);
 }
 
-/** Tests the request that `Clerk.snapshot` sends, with arbitrary bounds and without the Clerk's filter. */
+/**
+ * Tests the request that `Clerk.snapshot` sends, with arbitrary range bounds. The request is sent directly, so that no
+ * filtering in the Clerk can hide keys that the server should not have sent.
+ */
 export function excerpt(client: Client): Promise<void> {
   const query = drawRange(client);
   const fetchAll = async (): Promise<RangeEntry[]> => {

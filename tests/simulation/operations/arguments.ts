@@ -1,7 +1,7 @@
 /**
- * Random arguments for one client's calls. Most arguments are the client's own keys, including empty strings, strings
- * of the maximum size and strings with characters outside the BMP. A few are invalid strings, or keys that the client's
- * token does not cover.
+ * Random arguments for one client's calls. Most arguments are valid: the client's own keys, and values. They include
+ * edge cases such as empty strings, strings of the maximum size and characters outside the BMP. A few arguments are
+ * invalid strings, or keys that the client's access token does not cover.
  *
  * @module
  */
@@ -106,14 +106,14 @@ export class Arguments {
     return random.chance(0.6) ? this.#prefix : this.ownKey();
   }
 
-  /** Returns a bound or a cursor, which may lie outside the prefix. */
+  /** Returns a range bound or a cursor, which may lie outside the client's prefix. */
   bound(): string {
     const random = this.#random;
     if (random.chance(0.02)) return this.#invalidKey();
     return random.chance(0.5) ? this.ownKey() : random.pick(["", "\uffff", this.#prefix, this.#foreignKey()]);
   }
 
-  /** Returns the separators for `sizes`. */
+  /** Returns the separator characters by which `Clerk.sizes` groups keys. */
   separators(): string {
     const random = this.#random;
     if (random.chance(0.03)) return this.#refused("invalid", random.pick([...illFormed, "/".repeat(65)]));

@@ -1,7 +1,7 @@
 /**
- * A client of the operations scenario. It consists of a Clerk, a client of the published protocol, and the model of the
- * client's keys. Its calls have no timeout, so each call has a known outcome. `impatient_client.ts` makes the calls
- * that can time out.
+ * A client of the operations scenario. It has three parts: a Clerk, a lower-level client that sends protocol requests
+ * directly, and a model that predicts the contents of the client's keys. Its calls have no timeout, so each call has a
+ * known outcome. `impatient_client.ts` makes the calls that can time out.
  *
  * @module
  */
@@ -27,7 +27,7 @@ export interface World {
   readonly simulation: Simulation;
   readonly counters: Counters;
   readonly addresses: readonly string[];
-  /** A token with all rights, or undefined in a cluster without tokens. */
+  /** An access token with all rights, or undefined in a cluster without tokens. */
   readonly adminToken: string | undefined;
   readonly impatient: ImpatientClient;
 }
@@ -100,7 +100,8 @@ export class Client {
     } catch (error) {
       const code = codeOf(error);
       if (code === "forbidden") this.world.counters.add("call refused for its token");
-      // A refusal proves nothing about an earlier attempt whose reply was lost.
+      // A forbidden call may also fail as "unknown". If the reply to an earlier attempt was lost, the client cannot
+      // tell from the refusal of the retry whether that earlier attempt was executed.
       if (code === refusal || (refusal === "forbidden" && code === "unknown") || tolerated.includes(code)) return;
       throw new Violation("linearizability", `expected ${refusal ?? "success"}, got ${code}: ${describe(error)}`);
     } finally {

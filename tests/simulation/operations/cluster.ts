@@ -1,6 +1,7 @@
 /**
  * The cluster of the operations scenario and its faults. Whatever clients send, no node may stop, fail to start, fail a
- * request with an internal error, or send a reply that is not one CBOR value.
+ * request with an internal error, or send a reply that cannot be decoded as a single CBOR value (for example, because
+ * it has too many items).
  *
  * @module
  */

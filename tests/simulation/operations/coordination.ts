@@ -1,6 +1,7 @@
 /**
- * Generators for leases, locks, elections and barriers. Each client uses its own names, and only {@link expiry} lets
- * anything expire, so all results are predictable. Contention is tested by the workloads in `features/`.
+ * Generators for leases, locks, elections and barriers. A generator is a function that makes random calls and checks
+ * their results. Each client uses its own lock and election names, and only {@link expiry} lets anything expire, so all
+ * results are predictable. Contention is tested by the workloads in `features/`.
  *
  * @module
  */
@@ -96,7 +97,7 @@ export async function expiry(client: Client): Promise<void> {
     for (const code of await Promise.all([...leases, ...leases].map(put))) {
       if (code !== undefined) expectSame(code, "unknownLease", "the error code of a put with a lease", "lease");
     }
-    // The leader proposes this automatically. It is harmless when a client sends it.
+    // Normally only the leader proposes `expireLeases`. Check that it does no harm when a client sends it.
     await service.execute({ kind: "expireLeases" });
     while (await clerk.count({ prefix }) > 0) await client.world.simulation.sleep(100);
     model.observe(await Array.fromAsync(clerk.scan({ prefix: client.prefix })), model.keys({ prefix: "" }));
@@ -142,7 +143,7 @@ export function freeLock(client: Client): Promise<void> {
   });
 }
 
-/** Tests the operations and the query of a lock's queue, and transactions that compare the lock's token. */
+/** Tests the operations and the query of a lock's queue, and transactions that compare the lock's fencing token. */
 export function lockQueue(client: Client): Promise<void> {
   const { args, clerk, model, service } = client;
   const [name, leaseMs] = [args.key(), args.integer([longMs])];

@@ -1,5 +1,6 @@
 /**
- * The generator that lets keys with a TTL expire. All other generators use TTLs that are longer than any run.
+ * The generator (a function that makes random calls and checks their results) that lets keys with a TTL expire. All
+ * other generators use TTLs that are longer than any run.
  *
  * @module
  */
@@ -8,12 +9,14 @@ import { leadersOnly } from "./administration.ts";
 import type { Client } from "./client.ts";
 import { dayMs, expectSame } from "./model.ts";
 
-/** How much earlier than its TTL a key may seem to end, because cluster time counts whole milliseconds. */
+/**
+ * How many milliseconds too early a key may expire. The log's timestamps count whole milliseconds, so they are rounded.
+ */
 const roundingMs = 2;
 
 /**
- * Gives several keys a short TTL, and writes some of them again. The keys that still have that TTL must be deleted, but
- * not early, and the others must outlast them.
+ * Gives four keys a short TTL, and overwrites two of them with no TTL or a long one. The two keys that keep the short
+ * TTL must be deleted, but not early. The two overwritten keys must remain.
  */
 export async function expiringKeys(client: Client): Promise<void> {
   const { clerk, model, random, world: { simulation, counters } } = client;

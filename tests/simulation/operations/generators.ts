@@ -1,6 +1,6 @@
 /**
- * The generator for each method, operation and query. `generators_test.ts` fails if a public method, an operation or a
- * query is missing here.
+ * The generator for each method, operation and query. A generator is a function that makes random calls and checks
+ * their results. `generators_test.ts` fails if a public method, an operation or a query is missing here.
  *
  * @module
  */
@@ -17,7 +17,10 @@ import { clerkWrites, protocolWrites } from "./writes.ts";
 
 const { barrier, election, expiry, freeLock, heldLease, lock, lockCalls, lockQueue } = coordination;
 
-/** The generators of methods, by class and method name. A symbol key is listed by its description. */
+/**
+ * The generators of methods, by class and method name. A method whose key is a symbol is listed under the symbol's
+ * description.
+ */
 export const methodGenerators: Readonly<Record<string, Readonly<Record<string, Generator>>>> = {
   Clerk: {
     ...clerkWrites,

@@ -1,6 +1,6 @@
 /**
- * Checks that the generators do what their tables claim: the runs of the first few seeds call every method, and the
- * servers receive every operation and query.
+ * Checks that the generators of random calls cover what the tables in `generators.ts` claim: the runs of the first few
+ * seeds call every method, and the servers receive every operation and query.
  */
 import { assertEquals } from "@std/assert";
 import { operations } from "../../../kv/operations/mod.ts";

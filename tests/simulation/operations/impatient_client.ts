@@ -1,6 +1,6 @@
 /**
- * A client whose writes time out, are aborted, are refused, or outlive their Clerk. Each write goes to a unique key, so
- * the store shows whether it was applied, and how often.
+ * A client whose writes time out, are aborted, are refused, or are still in flight when their Clerk is closed. Each
+ * write goes to a unique key, so the store shows whether it was applied, and how often.
  *
  * @module
  */
@@ -11,7 +11,7 @@ import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { Violation } from "../violation.ts";
 import { codeOf } from "./error_code.ts";
 
-/** The prefix that the impatient client's token covers. */
+/** The prefix that the impatient client's access token covers. */
 export const impatientPrefix = "impatient/";
 /** The prefix of the keys that this token does not cover. */
 const outsidePrefix = "impatient?";
@@ -58,7 +58,8 @@ export class ImpatientClient {
   }
 
   /**
-   * Checks the entries of the store. They must have been read after the writes to the `acknowledged` keys completed.
+   * Checks the store's `entries` against the outcomes of the writes. `acknowledged` lists the keys that must be
+   * present, so it may contain only keys whose writes completed before the entries were read.
    */
   check(entries: readonly RangeEntry[], acknowledged: readonly string[]): void {
     const values = new Map(entries.map(({ key, value }) => [key, value]));

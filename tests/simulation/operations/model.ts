@@ -1,6 +1,6 @@
 /**
  * What the store must hold under one client's prefix. Only that client writes there, one call at a time, so the model
- * predicts every answer. It shares no code with the store.
+ * predicts every answer. The model shares no code with the store.
  *
  * @module
  */
@@ -29,11 +29,13 @@ interface Entry {
   readonly value: Value;
   /** The id of the key's lease, or 0 if it has no lease. */
   readonly lease: number;
-  /** The key's TTL in milliseconds, or 0 if it has none. It is longer than any run. */
+  /**
+   * The key's TTL in milliseconds, or 0 if it has none. Every TTL is longer than a run, so no key of the model expires.
+   */
   readonly ttlMs: number;
   /**
-   * The key's version. Until it has been read, this is only a lower bound, because a new key's version depends on what
-   * other clients have deleted.
+   * The key's version. Until the store has reported it, this is only a lower bound and `isExact` is false. A new key
+   * starts above the highest version of any deleted key, and the model does not know what other clients have deleted.
    */
   version: number;
   isExact: boolean;
@@ -68,7 +70,7 @@ export class Model {
   readonly table = new Map<string, Uint8Array>();
   /** The fencing tokens of the locks that the client holds, by name. */
   readonly locks = new Map<string, number>();
-  /** All changes so far. An operation changes a key at most once. */
+  /** All changes so far. An operation adds at most one change per key, even if it writes that key several times. */
   readonly changes: Change[] = [];
   #entries = new Map<string, Entry>();
   /** A lower bound on the last version of each deleted key. */
@@ -117,7 +119,10 @@ export class Model {
     entry.isExact = true;
   }
 
-  /** Checks the time that a key has left, which is 0 if it does not expire. Leases are checked elsewhere. */
+  /**
+   * Checks the time that a key has left, which is 0 if it does not expire. For a key with a lease, checks only that
+   * some time is left.
+   */
   observeTtl(key: string, remainingMs: number): void {
     const { lease = 0, ttlMs = 0 } = this.entry(key) ?? {};
     const what = `the TTL of ${JSON.stringify(truncate(key, 20))}`;
@@ -133,8 +138,8 @@ export class Model {
   }
 
   /**
-   * Executes an operation. A version in the result is only a lower bound. Any version that the operation compares must
-   * have been observed before.
+   * Executes an operation. A version in the result is only a lower bound. If the operation compares a key's version,
+   * the model must know that version exactly, so call {@link observeVersion} first.
    */
   apply(operation: KeyOperation): Result {
     const [entries, deletedVersions] = [new Map(this.#entries), new Map(this.#deletedVersions)];

@@ -1,5 +1,6 @@
 /**
- * Generators for the `Deno.openKv` table. A token that is restricted to a prefix may not use this table.
+ * Generators (functions that make random calls and check their results) for the table that holds the data of
+ * `Deno.openKv` clients. An access token that is restricted to a prefix may not use this table.
  *
  * @module
  */
@@ -16,8 +17,8 @@ import { resultOf } from "./writes.ts";
 const longestKeyBytes = 2_049;
 
 /**
- * Returns the prefix of the client's keys, one character per byte. In the keys that the model tracks, "m" follows this
- * prefix.
+ * Returns the prefix of the client's keys, one character per byte. The model tracks only the keys that start with this
+ * prefix followed by the letter "m".
  */
 function prefixOf({ prefix }: Client): string {
   return Buffer.from(prefix).toString("latin1");
@@ -53,7 +54,7 @@ export function putOpenKvEntries(client: Client): Promise<void> {
   });
 }
 
-/** Tests the operation `connectWrite`, including forms that the gateway never sends. */
+/** Tests the operation `connectWrite`, including forms that the HTTP gateway for `Deno.openKv` never sends. */
 export function connectWrite(client: Client): Promise<void> {
   const { args, random, service } = client;
   const key = `${prefixOf(client)}x`.padEnd(random.pick([0, longestKeyBytes]), "x");
@@ -71,8 +72,8 @@ export function connectWrite(client: Client): Promise<void> {
 }
 
 /**
- * Tests the query `connect`, both directly and through the gateway. If the answer leaves out values, the gateway
- * fetches them with further reads.
+ * Tests the query `connect`, both directly and through the gateway. An answer to the query may leave out some values,
+ * so only its keys are checked. The gateway fetches missing values with further reads.
  */
 export function connectQuery(client: Client): Promise<void> {
   const { args, random, service } = client;

@@ -1,6 +1,7 @@
 /**
- * The operations scenario: clients call every public operation of the store, with and without prefix tokens, while
- * nodes are killed, lose power and are partitioned. Most seeds also use very small internal thresholds.
+ * The operations scenario: clients call every public operation of the store, with and without access tokens that are
+ * restricted to a key prefix, while nodes are killed, lose power and are partitioned. Most seeds also shrink the
+ * internal thresholds of the production code, so that rare branches run often.
  *
  * | what must hold | checked in |
  * |---|---|
@@ -42,7 +43,10 @@ class Operations implements Scenario {
   readonly #cluster: Cluster;
   readonly #impatient: ImpatientClient;
   readonly #random: SeededRandom;
-  /** Each client, and the name of the generator that it runs. */
+  /**
+   * Each client, and the name of the generator that it is running. A generator makes random calls and checks their
+   * results.
+   */
   readonly #clients = new Map<Client, string>();
   #isOver = false;
 

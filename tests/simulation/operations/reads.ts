@@ -1,5 +1,6 @@
 /**
- * Generators that read keys, through the Clerk and through the protocol.
+ * Generators that read keys, either through the Clerk or by sending protocol requests directly. A generator is a
+ * function that makes random calls and checks their results.
  *
  * @module
  */

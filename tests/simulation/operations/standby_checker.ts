@@ -1,5 +1,6 @@
 /**
- * Checks that every replica could take over a watch at any moment, however much was written to other keys.
+ * Checks that after a failover, the watch of an unchanged key could resume on any replica. No replica may answer that
+ * the watch's position is compacted, however much was written to other keys.
  *
  * @module
  */
@@ -7,21 +8,21 @@ import { KvMachine } from "../../../kv/machine/machine.ts";
 import type { CommandContext } from "../../../raft/service/served_machine.ts";
 import { Violation } from "../violation.ts";
 
-/** How old the position of a watch may be after a failover, in milliseconds of cluster time. */
+/** The maximum age of a watch position that a replica must be able to resume from, in milliseconds of cluster time. */
 const failoverMs = 30_000;
 
-/** No workload writes this key, and it sorts before all keys that they write. */
+/** A watch of the empty key. No client writes that key, and it sorts before all keys that clients write. */
 const quietWatch = { kind: "watch", isPrefix: false, key: "", offset: 0, maxBytes: 1 } as const;
 
 /** The number of commands between two checks of a replica. Each check scans the replica's history. */
 const checkInterval = 8;
 
-/** Observes all stores of this process until it is disposed of. */
+/** Observes all stores of this process, until the checker is disposed of. */
 export class StandbyChecker implements Disposable {
   readonly #apply = KvMachine.prototype.apply;
   /**
-   * For each replica, the command from which a watch would resume, and the number of the last command. The key is the
-   * replica's store, which is replaced when a snapshot is restored.
+   * For each replica, the command from which a watch would resume, and the sequence number of the last command. The map
+   * is keyed by the replica's store object. Restoring a snapshot replaces that object, so tracking then starts afresh.
    */
   readonly #positions = new WeakMap<object, { readonly from: CommandContext; readonly last: number }>();
 
@@ -46,7 +47,8 @@ export class StandbyChecker implements Disposable {
   #check(machine: KvMachine, { sequence, clusterTimeMs }: CommandContext): string | null {
     const { store } = machine.state;
     const known = this.#positions.get(store);
-    // A recovery skips sequence numbers in order to end all watches.
+    // Restart from the current command if the position is too old, or if sequence numbers were skipped. A disaster
+    // recovery skips numbers on purpose, to end all watches.
     const isValid = known?.last === sequence - 1 && clusterTimeMs < known.from.clusterTimeMs + failoverMs;
     const from = isValid ? known.from : { sequence, clusterTimeMs };
     this.#positions.set(store, { from, last: sequence });

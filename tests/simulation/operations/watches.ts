@@ -1,6 +1,6 @@
 /**
  * Generators that watch keys while their client writes to those keys, and a generator that provokes the largest
- * possible replies.
+ * possible replies. A generator is a function that makes random calls and checks their results.
  *
  * @module
  */
@@ -76,8 +76,8 @@ async function consume(client: Client, watch: Watch, selection: WatchSelection, 
 }
 
 /**
- * Returns a handler that ignores errors with this code and reports all other errors. A watch ends with this code when
- * the servers' history is too short.
+ * Returns a handler that ignores errors with `code` and reports all other errors. Pass the code with which the watch
+ * legitimately fails when the servers have already discarded the changes that it needs.
  */
 function tolerate(code: string): (error: unknown) => void {
   return (error) => {
@@ -164,7 +164,8 @@ export async function watchQuery(client: Client): Promise<void> {
   const { args, model, random } = client;
   const [position, firstChange] = [await positionNow(client), model.changes.length];
   for (let count = random.integer(4); count > 0; count--) await writeAny(client);
-  // These changes have three times as many bytes as characters.
+  // This key has three times as many bytes as characters, which exposes a server that counts characters against
+  // `maxBytes`.
   for (const value of ["1", "2"]) await execute(client, { kind: "put", key: args.longestKey(), value });
   const selection = drawSelection(client);
   const from = { ...position, offset: random.pick([0, 0, 0, 1, 2 ** 48]) };
@@ -178,7 +179,7 @@ export async function watchQuery(client: Client): Promise<void> {
 
 /**
  * Requests more changes than fit within the CBOR item limit of one reply. Then requests, in one batch, more range pages
- * than fit within that limit. `Cluster` checks the replies.
+ * than fit within that limit. `cluster.ts` checks that every reply stays within the limit.
  */
 export async function largestReplies(client: Client): Promise<void> {
   const { model, clerk } = client;

@@ -1,5 +1,6 @@
 /**
- * Generators that write keys, through the Clerk and through the protocol.
+ * Generators that write keys, either through the Clerk or by sending protocol requests directly. A generator is a
+ * function that makes random calls and checks their results.
  *
  * @module
  */
@@ -86,7 +87,8 @@ async function drawTransaction(client: Client): Promise<Transaction> {
     args.expectRefusal("invalid");
     while (then.length <= maxTransactionOperations) then.push({ kind: "delete", key: client.prefix });
   }
-  // A transaction without keys is not within any prefix.
+  // A transaction without keys is not within any prefix, so an access token that is restricted to a prefix may not send
+  // it.
   if (comparisons.length + then.length + otherwise.length === 0) args.needsAllKeys();
   return { kind: "transaction", comparisons, then, else: otherwise };
 }

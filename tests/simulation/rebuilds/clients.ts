@@ -1,6 +1,6 @@
 /**
- * Programs that keep running while their cluster is replaced. Each program writes keys, follows one key, and may hold a
- * lock and a lease.
+ * Programs that keep running while their cluster is replaced. Each program writes keys, tracks the value of one key
+ * with `Clerk.follow`, and may hold a lock and a lease.
  *
  * @module
  */
@@ -21,8 +21,8 @@ export class Program {
   readonly name: string;
   readonly clerk: Clerk;
   /**
-   * Whether the program ignores cluster ids. Clients of release 13b5482 behave like this once all their servers have
-   * been replaced.
+   * Whether the program ignores cluster ids, and so does not notice that its cluster was replaced. Clients of the old
+   * release 13b5482 behave like this once all their servers have been replaced.
    */
   readonly isLegacy: boolean;
   lock: HeldLock | null = null;

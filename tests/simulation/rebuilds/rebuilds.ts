@@ -1,8 +1,11 @@
 /**
  * A cluster is repeatedly replaced by a new cluster at the same addresses while its clients keep running. The new
  * cluster is rebuilt from scratch, restored from a backup, or recovered from a copy of a directory. All replacements in
- * a run use the same backup or copy. No identifier from one cluster may work in another: no acknowledged write is lost,
- * no lock or lease has two holders, and no watch continues without noticing the replacement.
+ * a run use the same backup or copy.
+ *
+ * No session id, fencing token, lease id or watch position from one cluster may work in another. The scenario checks
+ * for the symptoms: a lost acknowledged write, a lock or lease with two holders, or a watch that continues without
+ * noticing the replacement.
  *
  * @module
  */
@@ -20,8 +23,9 @@ import { Violation } from "../violation.ts";
 import { leaseMs, Program } from "./clients.ts";
 
 /**
- * The ways to replace the cluster. With "older release", the cluster is rebuilt with nodes that count their ids from 1,
- * so only the clients can tell the clusters apart.
+ * The ways to replace the cluster. With "older release", the cluster is rebuilt with nodes that number sessions, leases
+ * and fencing tokens from 1 again. The same ids then occur in every cluster, so it is up to the clients to notice the
+ * replacement.
  */
 const kinds = ["rebuilt", "older release", "restored", "recovered"] as const;
 
@@ -158,8 +162,9 @@ class Rebuilds implements Scenario {
     const { network } = this.simulation;
     const links = this.#programs.flatMap(({ name }) => this.names.map((node) => [node, name] as const));
     for (const [node, name] of links) network.block(node, name);
-    // A legacy client may find its own session in the backup. Its call then runs once in the old cluster and once in
-    // the new one, which is also correct. Such clients are therefore left out.
+    // A legacy client does not notice the replacement, and its session may still exist in the backup or copy. Its retry
+    // then succeeds in the new cluster. That is correct, because the first execution was lost with the old cluster, but
+    // `#checkCallsInFlight` expects "unknown". So legacy clients take part only if the cluster is rebuilt from scratch.
     const programs = this.#programs.filter(({ isLegacy }) => !isLegacy || this.#kind === "rebuilt");
     this.#inFlight = programs.map((program) => {
       const key = `in flight/${generation}/${program.name}`;
@@ -171,7 +176,7 @@ class Rebuilds implements Scenario {
 
   /**
    * Checks the calls that were in flight during the replacement. The new cluster cannot know whether such a call has
-   * run, so it must neither run the call again nor claim that the call has not run.
+   * run, so the call must fail as "unknown": it must neither run again nor be reported as not done.
    */
   async #checkCallsInFlight(): Promise<void> {
     for (const { key, outcome } of this.#inFlight.splice(0)) {
