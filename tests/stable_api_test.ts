@@ -7,11 +7,11 @@ import { assert, assertEquals } from "@std/assert";
 const root = new URL("../", import.meta.url);
 
 /**
- * The types that are exported only by the low-level entry points. The test does not check the types that these
- * low-level types refer to.
+ * The exceptions: types that only the low-level entry points export. The test also skips the types that are reachable
+ * only through these exceptions.
  */
 const lowLevel = new Set([
-  // Ports, which only tests and custom platforms implement.
+  // Interfaces to the outside world, which only tests and custom platforms implement.
   "Clock",
   "FileSystem",
   "Network",

@@ -23,8 +23,8 @@ import {
 import type { Source } from "./tidy/source.ts";
 
 /**
- * The files through which the upper layers use a node. They expose the replicated state machine, but not the driver
- * beneath it.
+ * The files through which the upper layers use a node. They expose the replicated state machine, but not the driver,
+ * which runs the Raft core and performs its I/O.
  */
 const replicatedMachine = [
   "raft/embed/replicated_state_machine.ts",
@@ -188,7 +188,7 @@ const mayImport: ImportRules = {
   "mapreduce/": ["raft/embed/open.ts", "raft/node/state_machine.ts", "raft/service/", "raft/encoding/", "raft/ports/"],
   // The shell uses the stable API, and the internal entry points for everything else.
   "shell/": ["mod.ts", "raft/internal.ts", "kv/internal.ts", "mapreduce/mod.ts"],
-  // These import the HTTP API on demand.
+  // These two files also import the HTTP API, on demand.
   "shell/process/run_server.ts": ["shell/", "mod.ts", "raft/internal.ts", "kv/http/node.ts"],
   "shell/cli/node.ts": ["shell/", "mod.ts", "raft/internal.ts", "kv/http/node.ts"],
   // --version prints the version in deno.json.
@@ -196,7 +196,7 @@ const mayImport: ImportRules = {
 
   // Builds for Node, Bun and web pages.
   "tools/": ["web/tape.ts", "package.json"],
-  // The page of flags is generated from the definitions of the commands.
+  // The documentation page that lists the flags is generated from the definitions of the shell's commands.
   "tools/flags_page.ts": ["shell/", "raft/internal.ts"],
   // A release has one module per entry point, so the build needs the names that each entry point exports.
   "tools/release.ts": ["tools/", "raft/mod.ts", "kv/mod.ts", "raft/testing/mod.ts"],
@@ -211,8 +211,8 @@ const mayImport: ImportRules = {
 };
 
 /**
- * Allowed package imports. Files that are not listed must not import any package, so that users can import those files
- * from a URL.
+ * Allowed package imports. A file that no row covers must not import any package, so that users can import it from a
+ * URL without an import map.
  */
 const mayImportPackages: ImportRules = {
   "raft/": ["node:"],
@@ -294,7 +294,7 @@ Deno.test("tidy: packages are imported only where the table allows", () => {
 });
 
 Deno.test("tidy: import specifiers are literals and resolve", () => {
-  // A user's job is the only module whose name is not known in advance.
+  // A user's MapReduce job is the only module whose name is not known in advance.
   const fixed = sources.filter(({ path }) => !path.startsWith("tests/") && path !== "mapreduce/job.ts");
   assertEquals(computedImports(fixed), []);
   assertEquals(brokenImports(sources), []);

@@ -1,6 +1,6 @@
 /**
- * Tests that the stand-ins for `@std` packages behave like the real packages in the features that Balsa uses. These
- * tests pass with both the stand-ins and the real packages.
+ * Tests that the stand-ins for `@std` packages, which are used when JSR is unreachable, behave like the real packages
+ * in the features that Balsa uses. These tests pass with both the stand-ins and the real packages.
  */
 import {
   assert,

@@ -1,7 +1,7 @@
 /**
- * Tests that the stand-in for `@cliffy/command` behaves like the real package in the features that Balsa uses. These
- * tests pass with both the stand-in and the real package. The last tests check that `without_jsr/config.ts` selects the
- * stand-ins only when they are needed.
+ * Tests that the stand-in for `@cliffy/command`, which is used when JSR is unreachable, behaves like the real package
+ * in the features that Balsa uses. These tests pass with both the stand-in and the real package. The last tests check
+ * that `without_jsr/config.ts` selects the stand-ins only when they are needed.
  */
 import { Command, ValidationError } from "@cliffy/command";
 import { CompletionsCommand } from "@cliffy/command/completions";
@@ -22,7 +22,10 @@ import { stripVTControlCharacters } from "node:util";
  */
 type Calls = unknown[][];
 
-/** Builds a command tree in the same way as the shell does, from strings that do not have literal types. */
+/**
+ * Builds a command tree in the same way as Balsa's CLI does: from plain `string` values, so that Cliffy cannot infer
+ * the types of options and arguments.
+ */
 function program(calls: Calls): Command {
   const leaf = (name: string, description: string, definitions?: string): Command => {
     const command = new Command().description(description);
@@ -121,7 +124,7 @@ async function printedBy(run: () => unknown): Promise<string> {
 
 describe("Command", () => {
   const calls: Calls = [];
-  const balsa = program(calls); // One tree parses every line, as in the shell.
+  const balsa = program(calls); // One tree parses every command line, as in Balsa's interactive shell.
 
   beforeEach(() => {
     calls.length = 0;

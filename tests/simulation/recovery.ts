@@ -1,5 +1,5 @@
 /**
- * The interface through which faults schedule their own end.
+ * The interface that an injected fault uses to schedule its own repair, such as restarting a crashed node.
  *
  * @module
  */

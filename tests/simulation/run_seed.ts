@@ -64,8 +64,8 @@ class Run {
       hasLeases: plan.leaseReads > 0,
       maxRaftState: plan.maxRaftState,
       versionOf: (label) => plan.faults.upgrades > 0 ? this.cluster.versionOf(label) : releases.newer,
-      // A membership change made directly on the node bypasses the version check, and may admit a node of the older
-      // release.
+      // The nemesis changes the membership directly on a node, which bypasses the version check. Such a change may
+      // admit a node of the older release, so it counts as a downgrade too.
       allowsDowngrades: plan.faults.downgrades + plan.faults.memberships + plan.faults.strandedChanges > 0,
     });
     this.cluster = new SimulatedCluster(simulation, plan, counters, this.monitor, onViolation);

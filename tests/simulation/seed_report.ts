@@ -8,13 +8,16 @@ import type { FocusName } from "./focused_plans.ts";
 
 /** How a seed is run. */
 export interface RunOptions {
-  /** Whether a seed without a focus runs only its main fault-injection run and skips the scenarios. */
+  /** Whether a seed without a {@link focus} runs only its main fault-injection run and skips the scenarios. */
   readonly skipScenarios?: boolean;
   /** Whether the trace is kept as text. */
   readonly record?: boolean;
   /** Duration of the fault phase, averaged over seeds, in milliseconds of virtual time. */
   readonly chaosMs?: number;
-  /** The focus of the run. Random by default. */
+  /**
+   * Restricts the run to one family of faults or to one scenario (see `focused_plans.ts`). By default, the seed decides
+   * whether the run has a focus.
+   */
   readonly focus?: FocusName;
   /** The checks whose violations count. All by default. */
   readonly only?: ReadonlySet<string>;

@@ -6,7 +6,7 @@ import type { Clerk } from "../../kv/mod.ts";
 import { type NetworkProfile, Simulation } from "../../raft/testing/mod.ts";
 import { KvCluster } from "../support/simulated_cluster.ts";
 
-/** Runs `body` on three servers with `network` between them. The client is close to all of them. */
+/** Runs `body` on three servers with `network` between them. The client has a fast link to each of them. */
 async function withCluster(
   seed: number,
   network: Partial<NetworkProfile>,
@@ -65,7 +65,7 @@ Deno.test("values of 1 MB cross a slow link without a leader change", async () =
       const tookMs = simulation.nowMs - startMs;
       const link = `${bytesPerSecond} bytes/s, ${latencyMs} ms`;
       assertEquals(cluster.term, term, link);
-      // On a high-latency link, discovering the bandwidth takes several round trips.
+      // The sender needs several round trips to discover the link's bandwidth, so the limit grows with the latency.
       const limitMs = 1.1 * 1_000 * 2_000_000 / bytesPerSecond + 32 * latencyMs;
       assert(tookMs < limitMs, `${link}: ${tookMs} ms`);
     });

@@ -70,11 +70,12 @@ function drawDamage({ cluster, monitor, plan }: HealingContext, random: SeededRa
   const { outgoing } = log.configuration;
   const voters = log.configuration.voters.map(nameOf);
   if (voters.length < 3 || outgoing.length > 0 || !voters.includes(leader)) return null;
-  // With high latency, a node that has just started may not follow the leader yet. The quorum may then depend on the
-  // node that would be cut off.
+  // With high latency, a node that has just started may not follow the leader yet. Cutting off another node could then
+  // leave the leader without a quorum.
   const followed = (id: string): string => nameOf(monitor.viewOf(id)?.state.leader ?? "");
   if (voters.some((id) => followed(id) !== leader)) return null;
-  // For the same reason, the leader must have heard from that node. Its replies take a connection of their own.
+  // For the same reason, the leader must have heard from every voter recently. A node may already follow the leader
+  // although its replies do not arrive yet, because replies use a separate connection.
   const progress = [...monitor.viewOf(leader)?.state.leadership?.progress.values() ?? []];
   const timeoutTicks = plan.timing.electionTimeoutTicks;
   if (progress.some(({ id, silentTicks }) => voters.includes(nameOf(id)) && silentTicks >= timeoutTicks)) return null;

@@ -7,7 +7,7 @@ import type { SeededRandom } from "../../raft/testing/mod.ts";
 import type { NodeView } from "./node_view.ts";
 import type { CoreEvent } from "./observation.ts";
 
-/** Returns whether a step is the moment at which to crash. */
+/** Returns whether to crash a node now, right after its Raft core has processed `event`. */
 export type Moment = (node: NodeView, event: CoreEvent) => boolean;
 
 const isMessage = (event: CoreEvent, type: string): boolean => event.type === "message" && event.message.type === type;

@@ -1,5 +1,5 @@
 /**
- * Statistics of a swarm, summed over its seeds.
+ * Statistics of a swarm (a batch of simulation runs, one per seed), summed over its seeds.
  *
  * @module
  */
@@ -21,7 +21,7 @@ export interface FailedSeed {
 export interface Counted {
   /** Faults that are injected. */
   readonly faults: readonly string[];
-  /** Rare events that the runs must reach to be meaningful. */
+  /** Rare events that must occur in a swarm. Otherwise the swarm has not tested the code that handles them. */
   readonly rare: readonly string[];
 }
 

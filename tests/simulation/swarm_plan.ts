@@ -43,7 +43,7 @@ export interface WorkloadPlan {
    * `readers.ts`.
    */
   readonly readerThinkMs: number;
-  /** Whether to read from leaders that are cut off or paused, while a rival writes through the other nodes. */
+  /** Whether to read from leaders that are cut off or paused, while another client writes through the other nodes. */
   readonly probesSuspectLeaders: boolean;
 }
 
@@ -74,7 +74,7 @@ export interface MistakePlan {
 export interface FaultPlan {
   /** The operator's mistakes. */
   readonly mistakes: MistakePlan;
-  /** Sets of frame faults that the network switches between. */
+  /** Profiles of faults that affect single network frames, such as loss and delay. One profile is active at a time. */
   readonly frameFaults: readonly FrameFaults[];
   /** Partitions of all kinds. */
   readonly partitions: number;
@@ -90,7 +90,7 @@ export interface FaultPlan {
   readonly blackouts: number;
   /** Crashes right before or after a disk operation. */
   readonly crashesAtIo: number;
-  /** Crashes at a step of the core. */
+  /** Crashes right after the Raft core has processed a critical event; see `step_crashes.ts`. */
   readonly crashesAtStep: number;
   /** Process pauses. */
   readonly pauses: number;
@@ -173,7 +173,7 @@ export interface SwarmPlan {
   readonly timing: Timing;
   /** See `MachineOptions`. */
   readonly maxRaftState: number;
-  /** How long servers wait for an outcome, in milliseconds. */
+  /** How long a server waits for a command to be committed and applied, in milliseconds. */
   readonly serverTimeoutMs: number;
   /** Duration of the fault phase, in milliseconds. */
   readonly chaosMs: number;
@@ -193,8 +193,8 @@ export interface SwarmPlan {
   /**
    * Fraction of the reads that are lease reads, in [0, 1]. If it is above 0, no two clock rates differ by a factor of
    * more than `timing.clockDriftBound`, because leases rely on this bound. If it is 0, the rates may differ by more;
-   * see {@link clockRatio}. Monotonic clocks never jump. Unfocused runs with leases always pause processes too, and a
-   * paused process's clock keeps running.
+   * see {@link clockRatio}. Monotonic clocks never jump. A paused process's clock keeps running, so its lease can
+   * expire during the pause. Runs with lease reads always inject pauses, unless they focus on one family of faults.
    */
   readonly leaseReads: number;
   readonly features: FeaturesPlan;
@@ -204,7 +204,8 @@ export interface SwarmPlan {
 /**
  * The kind of a run. A hot run makes the usual number of calls in a sixth of the time and on few keys, so that some
  * call is always in flight when a leader fails. A bulky run has a state larger than one chunk, so that snapshots need
- * several chunks. Both kinds are shorter than plain runs, which are lengthened to preserve the mean duration.
+ * several chunks. Hot and bulky runs are shorter than the requested mean duration, so plain runs are longer to make up
+ * for it.
  */
 export type RunKind = "plain" | "bulky" | "hot";
 
@@ -257,7 +258,8 @@ export function drawPlan(random: SeededRandom, meanChaosMs: number): SwarmPlan {
 }
 
 /**
- * Draws segment sizes that hold only a few batches, because a whole run would not fill a segment of production size.
+ * Draws sizes for the write-ahead log's segments that hold only a few batches of entries. With the production size, a
+ * run would never fill a segment.
  */
 export function drawWalLimits(random: SeededRandom): WalLimits {
   return { segmentBytes: random.pick([1_000, 4_000, 20_000]), minimumSegmentBytes: random.pick([200, 1_000]) };

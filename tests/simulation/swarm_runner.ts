@@ -1,8 +1,9 @@
 /**
- * Runs a swarm and reports its result.
+ * Runs a swarm (a batch of simulation runs, one per seed) and reports its result.
  *
- * This module is also a program: `swarm_runner.ts SETTINGS_AS_JSON [worker]`. Worker processes and the scratch copies
- * with mutants run it without a configuration file, so this module must not import a package.
+ * This module is also a program: `swarm_runner.ts SETTINGS_AS_JSON [worker]`. Worker processes run it, and so do the
+ * mutation tests, in scratch copies of the repository. Both run it without a Deno configuration file, so this module
+ * must not import a package.
  *
  * @module
  */
@@ -30,7 +31,7 @@ export interface SwarmSettings {
   readonly only: readonly string[] | null;
   /** Mean duration of the fault phase, in virtual milliseconds; null for the default. */
   readonly chaosMs: number | null;
-  /** The focus of all runs; null lets each seed draw one. */
+  /** The family of faults, or the scenario, that all runs are restricted to; null lets each seed decide. */
   readonly focus: FocusName | null;
   /** Whether a seed without a focus runs only its main fault-injection run and skips the scenarios. */
   readonly skipScenarios?: boolean;
@@ -131,7 +132,8 @@ function verdict(summary: SwarmSummary, given: SwarmSettings): number {
     console.log(`${summary.failed.length} of ${summary.seeds} seeds have failed`);
     return 1;
   }
-  // A few seeds cannot cover every event, and neither can a swarm restricted by one of these options.
+  // Require every fault and rare event to occur only in a large, unrestricted swarm. A few seeds cannot cover them all,
+  // and neither can a swarm that is restricted by one of these options.
   const isWhole = given.only === null && given.focus === null && !given.shards;
   const tooRare = given.seeds >= 100 && isWhole ? summary.tooRare() : [];
   if (tooRare.length > 0) {

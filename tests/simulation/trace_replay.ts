@@ -1,6 +1,6 @@
 /**
- * The trace replay of a seed: a standalone HTML page that shows the last seconds of a run in the style of the
- * playground, as recorded from the production code.
+ * The trace replay of a seed: a standalone HTML page that animates the last seconds of a run, like the playground on
+ * Balsa's site. The page plays back a *tape*: the node states and messages that were recorded from the production code.
  *
  * @module
  */
@@ -25,7 +25,8 @@ const forgetEvery = 5_000;
 export async function replaySeed(seed: number, options: RunOptions, file: string): Promise<SeedReport> {
   let tape: Tape = emptyTape([]);
   const simulations: Simulation[] = [];
-  // A seed runs several clusters in sequence. The last one is shown, since a violation ends the run.
+  // A seed runs several clusters in sequence. A violation ends the run, so the last cluster is the one that failed, and
+  // it is the one shown.
   const watch = (simulation: Simulation, names: readonly string[]): Disposable => {
     simulations.push(simulation);
     tape = emptyTape(names);
@@ -79,7 +80,7 @@ function recordTape(simulation: Simulation, tape: Tape): Disposable {
       tape.notes.push({ atMs: timeMs, kind: "fault", text: change });
       tape.cuts.push({ atMs: timeMs, links: cutLinks(simulation, tape.nodes) });
     }
-    // The violation is traced a second time when the run ends.
+    // The violation is traced a second time when the run ends, so record only the first occurrence.
     if (violation !== undefined && !isOver) {
       tape.notes.push({ atMs: timeMs, kind: "violation", text: plain(violation) });
     }

@@ -20,12 +20,12 @@ import type { Simulation } from "../../raft/testing/mod.ts";
 import type { Counters } from "./counters.ts";
 import { Violation } from "./violation.ts";
 
-/** The versions of the two releases. The older one lacks the store's most recently added operation. */
+/** The cluster versions of the two releases. The older release lacks the operations that {@link isNewest} selects. */
 export const releases = { older: keepVersionsSince - 1, newer: currentVersion } as const;
 
 /**
- * The operations that a run treats as known only to the newer release. They were chosen because clients and leaders use
- * them often.
+ * A run pretends that only the newer release knows these operations, although in production every release does. They
+ * were chosen because clients and leaders use them often.
  */
 const newest = [connectWrite, setQuota];
 
@@ -48,7 +48,7 @@ export function isNewest(operation: Operation | null): boolean {
 /** Pause between two calls, in milliseconds. */
 const thinkMs = 500;
 
-/** Timeout of a call, in milliseconds. It also applies after healing. */
+/** Timeout of a call, in milliseconds. It also applies to the last call, which is made after the faults are healed. */
 const timeoutMs = 5_000;
 
 /** The error for an operation that some member does not support. */

@@ -5,7 +5,7 @@
  */
 import { SimulationError } from "../../raft/testing/mod.ts";
 
-/** Names of the checks other than the per-step invariants, which are in `invariants/`. */
+/** Names of the checks. The invariants that are checked after each Raft step are not listed; see `invariants/`. */
 export type EndCheckName =
   | "node-failure"
   | "node-start"
@@ -39,7 +39,10 @@ export class Violation extends Error {
   }
 }
 
-/** Converts the error that ended a run to a violation. The error may also report an unhandled rejection or a hang. */
+/**
+ * Converts the error that ended a run to a violation. A hang becomes a "liveness" violation. Any other unexpected
+ * error, such as an unhandled rejection, becomes a "node-failure".
+ */
 export function violationOf(error: unknown): Violation {
   if (error instanceof Violation) return error;
   const text = error instanceof Error ? error.stack ?? error.message : String(error);

@@ -1,6 +1,7 @@
 /**
  * Clients of the simulated cluster: production Clerks in separate processes, whose calls are recorded for the
- * linearizability checker and for the ledger.
+ * linearizability checker. Their writes are also recorded in the ledger (`ledger.ts`), which is compared with the
+ * stored values at the end.
  *
  * @module
  */
@@ -16,8 +17,8 @@ import type { SwarmPlan } from "./swarm_plan.ts";
 import { Violation } from "./violation.ts";
 
 /**
- * Matches an error that a correct Clerk never gets, because the server keeps all results starting at the Clerk's lowest
- * pending serial number.
+ * Matches the error for a retried command whose result the server has already discarded. A correct Clerk never gets
+ * this error, because the server keeps all results from the Clerk's lowest pending serial number onwards.
  */
 export const discardedResultError = /no longer has its result/;
 
@@ -188,7 +189,7 @@ export class Workload {
       else await this.get(clerk, key);
       return;
     }
-    // Every second key is only appended to, so that the ledger can account for every write to it.
+    // Half of the keys get only appends. No put overwrites their values, so the ledger can check every write to them.
     const isPut = place % 2 === 1 && random.chance(puts);
     const writes = [this.write(clerk, isPut ? "put" : "append", key, paddingBytes)];
     // Calls made in the same tick are sent as one batch.

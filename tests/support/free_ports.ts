@@ -1,8 +1,8 @@
 /**
  * Finds free ports for tests. A test picks a port first and binds it later, often in another process and again after a
  * restart, while other test processes are picking ports too. Each test process therefore reserves a block of ports for
- * its lifetime, by listening on the block's first port. Programs that the tests start use a different range
- * (`shell/process/local_cluster.ts`).
+ * its lifetime, by listening on the block's first port. Programs that the tests start and that pick their own ports use
+ * a different range (`shell/process/local_cluster.ts`).
  *
  * @module
  */

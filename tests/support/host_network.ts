@@ -6,8 +6,9 @@
 import { formatAddress, isUnspecified, type Network, parseAddress } from "../../raft/ports/network.ts";
 
 /**
- * Returns the network as seen from the machine with the IP address `ip`. `names` maps host names to IP addresses. Like
- * an operating system, a listener reports a wildcard as it was given, and a name as its IP address.
+ * Returns the network as seen from the machine with the IP address `ip`. `names` maps host names to IP addresses. As
+ * with real sockets, a listener on a wildcard address reports that wildcard as its address, and a listener on a host
+ * name reports the resolved IP address.
  */
 export function onHost(network: Network, ip: string, names: Readonly<Record<string, string>> = {}): Network {
   const resolve = (address: string): string => {

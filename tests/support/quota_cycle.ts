@@ -19,7 +19,7 @@ export interface QuotaCycleOptions {
   readonly heapMebibytes: number;
   /** See `NodeSettings`. */
   readonly maxRaftState?: number;
-  /** Whether the nodes form a shard group. */
+  /** Whether the nodes form one group of a sharded store. */
   readonly isSharded?: boolean;
   /** Timeout of each call and each wait, in milliseconds. */
   readonly timeoutMs: number;
@@ -27,7 +27,10 @@ export interface QuotaCycleOptions {
   readonly onPhase?: (phase: Phase, pids: readonly number[], status: KvStatus) => void;
 }
 
-/** The store is full; has been overwritten while snapshots were written; a follower has caught up; all restarted. */
+/**
+ * The phases, in order: the store has reached its quota; values have been overwritten while snapshots were written; a
+ * stopped follower has caught up; all nodes have restarted.
+ */
 export type Phase = "full" | "overwritten" | "caughtUp" | "restarted";
 
 /** Values that are written first, and overwritten once the store is full. */

@@ -35,7 +35,7 @@ export class RunningCommand implements AsyncDisposable {
       .then(([{ code }]) => this.#code = code);
   }
 
-  /** Waits until `condition` holds. A timeout shows what the command has printed. */
+  /** Waits until `condition` holds. On timeout, the error includes what the command has printed. */
   async until(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
     await until(what, condition, { timeoutMs: 60_000, details: () => this.printed });
   }

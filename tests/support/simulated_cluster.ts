@@ -140,7 +140,10 @@ export class SimulatedCluster<S extends Server, Options, Client, ClientOptions> 
     return leaders.toSorted(([, one], [, other]) => other.status().term - one.status().term)[0]?.[0] ?? null;
   }
 
-  /** Returns the platform of a client machine, starting its process if necessary. */
+  /**
+   * Returns the platform (simulated network, clock, disk and random numbers) of a client machine, starting its process
+   * if necessary.
+   */
   platform(machine = "client"): Platform {
     const process = this.simulation.process(machine);
     const platform = (process.isAlive ? this.#clientPlatforms.get(machine) : undefined) ?? process.start();

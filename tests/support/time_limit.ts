@@ -20,7 +20,7 @@ function test(...parts: readonly Part[]): void {
     else if (typeof part === "function") definition.fn = part;
     else Object.assign(definition, part);
   }
-  // Otherwise Deno reports this file as the location of every test.
+  // Record the caller's location. Otherwise Deno reports this file as the location of every test.
   const location = /file:\S+:\d+:\d+/.exec(new Error().stack?.split("\n")[2] ?? "")?.[0];
   Reflect.set(definition.fn, Symbol.for("Deno.test.location"), location);
   register({ ...definition, name: definition.name ?? definition.fn.name });

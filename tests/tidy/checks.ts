@@ -87,8 +87,8 @@ export function importCycles(sources: Source[]): string[] {
 }
 
 /**
- * Reports import cycles between folders. Within each directory, the imports between its files and subfolders must not
- * form a cycle. A subfolder and everything in it count as one unit. Type imports count too.
+ * Reports import cycles between folders. Within each folder, treat each file and each subfolder (with everything in it)
+ * as one unit. The imports between these units must not form a cycle. Type imports count too.
  */
 export function folderCycles(sources: Source[]): string[] {
   const graph = new Map<string, Map<string, string>>();

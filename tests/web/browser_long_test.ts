@@ -20,7 +20,7 @@ const contentTypes: Readonly<Record<string, string>> = {
   svg: "image/svg+xml",
 };
 
-/** A guide that the site's builder has never heard of. */
+/** A guide that the test adds to `docs/`. The site's builder must pick it up without any configuration. */
 const newGuide = `# Tips & \`<tricks>\`
 
 \`\`\`ts
@@ -53,7 +53,7 @@ function serveFiles(directory: string): Deno.HttpServer<Deno.NetAddr> {
   });
 }
 
-/** Opens a scene, and lets it run at full speed. */
+/** Opens one of the playground's scenes (scripted demos), and lets it run at full speed. */
 async function startScene(page: BrowserPage, site: string, id: string): Promise<void> {
   await page.open(`${site}/docs/playground/index.html#${id}`);
   // The page catches startup errors, and shows them instead of the nodes.
@@ -62,7 +62,7 @@ async function startScene(page: BrowserPage, site: string, id: string): Promise<
   await page.evaluate(`document.getElementById("speed").value = 4`);
 }
 
-/** Waits until the stage shows a leader whose name matches `name`; returns the name. */
+/** Waits until the drawing of the cluster shows a leader whose name matches `name`; returns the name. */
 async function untilLeader(page: BrowserPage, name = "n\\d"): Promise<string> {
   const [, leader = ""] = await page.untilText("#stage .node.leader .name", new RegExp(`^(${name})$`));
   return leader;

@@ -34,13 +34,13 @@ async function untilValue(page: BrowserPage, expression: string, expected: unkno
   await until(`${expression} to be ${literal(expected)}`, isEqual, { details });
 }
 
-/** Clicks an element once a user could. */
+/** Waits until an element is visible and enabled, and then clicks it. */
 function click(page: BrowserPage, selector: string): Promise<void> {
   const attempt = `((it) => it?.checkVisibility() && !it.disabled && (it.click(), true))`;
   return untilValue(page, `${attempt}(document.querySelector(${literal(selector)}))`, true);
 }
 
-/** Replaces the text of a field once a user could. */
+/** Waits until a field is visible and editable, and then replaces its text. */
 function type(page: BrowserPage, id: string, text: string): Promise<void> {
   const attempt = `((it) => it.checkVisibility() && !it.readOnly &&
     (it.value = ${literal(text)}, it.dispatchEvent(new Event("input"))))`;
@@ -59,7 +59,10 @@ function select(page: BrowserPage, key: string): Promise<void> {
   return click(page, `#keys button:has([title=${literal(key)}])`);
 }
 
-/** Opens the key browser. Its questions are answered with the page's variable `answer`. */
+/**
+ * Opens the key browser. Its `confirm()` dialogs are replaced by a stub that returns the page's global variable
+ * `answer`.
+ */
 async function openBrowser({ page, api }: World, prefix: string, state = /^Live$/): Promise<void> {
   await page.open(`${api}/#${new URLSearchParams({ prefix })}`);
   await page.untilText("#state", state);
@@ -126,7 +129,8 @@ async function edit(world: World): Promise<void> {
   await page.untilText("#result", /^Not saved: the key exists already/);
   await click(page, "#discard");
 
-  // An edit keeps the editor on the old version, so this delete is based on it.
+  // While there is an unsaved edit, the editor keeps the key version that it loaded. The delete is conditional on that
+  // version, so it fails.
   await type(page, "value", "draft");
   await clerk.put(key, "newer");
   await click(page, "#delete");
@@ -214,7 +218,7 @@ async function useFrom(origin: string, { page, clerk, api }: World): Promise<unk
     await add({ tag: "script", src: v1 + "kv/cross/delete" });
     await write("kv/cross/put", { method: "PUT", body: "x" });
     await write("kv/cross/delete", { method: "DELETE" });
-    // A browser sends this one without asking the server first.
+    // A browser sends this request without a CORS preflight.
     await write("append/cross/append", { method: "POST", body: "x", mode: "no-cors" });
     globalThis.reads = [...reads, typeof included];
   })(${literal(`${api}/v1/`)})`);
@@ -239,7 +243,8 @@ async function useFromOtherOrigins(world: World): Promise<void> {
 async function watchAcrossKill({ page, cluster, clerk, apis, listed }: World): Promise<void> {
   await page.open(listed);
   await page.untilText("h1", /^Empty$/);
-  // One stream from each node: the leader's breaks and resumes, and the other two last through the election.
+  // Open one stream to each node. The leader's stream breaks and resumes, and the other two stay open during the
+  // election.
   await page.evaluate(`var seen = ${literal(Object.values(apis))}.map((api) => {
     const [events, own] = [new EventSource(api + "/v1/watch?prefix=kill/"), { starts: 0, values: [] }];
     events.addEventListener("start", () => own.starts++);
@@ -325,9 +330,9 @@ Deno.test({
       "it creates, edits and deletes with compare-and-set": edit,
       "it shows changes as they arrive": seeChanges,
       "markup in a key or value stays text": showMarkup,
-      "a page of another origin can neither read nor write, unless it is listed": useFromOtherOrigins,
+      "a page of another origin can neither read nor write, unless --api-origins lists it": useFromOtherOrigins,
       "an EventSource misses nothing when the leader is killed": watchAcrossKill,
-      "the key browser asks for a token, and has exactly its rights": enterToken,
+      "the key browser asks for an access token, and has exactly that token's rights": enterToken,
     };
     for (const [name, body] of Object.entries(steps)) {
       const isPassed = await test.step(name, async () => {

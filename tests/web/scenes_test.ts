@@ -1,6 +1,6 @@
 /**
- * Tests that the playground's scenes show what their descriptions claim. The scenes run on the production code, as they
- * do in a browser.
+ * Tests that the playground's scenes (scripted demos) show what their descriptions claim. The scenes run on the
+ * production code, as they do in a browser.
  *
  * @module
  */
@@ -22,7 +22,10 @@ async function play(id: string): Promise<World> {
   return world;
 }
 
-/** Returns the frames of all nodes at the time of the first note that contains `text`. */
+/**
+ * Finds the first note (a line of the scene's narration) that contains `text`. Returns each node's recorded state at
+ * that time.
+ */
 function framesAt(world: World, text: string): NodeFrame[] {
   const note = world.tape.notes.find((one) => one.text.includes(text));
   assert(note !== undefined, `no note contains "${text}"`);
@@ -90,7 +93,7 @@ Deno.test("live: a client continues when the leader is killed, and an entry is s
     const holders = new Set<string>();
     await world.until(() => {
       const entry = newestEntry(world.tape, world.nowMs);
-      // Skip entries of earlier terms, because a majority is not enough to make them safe.
+      // Skip entries of earlier terms, because they can still be overwritten even if a majority has them.
       if (entry !== null && entry.term === world.node(world.leader ?? "")?.term) {
         holders.add(`${entry.holders.length > 2} ${entry.isSafe}`);
       }

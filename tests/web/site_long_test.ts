@@ -30,8 +30,8 @@ Deno.test("site: every link points to an existing file and anchor", async () => 
         if (/^(?:https?|data):/.test(link)) continue;
         const { pathname, hash } = new URL(link, `http://host/folder/${file}`);
         const target = texts.get(decodeURIComponent(pathname).replace("/folder/", ""));
-        // The playground's fragments name scenes, not anchors. `deno doc` links to the parameters of mapped types
-        // without giving them one.
+        // The playground's fragments name scenes, not anchors. `deno doc` links to the type parameters of mapped types,
+        // but generates no anchors for them.
         const hasAnchor = hash === "" || hash.startsWith("#type_param_") ||
           pathname.endsWith("playground/index.html") ||
           target?.includes(`id="${hash.slice(1)}"`);

@@ -20,7 +20,10 @@ import type { Clusters } from "./clusters.ts";
 /** Timeout of a call, in milliseconds. */
 const timeoutMs = 4_000;
 
-/** Terminates every token, so that no token is a substring of another. */
+/**
+ * Each append adds a unique token to a key's value. This character ends every token, so that no token is a substring of
+ * another.
+ */
 const terminator = ";";
 
 const keys = ["a", "b", "c"];
@@ -32,7 +35,7 @@ interface Write {
   outcome: "open" | "done" | "unknown" | "notDone";
   /** The cluster that acknowledged the write. */
   clusterId: string;
-  /** The write's position in completion order; Infinity while it is in flight. */
+  /** The number of writes that had completed once this write completed; Infinity while the write is in flight. */
   endedAt: number;
 }
 
@@ -64,7 +67,8 @@ export class Clients {
   }
 
   /**
-   * The number of completed writes. It serves as a logical timestamp, for example for `keeps` in {@link Clusters.add}.
+   * The number of completed writes. It serves as a logical timestamp, for example as the `keeps` argument of
+   * {@link Clusters.add}.
    */
   get ended(): number {
     return this.#ended;
@@ -101,7 +105,10 @@ export class Clients {
     }
   }
 
-  /** Reads all keys. Throws a {@link Violation} if a required write is missing or a write was applied twice. */
+  /**
+   * Reads all keys. Throws a {@link Violation} if a write was applied twice, or if the cluster lacks a write that it
+   * must contain according to {@link Clusters.mustHave}.
+   */
   async check(clusterId: string): Promise<void> {
     const platform = this.#options.simulation.process("auditor").start();
     await using clerk = this.#clerk("auditor", platform, { clusterId: "" });

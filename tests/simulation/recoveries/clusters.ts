@@ -1,7 +1,10 @@
 /**
- * Tracks the clusters of the disaster recovery scenario: their lineage, which ones serve clients, and which writes each
- * cluster must contain. A client must never be served by a cluster and then by that cluster's predecessor, and every
- * cluster that appears must have been created by the operator.
+ * Tracks the clusters of the disaster recovery scenario. Each recovery or restore creates a new cluster with a new id,
+ * which is the *successor* of the cluster that the data came from. This module records that lineage, which clusters
+ * serve clients, and which writes each cluster must contain.
+ *
+ * A client must never be served by a cluster and then by that cluster's predecessor, and every cluster that appears
+ * must have been created by the operator.
  *
  * @module
  */
@@ -16,7 +19,10 @@ interface Cluster {
   readonly id: string;
   /** The predecessor; null for the first cluster. */
   readonly former: Cluster | null;
-  /** The cluster must contain its predecessors' writes up to this position in completion order. See `Clients.ended`. */
+  /**
+   * Writes are numbered in the order in which they complete (see `Clients.ended`). The cluster must contain the writes
+   * that its predecessors acknowledged, up to this number. Later writes may have been lost in the disaster.
+   */
   readonly keeps: number;
   /**
    * The time in milliseconds since which the cluster has continuously had a leader. It is Infinity while the cluster
@@ -90,8 +96,8 @@ export class Clusters {
   }
 
   /**
-   * Returns whether cluster `last` must contain the write that cluster `id` acknowledged at position `endedAt`. The
-   * write is required unless the operator was warned that it may be lost.
+   * Returns whether cluster `last` must contain write number `endedAt`, which cluster `id` acknowledged. The write is
+   * required unless a recovery or restore in between was allowed to lose it (see `Cluster.keeps`).
    */
   mustHave(last: string, id: string, endedAt: number): boolean {
     for (let cluster: Cluster | null = this.#get(last); cluster !== null; cluster = cluster.former) {

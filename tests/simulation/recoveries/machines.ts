@@ -23,7 +23,10 @@ export const dataDir = "data";
 export class Machines {
   /** Names of all nodes. */
   readonly names: readonly string[];
-  /** The original `--peers` value, which every systemd unit file still contains. */
+  /**
+   * The original `--peers` value. The operator never updates the nodes' systemd unit files, so nodes restart with this
+   * value by default.
+   */
   readonly peers: Readonly<Record<string, string>>;
   /** The cluster version that nodes support from their next start onwards. */
   version: number = currentVersion;

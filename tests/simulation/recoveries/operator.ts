@@ -1,8 +1,8 @@
 /**
- * A simulated operator who handles disasters: most machines go down, a backup must be restored, or a disk is lost after
- * all other nodes have moved. The operator uses the documented commands and follows the advice that nodes print. But
- * the operator also forgets machines that come back with old directories, recovers the same cluster twice, and never
- * updates a systemd unit file.
+ * A simulated operator who handles disasters: most machines go down, a backup must be restored, or a node loses its
+ * disk after all other nodes have moved to new addresses. The operator uses the documented commands and follows the
+ * advice that nodes print. But the operator also makes mistakes: restarting machines without emptying their old data
+ * directories, recovering the same cluster twice, and never updating the flags in a systemd unit file.
  *
  * @module
  */
@@ -34,9 +34,15 @@ export interface OperatorContext {
 export class RecoveryOperator {
   readonly #context: OperatorContext;
   readonly #random: SeededRandom;
-  /** Whether the operator looks up the current addresses, or relies only on the nodes' advice. */
+  /**
+   * Whether the operator restarts a node with the current addresses when the node cannot reach its peers. If false, the
+   * operator relies only on the nodes' advice.
+   */
   #looksUpAddresses = true;
-  /** The corrected addresses that each node was last started with, so that each node is restarted only once. */
+  /**
+   * The corrected addresses that each node was last started with. This prevents restarting a node again with the same
+   * addresses.
+   */
   readonly #corrected = new Map<string, string>();
   /**
    * The number of writes that had completed when all nodes were last known to be caught up. It is reset to 0 when a
@@ -141,8 +147,8 @@ export class RecoveryOperator {
   }
 
   /**
-   * Kills nodes one by one while the clients keep running. Sometimes the leader is partitioned first, so that it
-   * appends entries that no other node receives while the others elect a new leader.
+   * Kills nodes one by one while the clients keep running. Sometimes the leader is partitioned first. It then appends
+   * entries that no other node receives, while the other nodes elect a new leader.
    */
   async #stop(names: readonly string[]): Promise<void> {
     const { simulation, machines, clients } = this.#context;
@@ -196,8 +202,8 @@ export class RecoveryOperator {
       counters.add("cluster recovered twice");
       await this.#recoverFrom(other, formerId, this.#fullyReplicated);
     }
-    // Do not partition after two recoveries. Two recovered nodes that cannot reach each other both become active, and
-    // stay separate clusters (docs/members.md).
+    // Do not partition after two recoveries. If two recovered nodes cannot reach each other, each starts serving as its
+    // own cluster, and the two clusters never merge (docs/members.md).
     await this.#comeBack(names.filter((name) => name !== chosen), chosen, !recoversTwice);
   }
 
@@ -235,8 +241,8 @@ export class RecoveryOperator {
   }
 
   /**
-   * Starts the chosen node and the other nodes. Some of the other nodes still have their old directories, which the
-   * operator forgot. The rest are emptied, as the documentation says.
+   * Starts the recovered or restored node, `chosen`, and the other nodes. The documentation says to empty the other
+   * nodes' data directories first, but the operator forgets some of them.
    */
   async #comeBack(others: readonly string[], chosen: string, mayPartition = true): Promise<void> {
     const { simulation, machines, counters } = this.#context;
@@ -293,7 +299,9 @@ export class RecoveryOperator {
     await this.#comeBack(others, first);
   }
 
-  /** Moves all nodes except one. The remaining node keeps its old `--peers` and then loses its disk. */
+  /**
+   * Moves all nodes except one to new addresses. The remaining node keeps its old `--peers` and then loses its disk.
+   */
   async #loseDiskAfterMoves(): Promise<void> {
     const { simulation, machines, counters } = this.#context;
     const unlucky = this.#random.pick(machines.names);

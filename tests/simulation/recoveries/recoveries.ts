@@ -1,8 +1,8 @@
 /**
  * The disaster recovery scenario: a series of disasters, handled by an operator who makes some mistakes. At the end,
- * all nodes must be in one cluster. That cluster must contain every acknowledged write, unless the operator was warned
- * that the write may be lost. No client may alternate between two clusters, and no cluster may be bootstrapped
- * needlessly.
+ * all nodes must be in one cluster. That cluster must contain every acknowledged write, unless a recovery was allowed
+ * to lose it, for example because the write is newer than the restored backup. No client may alternate between two
+ * clusters, and the nodes must never bootstrap an additional cluster on their own.
  *
  * There is no nemesis. Sometimes two clusters are partitioned from each other and both serve clients, but no client may
  * return to the older cluster.

@@ -1,6 +1,9 @@
 /**
- * Calls the public methods of a node or a `connect()` client, and checks each outcome as far as is possible before the
- * final state is known.
+ * Calls the public methods of a node or a `connect()` client, and checks each outcome immediately. Checks that need the
+ * run's final state are in `history.ts`.
+ *
+ * The program numbers the calls that take effect 1, 2, 3 and so on. That number is the call's *position*. The position
+ * of a state is the position of the last call that the state contains.
  *
  * @module
  */
@@ -115,7 +118,7 @@ export class Caller {
     this.#seen = Math.max(this.#seen, sighting.last);
   }
 
-  /** Follows the state briefly, then stops in a randomly chosen way. */
+  /** Iterates over `follow()` briefly, then ends the iteration in a randomly chosen way. */
   async followBriefly(): Promise<void> {
     const random = this.#random;
     const aborting = new AbortController();
@@ -126,8 +129,8 @@ export class Caller {
   }
 
   /**
-   * Follows the state until `isDone` accepts a position. Returns false if, before that, `follow()` reports that the
-   * cluster is unreachable.
+   * Iterates over `follow()` until `isDone` returns true for a state's position. Returns false if, before that,
+   * `follow()` reports that the cluster is unreachable.
    */
   followUntil(isDone: (position: number) => boolean): Promise<boolean> {
     return this.#consume(this.#app.follow(sightingOf), isDone);
@@ -158,7 +161,8 @@ export class Caller {
     const tookMs = this.#context.simulation.nowMs - startMs;
     const reason = reasonOf(error);
     if (signal?.aborted && (reason === "aborted" || error === signal.reason)) return;
-    // When a read on a node times out, it fails with the reason for its last refusal instead of "timeout".
+    // A read on a node is retried while the node refuses it. If the read times out, its error has the reason for the
+    // last refusal instead of "timeout".
     const isTimeout = reason === "timeout" || error instanceof NotDoneError;
     if (isTimeout && tookMs >= timeoutMs - 1 && timeoutMs < patientMs) return;
     const check = isTimeout && tookMs >= patientMs - 1 ? "liveness" : "connect";

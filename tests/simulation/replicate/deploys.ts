@@ -1,12 +1,16 @@
 /**
  * The scenario "deploys": a `replicate()` program with timers, effects and idempotency keys, under rolling deploys,
- * rollbacks, migrations that throw, kills and partitions.
+ * rollbacks, migrations that throw, kills and partitions. An *edition* is one revision of the program's code (see
+ * `deploys_program.ts`). The program's only effect is a simulated mail, one for each order.
  *
- * - Each migration takes effect once. Each command runs on the form and the fields of its own edition.
+ * The scenario checks these properties:
+ *
+ * - Each migration takes effect once. Each command sees a state that has the format and the fields of its own edition.
  * - A scheduled command takes effect once and not early, unless it was replaced or cancelled, or throws.
- * - An effect succeeds at least once, never starts before its commit, has one id, and does not overlap itself on a node.
- * - Within the retention time, an idempotency key has one result and one execution. Afterwards it is removed.
- * - Calls succeed as long as one member has a program that can serve.
+ * - An effect succeeds at least once, and never starts before the command that scheduled it is committed. All attempts
+ *   of an effect have the same id, and a node never runs two of them at the same time.
+ * - Within the retention time, an idempotency key has one result and one execution. Then the key is removed.
+ * - Calls succeed as long as one member runs an edition that can work with the current state.
  *
  * @module
  */
@@ -68,7 +72,8 @@ class DeploysScenario implements Scenario {
     this.simulation = new Simulation({ seed: `deploys ${seed}`, record, network });
     const random = this.#random = this.simulation.random.stream("scenario");
     const kind: ServerKind<App, NodeSettings, Connected<App>, ConnectOptions> = {
-      // In the options of a simulated server, `version` selects the release.
+      // In the options of a simulated server, `version` selects the Balsa release. The program's own `version` is
+      // therefore passed inside `program`.
       start: ({ program, ...options }) =>
         replicate({ ...options, version: undefined, ...program } as never) as Promise<App>,
       connect: (addresses, options) => connect<App>(addresses, options),
@@ -92,7 +97,7 @@ class DeploysScenario implements Scenario {
   async live(): Promise<void> {
     const [cluster, random] = [this.#cluster, this.#random];
     const isUpgrade = this.#isUpgrade = random.chance(0.25);
-    // A new cluster may be founded by different editions.
+    // The nodes that bootstrap a new cluster may run different editions.
     const start = (id: string): Promise<void> =>
       isUpgrade ? this.#start(id, 0, { release: 6 }) : this.#start(id, random.pick([0, 0, 1, 2]));
     await Promise.all(cluster.ids.map(start));
@@ -106,13 +111,13 @@ class DeploysScenario implements Scenario {
         if (random.chance(0.7)) await this.#deploy(id, this.#edition, random.chance(0.15));
       }
     }
-    // Before the first answer there may be no state, and therefore nothing to migrate.
+    // Until a call has been answered, the cluster may have no state, and therefore nothing to migrate.
     if (this.answered > 0 && random.chance(0.3)) await this.#deployBrokenMigration();
     // The newest edition is on one node at least, and the others may be outdated.
     for (const id of cluster.ids) {
       await this.#deploy(id, id === "n1" ? lastEdition : random.integer(lastEdition + 1), false);
     }
-    // One leader now stays long enough to retry effects and to remove keys.
+    // Pause the deploys, so that one leader stays long enough to retry effects and to remove idempotency keys.
     await this.simulation.sleep(3_000);
     this.#isCalm = true;
     await working;
@@ -157,7 +162,8 @@ class DeploysScenario implements Scenario {
     if (isReused) this.#fail("acknowledged-writes", `mail ${position} has a second id, or the id of another mail`);
     if (this.#mailIds.has(position)) this.counters.add("effect repeated");
     this.#mailIds.set(position, id);
-    // This shows what the node has applied, without waiting for another entry.
+    // A stale read shows what the node has applied at this moment. Waiting for further entries could hide a mail that
+    // started too early.
     const [found, form] = await app.read(({ orders, form }) => [orders.get(position)?.name, form], {
       consistency: "stale",
     });
@@ -176,7 +182,7 @@ class DeploysScenario implements Scenario {
     await this.#start(id, edition, { isMigrationBroken });
   }
 
-  /** Deploys a migration that throws to all nodes, so that one of them must lead with it. */
+  /** Deploys a broken migration to all nodes, so that whichever node leads must run it. */
   async #deployBrokenMigration(): Promise<void> {
     for (const id of this.#cluster.ids) await this.#deploy(id, lastEdition + 1, true);
     await this.simulation.sleep(1_500);
@@ -218,7 +224,8 @@ class DeploysScenario implements Scenario {
         this.#spawn(simulation.sleep(delayMs).then(() => this.#order(anyCaller(), order, isKeyed, untilMs)));
       }
       if (order.key === null) continue;
-      // Replace the timer at about the time when it is due.
+      // A second order with the same timer key replaces the first order's timer at about the time when that timer is
+      // due.
       const rival = { ...order, name: `${order.name} again`, delayMs: 300 };
       const rivalMs = order.delayMs + random.between(-10, 10);
       this.#spawn(simulation.sleep(Math.max(0, rivalMs)).then(() => this.#order(anyCaller(), rival, false, 0)));
@@ -242,7 +249,7 @@ class DeploysScenario implements Scenario {
     }
   }
 
-  /** Waits until nothing is pending but the recurring timer, and until that has run again. */
+  /** Waits until the recurring timer has fired again, and no other timer, effect or idempotency key is left. */
   async #drain(): Promise<void> {
     const cluster = this.#cluster;
     for (const id of cluster.ids.slice(1)) await this.#deploy(id, lastEdition, false);

@@ -1,6 +1,9 @@
 /**
- * The editions of the program in the scenario "deploys". Each edition adds a field, and every second one raises the
- * version. Commands note what they find wrong in the state, so that only committed executions count.
+ * The program of the scenario "deploys". An *edition* is one revision of the program's code. Each edition adds a field
+ * to the state, and every second edition raises the program's `version`, which triggers a migration.
+ *
+ * A command that detects a problem records it in `state.problems` instead of throwing. So a problem counts only if that
+ * execution of the command is committed.
  *
  * @module
  */
@@ -34,19 +37,21 @@ export interface Order {
 export interface Execution {
   readonly name: string;
   readonly atMs: number;
-  /** How often its timer must take effect, and how often it has. */
+  /** How many times the order's timer must take effect, and how many times it has. */
   readonly expected: number;
   readonly fired: number;
 }
 
 /** The state. It also has the field `since${edition}` for each edition so far. */
 export interface State extends Record<`since${number}`, number> {
-  /** The version whose form the data has. */
+  /** The format of the data, as a program version. Each migration updates it. */
   form: number;
   migrations: (readonly [from: number, to: number])[];
-  /** By position, starting at 1. */
+  /**
+   * The executions of `order` by *position*: the first execution has position 1, the next has position 2, and so on.
+   */
   readonly orders: ReplicatedMap<number, Execution>;
-  /** The position of the order whose timer is pending under each key. */
+  /** Maps the key of each pending timer to the position of the order that set the timer. */
   pending: Record<string, number>;
   ticks: number[];
   doomed?: true;
@@ -75,7 +80,10 @@ export interface Variation {
   /** Receives the position and the name of an order. */
   readonly mail: ReplicatedEffect;
   readonly isMigrationBroken: boolean;
-  /** Whether the cluster has started below version 7, where a program without a version gains no fields. */
+  /**
+   * Whether the cluster started below cluster version 7. Below that version, an edition's new fields are not added to
+   * the existing state unless the program declares a `version`.
+   */
   readonly isUpgrade: boolean;
 }
 
@@ -125,7 +133,8 @@ function commandsOf(edition: number, { unique, isUpgrade }: Variation): Commands
     },
     tick(state, _, { clusterTimeMs }) {
       check(state);
-      // A late tick can be followed by a punctual one, but three ticks span more than a period.
+      // Two ticks can be close together if the first one is late. So compare with the tick before the previous one,
+      // which must be at least one period ago.
       if (clusterTimeMs - (state.ticks.at(-2) ?? 0) < tickMs) state.problems.push("ticks are too frequent");
       state.ticks = [...state.ticks.slice(-1), clusterTimeMs];
     },
@@ -137,7 +146,7 @@ function commandsOf(edition: number, { unique, isUpgrade }: Variation): Commands
   };
 }
 
-/** Returns an edition. Edition 0 has no recurring work, so it can run before cluster version 7. */
+/** Returns the program of an edition. Edition 0 does not use `every`, so it can run below cluster version 7. */
 export function programOf(
   edition: number,
   variation: Variation,

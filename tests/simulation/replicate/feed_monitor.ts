@@ -1,7 +1,9 @@
 /**
- * Checks the size limits of every answer that a node gives to `connect()` clients. With the production values of these
- * limits, a limit that is not enforced would be noticed only after tens of thousands of calls or with a state of many
- * megabytes.
+ * Checks the size limits of every answer that a node gives to `connect()` clients. A node's *feed* gives these answers.
+ * It sends either the recent changes from its history, or the whole state as a *transfer* of several chunks.
+ *
+ * With the production values of these limits, a limit that is not enforced would be noticed only after tens of
+ * thousands of calls or with a state of many megabytes.
  *
  * @module
  */
@@ -12,8 +14,8 @@ import { Violation } from "../violation.ts";
 import type { KnownThresholds } from "./plan.ts";
 
 /**
- * Number of bytes by which a slice may exceed its threshold. It allows for one entry of the program's map plus the
- * framing.
+ * The state is encoded in slices. This is the number of bytes by which a slice may exceed the threshold
+ * `stateSlices.bytes`. It allows for one entry of the program's map plus the framing.
  */
 const entryBytes = 400;
 
@@ -21,7 +23,7 @@ const entryBytes = 400;
 export class FeedMonitor implements Disposable {
   /** The current thresholds. */
   thresholds: KnownThresholds;
-  /** The number of loads that clients have started. */
+  /** The number of times that clients have started to download the whole state. */
   loads = 0;
   /** How often a node has refused the next chunk of a transfer that it had started. */
   dropped = 0;
@@ -29,7 +31,7 @@ export class FeedMonitor implements Disposable {
   readonly #transfers = new WeakMap<Feed, Set<number>>();
   readonly #answer = Feed.prototype.answer;
   readonly #publish = Feed.prototype.publish;
-  /** The ids that each feed has published. */
+  /** The state ids that each feed has published, in order. Each change gives the state a new id. */
   readonly #ids = new WeakMap<Feed, number[]>();
 
   constructor(thresholds: KnownThresholds, counters: Counters, onViolation: (violation: Violation) => void) {

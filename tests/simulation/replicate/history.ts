@@ -1,6 +1,9 @@
 /**
  * Records the outcomes of calls and the states that readers saw, and compares both with the final state.
  *
+ * The program numbers the calls that take effect 1, 2, 3 and so on. That number is the call's *position*. The position
+ * of a state is the position of the last call that the state contains.
+ *
  * @module
  */
 import { Violation } from "../violation.ts";
@@ -32,7 +35,7 @@ export class History {
     };
   }
 
-  /** Records a value that was read or followed. Throws if it is older than the position `min`. */
+  /** Records a state that `read()` or `follow()` returned. Throws if the state's position is below `min`. */
   saw(reader: string, sighting: Sighting, min: number): void {
     const { last, fingerprint } = sighting;
     if (last < min) {

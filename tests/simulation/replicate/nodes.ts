@@ -1,5 +1,5 @@
 /**
- * The nodes of the scenario and their faults.
+ * The nodes of the scenario "replicate", and the faults that are injected into them.
  *
  * @module
  */
@@ -31,9 +31,9 @@ export interface RunningNode {
 export class Nodes {
   /** The addresses by name. */
   readonly peers: Readonly<Record<string, string>>;
-  /** The version that a node supports when it is started. */
+  /** The cluster version that a node supports when it is started. */
   release: number;
-  /** Whether each node start uses a newly edited version of the program. */
+  /** Whether the program's code changes with each node start, as if a developer had edited it. */
   isEdited: boolean;
   /** Called after each start. */
   onStart: (node: RunningNode) => void = () => {};

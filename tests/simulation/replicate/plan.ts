@@ -1,12 +1,12 @@
 /**
- * The settings that vary between the scenario's seeds.
+ * The settings that vary between the seeds of the scenario "replicate".
  *
  * @module
  */
 import { currentVersion, firstVersion } from "../../../raft/core/version.ts";
 import type { SeededRandom } from "../../../raft/testing/mod.ts";
 
-/** The thresholds whose values the checks depend on. */
+/** The internal thresholds (see `raft/ports/thresholds.ts`) whose values the scenario's checks depend on. */
 export type KnownThresholds = Readonly<
   Record<
     "feed.answerItems" | "feed.historyItems" | "transfers.chunkBytes" | "transfers.maxTransfers" | "stateSlices.bytes",
@@ -17,7 +17,7 @@ export type KnownThresholds = Readonly<
 /** The settings of one seed. */
 export interface Plan {
   readonly nodes: number;
-  /** The version that the nodes support initially. All nodes are later upgraded to the current version. */
+  /** The cluster version that the nodes support initially. All nodes are later upgraded to the current version. */
   readonly firstRelease: number;
   /**
    * Whether the run uses production sizes. If not, sizes and thresholds are scaled down, which makes the run much
@@ -49,7 +49,8 @@ export function drawPlan(random: SeededRandom): Plan {
     ...plan,
     isOverloaded: true,
     nodes: random.pick([1, 1, 3]),
-    // Before version 7, replicas do not correct a leader that runs a call twice.
+    // From cluster version 7 on, replicas ignore an entry that runs a call twice, which would hide such a bug in the
+    // leader. So most of these runs start at version 6.
     firstRelease: random.pick([6, 6, currentVersion]),
     shrinking: 0,
     thresholds: { ...plan.thresholds, "leaderRuns.maxBytes": 4_000, "leaderRuns.maxEntries": random.pick([2, 16]) },
@@ -63,7 +64,8 @@ function drawOrdinaryPlan(random: SeededRandom): Plan {
   const isLarge = random.chance(0.2);
   const shrinking = isLarge ? 0 : random.pick([0, 0, 0.3, 0.7]);
   const maxTextLength = isLarge ? 150_000 : 1_500;
-  // No stalls with the first version: a stalled node might not finish its snapshot before its program is edited.
+  // Log entries of the first version are replayed by running their commands, so a snapshot must cover them before the
+  // program's code changes. A stalled node might not finish that snapshot in time, so such runs have no stalls.
   const stalls = firstRelease > firstVersion && random.chance(0.7);
   return {
     nodes: random.pick([1, 3, 3, 3]),

@@ -1,6 +1,6 @@
 /**
- * The replicated program. Its state records every call that took effect, so each earlier state can be computed from the
- * final state.
+ * The program that the scenario "replicate" runs. Its state records every call that took effect, so each earlier state
+ * can be computed from the final state.
  *
  * @module
  */
@@ -9,8 +9,8 @@ import { withoutSources, withoutStack } from "./determinism.ts";
 import type { Plan } from "./plan.ts";
 
 /**
- * One execution of a call: its position among all executions, and a value that only the node that ran the call could
- * know.
+ * One execution of a call: its position among all executions, starting at 1, and a tag. The tag is a value that only
+ * the node that ran the call could know, so it reveals a node that runs the call again.
  */
 export type Execution = readonly [position: number, tag: string];
 
@@ -60,7 +60,7 @@ export function execute(state: State, { name, isLarge }: Addition, tag: string, 
   state.calls.set(name, [...state.calls.get(name) ?? [], [position, tag]]);
   state.recent.push(tag + oddStrings[position % oddStrings.length]);
   if (state.recent.length > 10) state.recent = state.recent.filter((_, at) => at !== position % 10 && at !== 3);
-  // The key moves to the end.
+  // Remove the key and add it again, so that it moves to the end of the object's property order.
   const key = `k${(position * position + 3 * (position >> 2)) % 11}`;
   const { [key]: _former, ...others } = state.places;
   state.places = { ...others, [key]: position };
@@ -69,8 +69,9 @@ export function execute(state: State, { name, isLarge }: Addition, tag: string, 
 }
 
 /**
- * Returns the commands of one edition of the program. In edition 1 and later, the commands give different results on
- * different nodes. Edition 0 must be deterministic, because all nodes run the commands of old log entries.
+ * Returns the commands of one edition, that is, one revision of the program's code. In edition 1 and later, the
+ * commands give different results on different nodes. That is allowed because only the leader runs them. Edition 0 must
+ * be deterministic, because it is used below cluster version 4, where every node runs the commands.
  */
 export function commandsOf(plan: Plan, edition: number, id: string): Commands {
   let count = 0;

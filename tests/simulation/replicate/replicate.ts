@@ -1,6 +1,6 @@
 /**
- * The scenario "replicate": a cluster of `replicate()` nodes and its `connect()` clients, under faults, upgrades and
- * edits of the program.
+ * The scenario "replicate": a cluster of `replicate()` nodes and its `connect()` clients, under faults, upgrades of
+ * Balsa and changes to the program's code.
  *
  * | invariant | checked in |
  * |---|---|
@@ -8,7 +8,7 @@
  * | every value from `read()` or `follow()` is a state that existed; only a stale read may be outdated | `history.ts` |
  * | a call or read fails only because of its own signal or timeout | `caller.ts` |
  * | no node stops unexpectedly, no request fails in a node, and each node restarts from its disk | `nodes.ts` |
- * | answers and the feed's history are bounded in size | `feed_monitor.ts` |
+ * | answers to clients, and a node's history of recent changes, are bounded in size | `feed_monitor.ts` |
  * | after healing, every client downloads the state once; `follow()` reports a later outage in time | this file |
  *
  * @module
@@ -36,7 +36,7 @@ const chaosMs = 2_000;
 /** Receives each node and client before it is used, and returns what to use in its place. */
 export type Instrument = <Target extends object>(kind: "node" | "client", target: Target) => Target;
 
-/** Calls `listener` whenever a client is refused as overloaded, until the result is disposed of. */
+/** Calls `listener` whenever an overloaded server refuses a client's request, until the result is disposed of. */
 function onOverloaded(listener: () => void): Disposable {
   const { setWaitReason } = LeaderLink.prototype;
   LeaderLink.prototype.setWaitReason = function (reason, server, detail) {
@@ -66,7 +66,7 @@ class ReplicateScenario implements Scenario {
     this.simulation = new Simulation({
       seed: `replicate ${seed}`,
       record,
-      // Stops a runaway snapshot.
+      // A snapshot that grows without bound fills the disk, and so fails instead of running forever.
       disk: { capacityBytes: 50e6 },
       network: { latency: { minMs: 1, maxMs: 4 } },
     });
@@ -176,7 +176,8 @@ class ReplicateScenario implements Scenario {
     const [{ simulation }, nodes, random] = [this, this.#nodes, this.#random];
     await Promise.all(callers.map((caller) => caller.call(patient)));
     nodes.slowDown();
-    // A call that was already sent can fail as notDone only if it is aborted between a refusal and the next attempt.
+    // A call that was already sent can fail as notDone only if it is aborted between a refusal and the next attempt. To
+    // cover that case, abort calls shortly after each refusal.
     let impatient = new AbortController();
     using _refusals = onOverloaded(() => {
       const former = impatient;
@@ -207,7 +208,10 @@ class ReplicateScenario implements Scenario {
     nodes.setStalls(false);
   }
 
-  /** Completes the upgrade. The program can be edited only after the old log entries are covered by a snapshot. */
+  /**
+   * Upgrades the remaining nodes, and then allows the program's code to change. Log entries from before
+   * `changesVersion` are replayed by running their commands, so a snapshot must cover those entries first.
+   */
   async #upgrade(): Promise<void> {
     const nodes = this.#nodes;
     await nodes.upgradeAll();
@@ -233,7 +237,8 @@ class ReplicateScenario implements Scenario {
   }
 
   /**
-   * Starts more clients than a node has transfer slots, each loading a different state, while the state keeps changing.
+   * Starts more state downloads than a node can serve at once (`transfers.maxTransfers`). The state keeps changing
+   * meanwhile, so that the clients download different states and cannot share a transfer.
    */
   async #loadTogether(): Promise<void> {
     await using writer = this.#connect();
@@ -254,7 +259,8 @@ class ReplicateScenario implements Scenario {
     }
     for (let calls = 0; pending > 0; calls++) {
       await writer.call(patient);
-      // The clients' first queries arrive during the first calls, so do not pause between those calls.
+      // The clients' first queries arrive during the writer's first calls. Do not pause between those calls, so that
+      // each query finds a different state.
       if (calls > 20) await this.simulation.sleep(150);
     }
     await Promise.all(loads);
@@ -295,7 +301,8 @@ class ReplicateScenario implements Scenario {
         })(),
       ])),
     );
-    // A new leader may lack the feed's history, so reloads count only if there was no election.
+    // A new leader may lack the recent changes that a client asks for, and the client must then reload the state. So a
+    // reload is a violation only if there was no election.
     if (monitor.loads > loads && terms() === termsBefore) {
       throw new Violation(
         "connect",

@@ -3,7 +3,7 @@ import { assertEquals } from "@std/assert";
 import { Follow } from "../../../raft/replicate/follow.ts";
 import { runReplicate } from "./replicate.ts";
 
-Deno.test("replicate scenario: each public method has a generator", async () => {
+Deno.test("replicate scenario: each public method is called", async () => {
   const [offered, used] = [new Set<string>(), new Set<string>()];
   function record<Target extends object>(kind: string, target: Target): Target {
     const keys = Reflect.ownKeys(target instanceof Follow ? Follow.prototype : target);

@@ -1,7 +1,10 @@
 /**
- * Cases in which the store continues without a partitioned group, while that group still requests its shards. No shard
- * may have two owners. The numbered rules are in `kv/shards/machine/machine.ts`. All other faults have been healed, and
- * the clients keep running.
+ * Cases in which the sharded store continues without a partitioned group, while that group still tries to fetch the
+ * shards that were assigned to it. No shard may have two owners. During these cases, all other faults have been healed,
+ * and the clients keep running.
+ *
+ * To *give up* a group is to declare it permanently failed, so that other groups take over its shards. The numbered
+ * rules are in `kv/shards/machine/machine.ts`.
  *
  * @module
  */
@@ -20,8 +23,8 @@ const fetchMs = 10_000;
 
 /**
  * Gives up a group before it has fetched any shard. The group does not learn that it was given up, and it contacts the
- * shards' former owners earlier than the replacement groups do. The group must receive nothing (rule 5), even if the
- * shards had no owner just before it joined (rule 7).
+ * shards' former owners before the groups that take over its shards do. The group must receive nothing (rule 5), even
+ * if the shards had no owner just before it joined (rule 7).
  */
 export async function giveUpNewOwner(context: ForgetfulContext, controller: ShardController): Promise<void> {
   const { simulation, world, operators } = context;
@@ -60,9 +63,9 @@ export async function giveUpNewOwner(context: ForgetfulContext, controller: Shar
 
 /**
  * Only one group learns the latest configurations, and that group is then partitioned. The controller is restored from
- * an older backup and so loses those configurations. It then receives new changes. Either the group had joined in one
- * of the lost configurations, or it is now given up. When the group reconnects, it must discover that it no longer owns
- * its shards (rules 7 to 9).
+ * an older backup and so loses those configurations. It then creates different configurations with the same numbers.
+ * These do not include the group, either because the group's join was lost too, or because the group is now given up.
+ * When the group reconnects, it must discover that it no longer owns its shards (rules 7 to 9).
  */
 export async function forgetGroup(context: ForgetfulContext, controller: ShardController): Promise<void> {
   const { simulation, world, operators } = context;
@@ -90,7 +93,8 @@ export async function forgetGroup(context: ForgetfulContext, controller: ShardCo
   await world.restoreController(backup);
 
   if (isMember) await operators.giveUp(controller, group, had);
-  // The partitioned group asks for the same shards under the same configuration number.
+  // Reassign the partitioned group's shards. Their new owners and the partitioned group may then ask for the same shard
+  // under the same configuration number.
   for (const [shard, owner] of before.shards.entries()) {
     if (owner === group) await inOneStep(simulation, "a move", controller.move(shard, random.pick(others)));
   }

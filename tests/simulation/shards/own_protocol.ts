@@ -1,6 +1,7 @@
 /**
- * A client that implements the wire protocol directly, as a client in another language would. It sends late requests,
- * sends requests to the wrong shard, and waits on a shard that moves away. The swarm's Clerks do none of this.
+ * A client that implements the wire protocol directly, as a client in another language would. It resends a command
+ * whose result it has already acknowledged, sends a request to the wrong shard, and keeps a long-poll request open on a
+ * shard that moves to another group. The swarm's Clerks do none of this.
  *
  * @module
  */

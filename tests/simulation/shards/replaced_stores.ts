@@ -1,7 +1,7 @@
 /**
- * Scenes in which a sharded store is restored or rebuilt while parts of another store are still running. Each scene
- * uses its own small store to check invariants of `kv/shards/store_identity.ts`, and rejects with a {@link Violation}
- * if an invariant is violated.
+ * Scripted test cases, called *scenes*, in which a sharded store is restored from a backup or rebuilt from scratch
+ * while parts of another store are still running. Each scene uses its own small store to check the numbered invariants
+ * of `kv/shards/store_identity.ts`, and rejects with a {@link Violation} if an invariant is violated.
  *
  * @module
  */
@@ -200,8 +200,9 @@ async function loseReply(stage: Stage, world: ShardedWorld, clerk: ShardClerk): 
 }
 
 /**
- * A group of the old store still requests a shard copy, and a rebuilt store at the same address has a copy with the
- * same name (invariant 2).
+ * A group of the old store is still trying to fetch a shard. The store is rebuilt at the same addresses, and the new
+ * store happens to offer the same shard under the same configuration number. The old group must not get it (invariant
+ * 2).
  */
 export async function rebuildUnderOldGroup(stage: Stage): Promise<void> {
   const world = stage.start(1, 2);

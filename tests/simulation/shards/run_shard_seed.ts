@@ -1,8 +1,8 @@
 /**
- * One seeded run of the sharded swarm. Groups join and leave under faults; then the faults are healed and the run
+ * One seeded run of the sharded swarm. Groups join and leave under faults. Then the faults are healed, and the run
  * checks that calls were linearizable, no write was lost or applied twice, every shard is served by one group, no
- * copies are left behind, and replicas are equal. No server may stop except by an injected fault. Finally, separate
- * small stores are restored and rebuilt.
+ * former owner still keeps a copy of a shard, and replicas are equal. No server may stop except by an injected fault.
+ * Finally, separate small stores are restored and rebuilt.
  *
  * @module
  */
@@ -86,7 +86,8 @@ class ShardRun {
     if (plan.givesUpNewOwner) await giveUpNewOwner(this, world.controller());
     const configuration = await finalConfiguration(this, controller);
     const { number, shards } = configuration;
-    // Groups that have left also follow the configurations, and drop the copies that others have fetched.
+    // Wait for the groups that have left too. They still apply new configurations, and they drop their copy of a shard
+    // once the new owner has fetched it.
     await comeToRest(this, number);
     await controller.settled(number, { timeoutMs: maxStepMs });
     await simulation.sleep(1_000);
@@ -112,7 +113,7 @@ class ShardRun {
     for (const server of this.world.servers) {
       for (const { shard, state } of server.groupStatus().shards) {
         if (state === "serving" && shards[shard] === server.group) continue;
-        // A group that was given up keeps its data but serves nothing.
+        // A group that was given up (declared permanently failed) keeps its data but serves nothing.
         if (state !== "serving" && !this.world.groupsInUse.includes(server.group)) continue;
         throw new Violation(
           "convergence",

@@ -1,6 +1,9 @@
 /**
- * Clients of the sharded swarm. Their calls are recorded for the linearizability checker, and their writes in the
- * ledger.
+ * Clients of the sharded swarm. Their calls are recorded for the linearizability checker, and their writes are also
+ * recorded in the ledger (`tests/simulation/ledger.ts`).
+ *
+ * An operator may *give up* a group, that is, declare it permanently failed. This is called a *loss*, because earlier
+ * writes to the group's shards may be gone. The checks skip the keys that a loss has affected.
  *
  * @module
  */
@@ -23,7 +26,7 @@ import { discardedResultError } from "../workload.ts";
 /** Clients switch to new keys after writing this many bytes, which keeps values and histories short. */
 const epochBytes = 24_000;
 
-/** Every second key is only appended to, so that the ledger can account for every write to it. */
+/** Half of the keys get only appends. No put overwrites their values, so the ledger can check every write to them. */
 function isPutTo(key: string): boolean {
   return Number(key.at(-1)) % 2 === 1;
 }
@@ -40,7 +43,10 @@ export class ShardClients {
   #losses = 0;
   /** For each shard, the value of `#losses` after the latest loss that affected the shard. */
   readonly #lostShards = new Map<number, number>();
-  /** Shards of a group that is being given up. Groups may learn of the change before the operator does. */
+  /**
+   * Shards of a group that is being given up. The other groups may apply that change before the operator gets the
+   * reply, so these shards can lose data before {@link forfeit} is called.
+   */
   readonly #endangered = new Set<number>();
   readonly #simulation: Simulation;
   readonly #world: ShardedWorld;
@@ -54,8 +60,8 @@ export class ShardClients {
   }
 
   /**
-   * Makes calls until `isOver` returns true. A read-only client is useful because it only learns that a shard has moved
-   * if the former owner rejects its reads.
+   * Makes calls until `isOver` returns true. A read-only client tests that a shard's former owner rejects reads,
+   * because such a client has no other way to learn that the shard has moved.
    */
   async run(name: string, onlyReads: boolean, isOver: () => boolean): Promise<void> {
     const random = this.#simulation.random.stream(name);

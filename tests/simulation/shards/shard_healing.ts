@@ -1,12 +1,14 @@
 /**
- * The end of a run of the sharded swarm: faults are healed, and the store must settle.
+ * The end of a run of the sharded swarm: faults are healed, and the store must *settle*: all servers reach the newest
+ * configuration, and no shard is still moving.
  *
  * The total time depends on the backlog: operators may have created any number of configurations, and groups must
  * process them one by one, moving shards for each. So the check limits the time without progress, not the total time.
- * Within {@link maxStepTimeouts} election timeouts, some server must get closer to the newest configuration than that
- * server has ever been. There are finitely many such steps, because configuration numbers cannot exceed the newest
- * number, and transferred bytes cannot exceed the size of a shard. The store therefore eventually settles. A move that
- * keeps restarting is not progress. Any other wait gets the time limit of a single step.
+ * Within {@link maxStepTimeouts} election timeouts, some server must make a *step*: it must get further than it has
+ * ever been, for example by applying a configuration or by receiving more bytes of a shard. There are finitely many
+ * such steps, because configuration numbers cannot exceed the newest number, and transferred bytes cannot exceed the
+ * size of a shard. The store therefore eventually settles. A move that keeps restarting is not progress. Every other
+ * wait in this phase, such as for a reply from the controller, gets the time limit of a single step.
  *
  * @module
  */
@@ -21,9 +23,9 @@ import type { ShardedWorld } from "./sharded_world.ts";
 import { Violation } from "../violation.ts";
 
 /**
- * Time limit for one step, in election timeouts. Like everything after healing, a step may have to wait for a leader.
- * It may then wait equally long for dead connections to time out. There is one connection to each of another group's
- * three servers, and each takes one `askTimeoutMs` to connect and another for the reply.
+ * Time limit for one step, in election timeouts. A step may first have to wait up to `maxRecoveryTimeouts` for a
+ * leader. It may then wait equally long for its requests to another group to time out: that group has three servers,
+ * and trying each can take one `askTimeoutMs` to connect and another for the reply.
  */
 const maxStepTimeouts = 2 * maxRecoveryTimeouts;
 
@@ -73,7 +75,7 @@ export async function finalConfiguration(
 
 /**
  * Kills one group, removes that group and a second group from the configuration, and then lets the second group rejoin.
- * Only the dead group's shards may be delayed.
+ * All shards except the dead group's must reach their new owners while that group is still down.
  */
 export async function outliveDeadGroup(
   { simulation, world }: ShardHealingContext,
@@ -126,7 +128,9 @@ function progressOf({ number, shards, obligations }: GroupStatus): readonly numb
   const gaining = shards.filter(({ state }) => state === "gaining");
   const lost = shards.filter(({ state }) => state === "lost");
   const sum = (field: "frozenAt" | "bytes"): number => gaining.reduce((total, shard) => total + shard[field], 0);
-  // A shard that is passed on as soon as it arrives may return in a later configuration.
+  // A shard may arrive, be passed on at once, and have to be fetched again for a later configuration. The number of
+  // shards being fetched then stays the same. But `frozenAt`, the number of the configuration that moved the shard,
+  // increases.
   return [number, -gaining.length, sum("frozenAt"), sum("bytes"), -obligations, -lost.length];
 }
 

@@ -1,9 +1,12 @@
 /**
  * Operators who reconfigure the sharded store during faults. In some runs they make mistakes: they add a group with
- * wrong addresses, reuse the number of a group whose directories are empty, and lose whole groups, which are given up
- * and come back later. In some runs the controller is lost and restored from an older backup.
+ * wrong addresses, rejoin a group under its old number after emptying its directories, or *give up* a group (declare it
+ * permanently failed) whose machines come back later. In some runs the controller is destroyed and restored from an
+ * older backup.
  *
- * Invariant: a mistake is either rejected or loses no more data than was announced beforehand.
+ * When a shard moves, its former owner keeps a *copy* of it until the new owner acknowledges that it has the shard.
+ *
+ * Invariant: a mistake is either rejected or loses no more data than `ShardController.lossOf` reported beforehand.
  *
  * @module
  */
@@ -25,7 +28,7 @@ const settleTimeoutMs = 20_000;
 /** Maximum duration of one operator action in milliseconds, excluding waits for the system to make progress. */
 export const longestChangeMs = settleTimeoutMs + 4 * changeTimeoutMs;
 
-/** How long a returning group stays isolated from the controller, in milliseconds. */
+/** How long a group stays isolated from the controller after its machines come back, in milliseconds. */
 const comebackMs = 2_000;
 
 /** A group number that is not in use. */
@@ -47,7 +50,8 @@ export class ShardOperators {
   readonly #clients: ShardClients;
   readonly #random: SeededRandom;
   /**
-   * The group that is being lost or replaced. There is at most one such group, and it must not join in the meantime.
+   * The group that is being given up or replaced, or `noGroup` while the controller is being restored. Only one of
+   * these actions runs at a time, and the group must not join in the meantime.
    */
   #doomed: GroupId | null = null;
 
@@ -91,14 +95,16 @@ export class ShardOperators {
         // The other operators change the configuration in the meantime.
         await this.#simulation.sleep(random.between(0, 6 * this.#plan.changeMs));
         const latest = await controller.query(undefined, { timeoutMs: changeTimeoutMs });
-        // A configuration that no group has seen would be lost with the controller.
+        // A configuration that no group has seen would be lost with the controller, so restore only if the groups have
+        // seen the latest configuration.
         if (latest === null || !await this.#isKnown(noGroup, latest.number)) continue;
         const before = await this.#question();
         if (before === null) continue;
         this.#note("the controller is restored");
         await this.#world.restoreController(backup);
         this.counts["restored controllers"]++;
-        // Until all groups have replied to the controller's question, its newest configuration may be stale. The backup
+        // A restored controller asks the groups for the configurations that it has missed, by writing a *question* to
+        // `questionKey`. Until all groups have answered, the controller's newest configuration may be stale. The backup
         // may contain an earlier question, so wait until a new question has been answered.
         for (
           let question: string | null = before;
@@ -252,8 +258,9 @@ export class ShardOperators {
       // The controller did not reply. The group must still be replaced.
       if (!(error instanceof ClerkError)) throw error;
     }
-    // The group number is now unusable. Give the group up, so that no group later looks there for a copy of a lost
-    // shard. The other groups may have left in the meantime, and at least one must be present to take over.
+    // The group number is now unusable. Give the group up, so that no other group later tries to fetch a copy from it.
+    // This requires another group that can take over. All other groups may have left in the meantime, so make random
+    // changes until the controller accepts.
     while (!await this.giveUp(controller, group, new Set())) await this.#tryChange(controller);
     this.#world.turnOff(group);
     this.#world.replace(group);
@@ -264,8 +271,9 @@ export class ShardOperators {
     const world = this.#world;
     const witness = await world.witness();
     const others = world.groupsInUse.filter((other) => other !== group);
-    // Two special cases: the shards last assigned to the group have arrived, but the group has not acknowledged them.
-    // Or they have not arrived, and no other group fetches them before the lost group returns.
+    // There are two special cases for the shards that were last assigned to the group. With `isUnacknowledged`, they
+    // have arrived, but their former owners have not received the acknowledgement. With `isUnfetched`, they have not
+    // arrived, and no other group fetches them before the group comes back.
     const [isUnacknowledged, isUnfetched] = this.#random.pick([[false, false], [true, false], [false, true]]);
     const unite = isUnfetched ? world.separate(others) : () => {};
     const heal = isUnacknowledged
@@ -283,7 +291,8 @@ export class ShardOperators {
       world.replace(group);
       await this.#simulation.sleep(this.#random.between(0, 1_000));
     }
-    // Neither the group nor the witness client can learn that the group was given up.
+    // The group and the `witness` client are both cut off from the controller, so neither can learn that the group was
+    // given up.
     const reconnect = world.separate([group], world.controllerNames);
     world.turnOn(group);
     if (isGivenUp) await this.#clients.ask(witness, comebackMs);
@@ -292,7 +301,7 @@ export class ShardOperators {
     unite();
   }
 
-  /** Starts moving a shard to or from a group that is about to be lost, or briefly leaves all shards unowned. */
+  /** Starts moving a shard to or from a group that is about to be turned off, or briefly leaves all shards unowned. */
   async #moveBeforeLoss(controller: ShardController, group: GroupId): Promise<void> {
     const shard = this.#random.integer(this.#plan.shardCount);
     const { groups = {} } = await controller.query(undefined, { timeoutMs: changeTimeoutMs }) ?? {};
@@ -314,7 +323,10 @@ export class ShardOperators {
     }
   }
 
-  /** Gives up a group. Only the shards in `had` may lose data as a result. Returns false if the controller refuses. */
+  /**
+   * Gives up a group. `had` lists the shards that the group served or kept a copy of, and only those may lose data as a
+   * result. Returns false if the controller refuses.
+   */
   async giveUp(controller: ShardController, group: GroupId, had: ReadonlySet<number>): Promise<boolean> {
     const lost = new Set<number>();
     for (;;) {
@@ -326,7 +338,8 @@ export class ShardOperators {
         const change = await controller.giveUp(group, options);
         this.#note(`giveUp ${group}: ${change.kind}, lost ${[...lost].join(" ")}`);
         if (change.kind !== "changed" && change.kind !== "unchanged") return false;
-        // A group that has not seen the change may still hand over a shard when the lost group returns.
+        // Another group that has not seen the change may still hand a shard over to the given-up group when that group
+        // comes back. In that case, every shard in `losses` may lose data.
         if (!await this.#isKnown(group, change.configuration.number)) {
           for (const { shard } of losses) lost.add(shard);
         }

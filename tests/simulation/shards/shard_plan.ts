@@ -42,11 +42,11 @@ export interface ShardPlan {
   readonly outlivesDeadGroup: boolean;
   /** Whether, after the faults are healed, the controller loses configurations that only one group has seen. */
   readonly forgetsGroup: boolean;
-  /** Whether the run ends by giving up a group that has not yet fetched its shards. */
+  /** Whether the run ends by giving up a group (declaring it permanently failed) before it has fetched its shards. */
   readonly givesUpNewOwner: boolean;
   /** Fraction of the operators' actions that are mistakes. */
   readonly clumsiness: number;
-  /** Faults per minute. */
+  /** Faults per minute. A blackout kills several servers at once. A rift cuts the links between the groups' leaders. */
   readonly kills: number;
   readonly partitions: number;
   readonly pauses: number;
@@ -54,7 +54,7 @@ export interface ShardPlan {
   readonly rifts: number;
   /** Whether the controller is occasionally destroyed and restored from an older backup. */
   readonly losesController: boolean;
-  /** Probability that an internal threshold is tiny. */
+  /** Probability that an internal threshold is shrunk to a tiny value; see `raft/ports/thresholds.ts`. */
   readonly tinyThresholds: number;
   /** Network fault profiles, of which at most one is active at a time. Empty in some runs. */
   readonly weather: readonly FrameFaults[];
@@ -77,7 +77,8 @@ export function drawShardPlan(random: SeededRandom, chaosMs: number): ShardPlan 
   }].filter(() => random.chance(0.3));
   const clients = 2 + random.integer(4);
   const { paddingBytes, pieceBytes } = random.pick(sizes);
-  // This case needs more shards than a group fetches concurrently, and a third group to take them over.
+  // This case checks that a dead group does not block other moves. It needs more shards than a group fetches
+  // concurrently, and a third group to take them over.
   const outlivesDeadGroup = random.chance(0.25);
   const plan = {
     groups: outlivesDeadGroup || random.chance(0.5) ? [1, 2, 3] : [1, 2],
@@ -102,10 +103,12 @@ export function drawShardPlan(random: SeededRandom, chaosMs: number): ShardPlan 
     rifts: rate(20),
     weather,
   };
-  // While the controller is lost, operators can do little else.
+  // While the controller is being restored, operators cannot make their other mistakes. So runs with mistakes rarely
+  // lose the controller.
   const losesController = random.chance(plan.clumsiness === 0 ? 0.5 : 0.1);
   const forgetsGroup = random.chance(0.3);
-  // This case needs three groups, because with two, the former owner takes its copies back immediately.
+  // This case needs three groups. With two, the shards would return to their former owner, which still has their data,
+  // so no other group would have to fetch them.
   const givesUpNewOwner = plan.groups.length > 2 && random.chance(0.4);
   return { ...plan, losesController, forgetsGroup, givesUpNewOwner, tinyThresholds: random.pick([0, 0, 0.5, 1]) };
 }

@@ -17,7 +17,10 @@ import { inOneStep, maxStepMs } from "./shard_healing.ts";
 import type { ShardedWorld } from "./sharded_world.ts";
 import { Violation } from "../violation.ts";
 
-/** A missing write. It is a violation unless the write was lost with a group that was given up. */
+/**
+ * A missing write. It is a violation unless the write was stored in a group that an operator gave up, that is, declared
+ * permanently failed.
+ */
 interface Finding {
   /** The key; null if it is not known. */
   readonly key: string | null;
@@ -59,8 +62,8 @@ export class ShardSurveys {
   }
 
   /**
-   * For each follower in turn, takes a backup while that follower has missed a write. This matters because backups
-   * prefer followers. Call this method after healing.
+   * For each follower in turn, takes a backup while that follower has missed a write. This matters because a backup is
+   * read from a follower if possible, and must still contain that write. Call this method after healing.
    */
   async backUpLaggingFollowers(owners: readonly number[]): Promise<void> {
     const [simulation, world] = [this.#simulation, this.#world];

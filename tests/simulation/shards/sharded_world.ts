@@ -30,7 +30,7 @@ export interface ShardedWorldOptions {
   readonly servers?: number;
   /** Number of shards. Defaults to 12. */
   readonly shardCount?: number;
-  /** Whether the store has hash tags; false by default. */
+  /** Whether the store uses hash tags, which place keys with the same `{tag}` in one shard; false by default. */
   readonly hashTags?: boolean;
   /** Log size that triggers a snapshot, in bytes. */
   readonly maxRaftState?: number;
@@ -38,7 +38,9 @@ export interface ShardedWorldOptions {
   readonly pieceBytes?: number;
   /** Distinguishes the machines and ports of several worlds in one simulation. Defaults to 0. */
   readonly site?: number;
-  /** Returns the version that a group's servers support; called at each start. Defaults to the current version. */
+  /**
+   * Returns the cluster version that a group's servers support; called at each start. Defaults to the current version.
+   */
   readonly versionOf?: (group: GroupId) => number;
   /** Returns the heap limit of a group's servers, in bytes; called at each start. */
   readonly heapLimitOf?: (group: GroupId) => number;
@@ -61,7 +63,7 @@ export class ShardedWorld {
   readonly #controllerServers = new Map<string, KvServer>();
   /** All groups, including retired ones. */
   readonly #groups: GroupId[];
-  /** Groups whose machines are off, whatever the operators believe. */
+  /** Groups whose machines are turned off. {@link start} does nothing for their servers. */
   readonly #off = new Set<GroupId>();
   /** Whether the controller is being restored. Other requests to start or kill its servers are ignored meanwhile. */
   #isRestoring = false;
@@ -88,7 +90,7 @@ export class ShardedWorld {
     return this.#groups.flatMap((group) => this.namesOf(group));
   }
 
-  /** Groups that can have shards. */
+  /** The groups that have not been retired, whether or not they have joined. */
   get groupsInUse(): readonly GroupId[] {
     return this.#groups.filter((group) => !this.#retired.has(group));
   }
@@ -344,9 +346,11 @@ export class ShardedWorld {
   }
 
   /**
-   * Cuts the leaders of different groups off from each other. Returns a function that restores the links. Shards still
-   * move, because any server can hand them out. But only a leader can be notified that a copy is no longer needed, so
-   * former owners accumulate copies, and may hold several copies of one shard.
+   * Cuts the leaders of different groups off from each other. Returns a function that restores the links.
+   *
+   * Shards still move, because any server of the former owner can send them. The former owner keeps its copy of a shard
+   * until its leader is notified that the shard has arrived, and that notification is now blocked. So former owners
+   * accumulate copies, and may hold several copies of one shard.
    */
   separateLeaders(): () => void {
     const leaders = this.groupsInUse.flatMap((group) => this.leaderOf(group) ?? []);
