@@ -16,8 +16,8 @@
  * | countMemory | `[26]`; since cluster version 7 |
  *
  * A *copy* is the frozen data of a shard that was reassigned. The former owner keeps the copy until the new owner has
- * fetched it. A copy is *lost* if an operator has *given up* the group that holds it, that is, has declared the group
- * permanently dead.
+ * fetched it. An operator can *give up* a group, which declares it permanently dead. The copies that such a group holds
+ * are *lost*. The new owner then fetches a *replacement*: an older copy that an earlier owner may still have.
  *
  * An invalid command stops the node.
  *
@@ -65,8 +65,7 @@ export interface CopyName {
 export interface CopySource extends ShardCopy {
   /**
    * The number of the configuration that the former owner must have applied before it sends or drops the copy. It
-   * equals `frozenAt` for a regular copy. For an older copy that is fetched as the replacement for a lost copy, it is
-   * greater than `frozenAt`.
+   * equals `frozenAt` for a regular copy, and is greater than `frozenAt` for a replacement.
    */
   readonly since: number;
 }
@@ -89,7 +88,7 @@ export interface CopyChunk extends CopyName {
   readonly isLast: boolean;
 }
 
-/** A command for the machine of one shard. */
+/** A command for the key/value store in one shard. */
 interface ShardCommand {
   readonly kind: "shard";
   readonly shard: number;
@@ -111,22 +110,22 @@ export type GroupCommand =
    * The new owner has the shard, so this group drops its copy. `since` comes from the new owner's {@link CopySource}.
    */
   | { readonly kind: "drop"; readonly since: number } & CopyName
-  /** The former owner has dropped its copy, so this group can stop asking it to. */
+  /** The former owner has dropped its copy, so this group can stop sending drop requests. */
   | { readonly kind: "confirmed"; readonly group: GroupId } & CopyName
   /**
-   * The copy to fetch was lost with a group that was given up. The group fetches `source` instead, or starts the shard
-   * empty if `source` is null.
+   * This group cannot fetch the named copy, because the copy is lost. It fetches the replacement `source` instead, or
+   * starts the shard empty if `source` is null.
    */
   | { readonly kind: "replace"; readonly source: CopySource | null } & CopyName
   /** Allows the group to serve. The leader of this term has checked that the group has the newest configuration. */
   | { readonly kind: "open"; readonly term: number; readonly quotaBytes: number }
   /** From now on, all shards of the group keep key versions monotonic; see `Store.keepVersions`. */
   | { readonly kind: "versions"; readonly above: number }
-  /** From now on, the group's quota counts memory; see `kv/state/memory.ts`. */
+  /** From now on, the group's quota counts memory usage instead of encoded size; see `kv/state/memory.ts`. */
   | { readonly kind: "countMemory" }
   /**
-   * Stops serving, because the controller belongs to another store, or because the controller's configuration with the
-   * group's current number differs from the group's. The group serves nothing until the next "open".
+   * The group stops serving until the next "open". There are two causes: the controller belongs to another store, or
+   * the controller and the group have different configurations under the same configuration number.
    */
   | { readonly kind: "close" };
 

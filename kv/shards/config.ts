@@ -2,20 +2,20 @@
  * Configurations: which group owns which shards. Pure functions derive each configuration from the previous one.
  *
  * The hash of a key determines its shard, and the configuration determines the shard's group. The number of shards is
- * fixed in the first configuration. A change returns either a new configuration with the next number or the reason why
- * it was refused. Changes are deterministic: groups and shards are processed in numerical order.
+ * fixed in the first configuration. Each function that makes a change returns a new configuration with the next number,
+ * or the reason for refusing the change. Changes are deterministic: groups and shards are processed in numerical order.
  *
  * After a join, a leave or a rebalance, the groups' shard counts differ by at most one. As few shards as possible are
  * moved: if the shards do not divide evenly, the groups that had the most shards keep one more than the others. A
  * manual move ({@link move}) assigns a single shard, even if the counts become uneven. The next change to the set of
  * groups balances the counts again.
  *
- * When the last group leaves, its shards have no owner, but the data stays where it was. Such a configuration remembers the
- * last owners, so that a group that joins later can fetch the shards.
+ * When the last group leaves, its shards have no owner, but the data stays where it was. A configuration without groups
+ * records the last owners, so that the next group to join can fetch the shards from them.
  *
- * Group numbers are never reused. The configuration records the cluster id of every group that has ever joined, and
- * that id is created along with the group's data directories. So a group that has left may rejoin, but a group whose
- * servers start with empty data directories needs a new number. An operator can *give up* a group, which declares it
+ * Group numbers are never reused. The configuration records the cluster id of every group that has ever joined. A group
+ * that has left may rejoin with the same cluster id. But if its servers start again with empty data directories, they
+ * get a new cluster id, and so need a new group number. An operator can *give up* a group, which declares it
  * permanently dead. Such a group can never rejoin.
  *
  * The access tokens are part of the configuration too. So all groups have the same tokens. A group starts serving only
@@ -51,8 +51,8 @@ export const noGroup: GroupId = 0;
 export const maxGroupId = 2 ** 31;
 
 /**
- * During a restore, the backup acts as a group that hands its shards over to the groups of the new store. This is the
- * number of that group; see `shards/client/backup.ts`.
+ * The group number that is reserved for a backup. During a restore, the backup acts as a group, and the groups of the
+ * new store fetch their shards from it; see `shards/client/backup.ts`.
  */
 export const backupGroup: GroupId = maxGroupId;
 
@@ -77,7 +77,10 @@ export interface Placement {
 
 /** A current or former group of the store. */
 export interface KnownGroup {
-  /** The id of the group's cluster. It is empty if the group joined without its servers being checked. */
+  /**
+   * The id of the group's cluster. It is empty if the group's servers were not asked for their identity when the group
+   * joined.
+   */
   readonly clusterId: string;
   /** The addresses of the group's servers. For a group that has left, these are the addresses at the time it left. */
   readonly servers: readonly string[];
@@ -89,7 +92,10 @@ export interface KnownGroup {
 export interface ShardConfiguration extends Placement {
   /** 0 for the first configuration, which has no groups; each change adds 1. */
   readonly number: number;
-  /** Identifies the sharded store and the stores that it was restored from. The same in all of its configurations. */
+  /**
+   * The id of the sharded store, which is the same in all of its configurations. If the store was restored from a
+   * backup, the id also names the earlier stores; see `store_identity.ts`.
+   */
   readonly store: string;
   /** Present if the `{tag}` in a key selects its shard. The same in all configurations of a store. */
   readonly hashTags?: true;
@@ -104,7 +110,10 @@ export interface ShardConfiguration extends Placement {
   readonly abandoned: readonly GroupId[] | null;
 }
 
-/** The copy of a shard that a group keeps after the shard was reassigned. */
+/**
+ * Identifies a *copy*: the frozen data of a reassigned shard. The former owner keeps the copy until the new owner has
+ * fetched it.
+ */
 export interface ShardCopy {
   /** The group that has the copy. */
   readonly group: GroupId;
@@ -122,7 +131,7 @@ export type ShardChange =
 
 /** Why a change is impossible. */
 export type ShardRefusal =
-  /** No group was given, or the configuration has no groups, or the change would leave it without groups. */
+  /** The request names no group, or the configuration has no groups, or the change would leave it without groups. */
   | { readonly kind: "noGroups" }
   /** The group has already joined. */
   | { readonly kind: "alreadyJoined"; readonly group: GroupId }
@@ -148,7 +157,8 @@ export type ShardRefusal =
   | { readonly kind: "invalidToken"; readonly problem: string };
 
 /**
- * The error message with which the controller and the groups refuse the access token commands of an unsharded cluster.
+ * The error message for a client that tries to manage access tokens as in an unsharded cluster. The controller and the
+ * groups both refuse such commands.
  */
 export const tokensElsewhere =
   "a sharded store has its tokens in its configuration; use balsa shards token, or ShardTokens";
@@ -187,7 +197,7 @@ export function shardsWithPrefix(configuration: ShardConfiguration, prefix: stri
   return hasTag ? [shardIn(configuration, prefix)] : [...configuration.shards.keys()];
 }
 
-/** Returns whether two configurations have the same store, and put each key into the same shard. */
+/** Returns whether two configurations have the same store id and the same mapping from keys to shards. */
 export function isSameStore(left: ShardConfiguration, right: ShardConfiguration): boolean {
   return left.store === right.store && left.shards.length === right.shards.length && left.hashTags === right.hashTags;
 }
@@ -198,14 +208,14 @@ export function groupsOf({ groups }: Pick<Placement, "groups">): GroupId[] {
 }
 
 /**
- * Returns the copy that the new owner must fetch if the configuration after this one reassigns the shard. Returns null
- * if the shard never had an owner.
+ * Assumes that the next configuration reassigns the shard, and returns the copy that the new owner must then fetch.
+ * Returns null if the shard never had an owner.
  */
 export function copyAfter({ number, shards, abandoned }: ShardConfiguration, shard: number): ShardCopy | null {
   const owner = shards[shard] ?? noGroup;
   if (owner !== noGroup) return { group: owner, frozenAt: number + 1 };
-  // When the last group leaves, the only possible next change is a join. So if the shard had an owner, it was this very
-  // configuration that took the shard away.
+  // This configuration has no groups. Only a join can follow such a configuration, so there are never two in a row. If
+  // the shard ever had an owner, this configuration is therefore the one that took the shard away.
   const last = abandoned?.[shard] ?? noGroup;
   return last === noGroup ? null : { group: last, frozenAt: number };
 }
@@ -264,8 +274,9 @@ export function leave(configuration: ShardConfiguration, leaving: readonly Group
 }
 
 /**
- * Gives up a group that has failed permanently. The group may already have left. Afterwards no group waits for its
- * shards, and its data is never used again. At least one other group must exist to take over the shards.
+ * Gives up a group that has failed permanently. The group may already have left. Afterwards no group tries to fetch
+ * shards from the failed group, and the failed group's data is never used again. At least one other group must exist to
+ * take over the shards.
  */
 export function giveUp(configuration: ShardConfiguration, group: GroupId): ShardChange {
   const lost = configuration.known[group];
@@ -294,8 +305,8 @@ export function rebalance(configuration: ShardConfiguration): ShardChange {
 }
 
 /**
- * Changes the access tokens. Requires at least one group. After the last group has left, {@link copyAfter} identifies
- * the copies of its shards by the current configuration number, so only a join may advance that number.
+ * Changes the access tokens. Refuses if the configuration has no groups. In that case, {@link copyAfter} assumes that
+ * the shards were frozen at the current configuration number. Any change other than a join would break that assumption.
  */
 export function changeTokens(configuration: ShardConfiguration, command: TokenCommand): ShardChange {
   if (Object.keys(configuration.groups).length === 0) return { kind: "noGroups" };
@@ -338,7 +349,10 @@ function without(groups: Groups, leaving: readonly GroupId[]): Groups {
   return Object.fromEntries(Object.entries(groups).filter(([group]) => !leaving.includes(Number(group))));
 }
 
-/** Returns the configuration after `from`, with these owners and changes. */
+/**
+ * Returns the configuration that follows `from`. `shards` holds the new owner of each shard, and `changes` holds the
+ * other fields that change.
+ */
 export function next(
   from: ShardConfiguration,
   shards: readonly GroupId[],

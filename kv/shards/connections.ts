@@ -38,13 +38,16 @@ interface Destination {
   /** The group's cluster name; the server must belong to it. */
   readonly clusterName: string;
   /**
-   * The id of the group's cluster. The server must belong to that cluster, or to a cluster that was restored or
-   * recovered from it. The check is skipped if the id is empty or omitted.
+   * The id of the group's cluster. The server must belong to that cluster, or to a successor that was created from it
+   * by a restore or a recovery. The check is skipped if the id is empty or omitted.
    */
   readonly clusterId?: string | undefined;
 }
 
-/** A request, or a function that builds it for the server's version; see `raft/core/version.ts`. */
+/**
+ * A request, or a function that builds it for the highest cluster version that the server supports; see
+ * `raft/core/version.ts`.
+ */
 export type RequestFor = CborValue | ((version: number) => CborValue);
 
 /** Opens connections, and shares them. */
@@ -68,8 +71,8 @@ export class Connections {
     const { address, clusterId: expected = "" } = destination;
     const { clusterId, origin } = connection.client.server;
     if (expected === "" || clusterId === expected || origin?.formerIds.includes(expected)) return connection;
-    // A connection learns the cluster id only in the handshake. The server may join the cluster later, so close this
-    // connection to get a new handshake next time.
+    // A connection learns the cluster id only in the handshake. A server without a cluster may join one later, so close
+    // this connection to get a new handshake next time.
     if (clusterId === "") connection.client.close("the server is in no cluster yet");
     const found = clusterId === "" ? "is in no cluster yet" : "belongs to another group with the same number";
     throw new Error(`${address} ${found}`);

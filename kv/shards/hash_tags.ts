@@ -1,9 +1,9 @@
 /**
- * Hash tags: in a store that was created with them, only the part of a key between braces selects its shard.
+ * Hash tags. If a store was created with hash tags, only the part of a key between braces selects the key's shard.
  *
  * Invariants:
- * 1. **A key's shard never changes.** Configuration 0 says whether the store has hash tags. Later configurations, a
- *    recovered controller and a store that is restored from a backup all keep that setting.
+ * 1. **A key's shard never changes.** Configuration 0 says whether the store has hash tags. Later configurations keep
+ *    that setting, even after the controller is recovered or the store is restored from a backup.
  * 2. **Releases that predate hash tags never route a key in such a store.** The store's configurations have an extra
  *    item, so those releases cannot decode them. The controller also refuses clients of those releases, so that they
  *    get a clear error message. The encoding is unchanged in stores without hash tags.

@@ -32,15 +32,17 @@
  * between the first "{" and the next "}", then only that text is hashed. The controller of such a store refuses clients
  * that announce a version below 7 in the handshake.
  *
- * **A call** is a request for one shard, sent to the leader of the group that owns the shard. The reply `[1, …]` names
- * the leader, as in any cluster. The reply `[9, number]` means that the group does not serve the shard as of the
- * configuration with that number. The client must then read the newest configuration, and resend the unchanged request
- * to the shard's owner. If the owner is still fetching the shard, it also replies with code 9.
+ * **A call** is a request for one shard, sent to the leader of the group that owns the shard. As in any cluster, a
+ * server that is not the leader replies `[1, …]` with a leader hint. The reply `[9, number]` means that the group does
+ * not serve the shard as of the configuration with that number. The client must then read the newest configuration, and
+ * resend the unchanged request to the shard's owner. If the owner is still fetching the shard, it also replies with
+ * code 9.
  *
  * Sessions and leases belong to a shard and move with it. Open a session for each shard that you write to, and keep
- * using that session and its serial numbers when the shard moves. The index in an answer starts at a large number, and
- * grows by one with each command that the shard executes, no matter which group owns the shard. Sessions, leases and
- * indexes are valid in one store only. See `store_identity.ts` for what a client must do when `store` changes.
+ * using that session and its serial numbers when the shard moves. The index in an answer is not the group's log index,
+ * but a counter of the shard. It starts at a large number, grows by one with each command that the shard executes, and
+ * moves with the shard. Sessions, leases and indexes are valid in one store only. See `store_identity.ts` for what a
+ * client must do when `store` changes.
  *
  * **A watch** survives the move of its shard. Keep asking the former owner until it replies with code 9, then continue at
  * the new owner with the same index. The order matters because the new owner does not have the changes from before the
@@ -72,11 +74,11 @@
  * Clients need only the first two requests. Groups send each other fetch, drop and groupStatus. Backups use view.
  *
  * When a shard is reassigned, its former owner keeps the frozen data as a *copy* until the new owner has fetched it. A
- * server refuses a source that names a group other than its own. The field `since` is the number of the configuration
- * that the copy's holder must have applied before it sends or drops the copy. It normally equals `frozenAt`. It is
- * greater if the copy is fetched as the replacement for a newer copy whose holder was declared dead. A copy never
- * changes, so any server of the holder that has applied that configuration can answer a fetch. Request the first chunk
- * at offset 0, and each further chunk at the offset where the previous one ended. All servers return the same bytes.
+ * `source` identifies a copy. A server refuses the request if `group` is not its own group. The server sends or drops
+ * the copy only after it has applied configuration `since`. Normally `since` equals `frozenAt`. It is greater in one
+ * case: the holder of a newer copy was declared dead, and the requester falls back to this older copy. A copy never
+ * changes, so followers can answer a fetch too. Request the first chunk at offset 0, and each further chunk at the
+ * offset where the previous one ended. All servers return the same bytes.
  *
  * @module
  */
@@ -141,14 +143,14 @@ const copyFailures = [
   /** The group is still fetching the shard itself. */
   "coming",
   /**
-   * The copy was meant for a group that an operator has declared dead (`balsa shards give-up`), and the request's
-   * `since` is older than the latest configuration that declared any group dead. So the requesting group may have been
-   * declared dead itself.
+   * An operator has declared the copy's next owner dead (`balsa shards give-up`), and the requesting group may have
+   * been declared dead too. The holder assumes this if any group was declared dead in a configuration later than the
+   * request's `since`.
    */
   "givenUp",
   /** The copy was dropped, and will never exist again. */
   "gone",
-  /** Another group is the next owner. */
+  /** The next owner is not the requesting group. */
   "another",
 ] as const;
 
@@ -159,13 +161,13 @@ export type CopyFailure = typeof copyFailures[number];
 export interface ShardStatus {
   /** The shard. */
   readonly shard: number;
-  /** "serving", "gaining" (still being fetched) or "lost" (kept until the new owner has it). */
+  /** "serving", "gaining" (still being fetched) or "lost" (reassigned, and kept until the new owner has it). */
   readonly state: string;
   /** Number of keys; 0 for a shard that is still being fetched. */
   readonly keys: number;
   /** Bytes of keys and values; for a shard that is still being fetched, the bytes that have arrived. */
   readonly bytes: number;
-  /** For a shard that is being gained, its former owner. For a reassigned shard, its next owner. 0 means no group. */
+  /** In state "gaining", the shard's former owner. In state "lost", its next owner. 0 means no group. */
   readonly peer: GroupId;
   /** The number of the configuration in which the shard left its former owner; 0 if this group serves the shard. */
   readonly frozenAt: number;

@@ -3,10 +3,10 @@
  * a store was restored from a backup while the original is still running. The store that was restored last *supersedes*
  * the others, and the client must use it. See invariant 3 of `shards/store_identity.ts`.
  *
- * A server lists its cluster's members in the handshake. Usually that list includes all of the client's addresses, so
- * they all lead to one controller and there is nothing to choose. Otherwise the client probes the remaining addresses
- * once, before its first request. It compares the stores again whenever a later connection reaches a cluster that it
- * has not seen before.
+ * A server lists its cluster's members in the handshake. Usually that list includes all of the client's addresses. Then
+ * all addresses lead to one controller, and there is nothing to choose. If some addresses are not in the list, the
+ * client probes them once, before its first request. It compares the stores again whenever a later connection reaches a
+ * cluster that it has not seen before.
  *
  * @module
  */
@@ -84,7 +84,7 @@ export class ControllerChoice {
     return formerIds.length === 0 ? client : continuing(client, formerIds);
   };
 
-  /** Returns the stores whose controllers respond at the given addresses. */
+  /** Probes all of the client's controller addresses, and returns the stores that it finds. */
   async stores(signal?: AbortSignal): Promise<FoundStore[]> {
     const ids = await Promise.all(this.#given.map((address) => this.#probe(address, signal)));
     const clusters = [...new Set(ids)].filter((id) => id !== "");
@@ -144,7 +144,7 @@ export class ControllerChoice {
 
 /**
  * Wraps a connection so that its cluster appears to have been restored from the clusters with the ids `formerIds`. A
- * Clerk that has been using one of those clusters then switches to the connection's cluster.
+ * Clerk follows its cluster to a restored successor, so a Clerk of one of those clusters accepts this connection.
  */
 function continuing(client: RpcClient, formerIds: readonly string[]): ServerConnection {
   const { server } = client;

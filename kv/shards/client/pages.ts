@@ -15,8 +15,8 @@ const thresholds = defineThresholds("shardPages", {
 /**
  * Returns how many entries to request from each shard. Any shard may have the first keys of the range, so all shards
  * are queried. But keys are distributed randomly, so each shard is asked only for its mean share of a page plus four
- * standard deviations (of a Poisson distribution). In the rare case that a shard has more of the page's keys than that,
- * the merged page is shorter than `limit`, which is allowed.
+ * standard deviations (of a Poisson distribution). Rarely, a shard holds more of the page's keys than it was asked for.
+ * The merged page is then shorter than `limit`, which is allowed.
  */
 export function limitPerShard(limit: number, shardCount: number): number {
   // Pass an invalid limit on unchanged, so that the shards reject it.
@@ -26,8 +26,8 @@ export function limitPerShard(limit: number, shardCount: number): number {
 }
 
 /**
- * Merges the pages and returns the first `limit` entries. A shard may have unread keys after the end of its page. So
- * the result stops where the first such page ends, because keys could be missing from there on.
+ * Merges the pages and returns the first `limit` entries. A shard's page is incomplete if the shard may have more keys
+ * after it. The result stops at the earliest end of an incomplete page, because keys could be missing from there on.
  */
 export function mergedPage<Entry extends KeyAndVersion>(
   pages: readonly Page<Entry>[],

@@ -35,7 +35,10 @@ interface ShardRouterOptions {
   readonly refreshTimeoutMs: number;
   /** Called about once a second while the controller has no configuration, with a human-readable reason. */
   readonly onEmpty: (reason: string, waitedMs: number) => void;
-  /** Called when the controller now belongs to a different store, which was not restored from the previous store. */
+  /**
+   * Called when the controller turns out to belong to a different store, unless that store was restored from a backup
+   * of the previous one.
+   */
   readonly onOtherStore: () => void;
 }
 
@@ -60,7 +63,8 @@ export class ShardRouter {
    */
   readonly #leaders = new Map<GroupId, string>();
   /**
-   * Number of connection attempts per group while its leader is unknown. Used to try the servers in round-robin order.
+   * For each group, the number of connection attempts made while its leader was unknown. The count selects the next
+   * server in round-robin order.
    */
   readonly #turns = new Map<GroupId, number>();
 
@@ -91,8 +95,9 @@ export class ShardRouter {
   }
 
   /**
-   * Returns the function that connects the client of a shard through the pool `connections`. If the address passed to
-   * that function is not a server of the shard's owner, the router chooses one of the owner's servers.
+   * Returns the `connect` function for a shard's client. The function takes its connections from the pool
+   * `connections`. It uses the requested address if that server belongs to the shard's owner. Otherwise it chooses one
+   * of the owner's servers.
    */
   connector(shard: number, connections: Connections): Connect {
     return async (address, { onClosed }) => {
@@ -160,7 +165,7 @@ export class ShardRouter {
     const { clock } = this.#options;
     if (this.#freshness === "fresh" || clock.monotonicMs() < this.#refreshedMs + refreshPauseMs) return;
     this.#refreshing ??= this.#refresh().finally(() => this.#refreshing = null);
-    // If the controller does not answer, calls to groups that have not changed must still work.
+    // Do not wait on a mere suspicion: calls to unchanged groups must keep working while the controller is down.
     if (this.#freshness === "stale") await this.#refreshing;
   }
 
@@ -182,8 +187,8 @@ export class ShardRouter {
     const found = await configurations.latest(options);
     if (found === null) return null;
     const { number = 0, store = found.store } = this.#configuration ?? {};
-    // After a store was replaced by a restored store, its old controller may come back at the same addresses. Ignore
-    // that controller.
+    // This client may already use a store that was restored from a backup. If the controller of the original store
+    // comes back at the same addresses, ignore it.
     if (supersedes(store, found.store)) return this.#configuration;
     const isOlder = found.store === store && found.number < number;
     // A restored controller may have an older configuration than this client, until it has recovered the newer ones
@@ -258,7 +263,7 @@ class ShardConnection implements ServerConnection {
       this.#calls.delete(callback);
       if (outcome.kind === "reply") {
         this.#shared.lastHeardMs = this.#clock.monotonicMs();
-        // All callers use the body readers of service replies.
+        // The cast is safe, because every caller passes a `readBody` that returns a `Reply`.
         this.#events.onReply(outcome.body as Reply<unknown>);
       }
       callback(outcome);

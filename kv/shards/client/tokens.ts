@@ -27,7 +27,7 @@ export class ShardTokens implements AsyncDisposable {
     this.#controller = new ShardController(controllers, options);
   }
 
-  /** Adds a token and returns its secret, which the token's user needs. The secret cannot be retrieved later. */
+  /** Adds a token and returns the secret with which clients authenticate. The secret cannot be retrieved later. */
   async add(token: Token, options: CallOptions = {}): Promise<string> {
     const attempt = `Cannot add the token ${quote(token.name)}`;
     const made = newToken(token, this.#controllers, this.#options.tls);

@@ -2,16 +2,17 @@
  * A watch over several shards, composed of one watch per shard.
  *
  * The changes of one log entry are delivered together; changes of different shards are unordered. A snapshot merges the
- * snapshots of all shards, each taken at a different point in time. If one shard has already discarded changes that the
- * watch needs, the watch restarts for all shards, so that a snapshot always contains all watched keys.
+ * snapshots of all shards, each taken at a different point in time. A shard may already have discarded changes that the
+ * watch needs. The watch then restarts with a new snapshot of all shards, not just of that shard, because a snapshot
+ * must contain all watched keys.
  *
  * When a shard moves to another group, its history of changes stays with the former owner. The former owner keeps a
- * copy of the shard until the new owner has the data, and serves the changes up to the move during that time. The watch
- * reads those changes first, and then continues at the new owner without a gap. A watch that asks for those changes
- * after the copy was dropped gets the reply "compacted".
+ * copy of the shard until the new owner has the data. As long as the copy exists, the former owner serves the changes
+ * from before the move. The watch reads those changes first, and then continues at the new owner without a gap. If the
+ * copy has already been dropped, the watch gets the reply "compacted".
  *
- * Each shard numbers its commands separately. The index that the watch reports is the sum of the shards' indexes, like
- * the index of a page in a range read.
+ * Each shard numbers its commands separately. The watch reports the sum of the shards' indexes as its index, as a range
+ * read across shards does.
  *
  * @module
  */
@@ -118,7 +119,9 @@ export class ShardsWatch implements WatchSource {
     return { entries, index: this.#index - 1 };
   }
 
-  /** The combined index: 1 plus the number of commands before each shard's position, summed over all shards. */
+  /**
+   * The combined index of the next position: 1 plus the total number of commands that precede the shards' positions.
+   */
   get #index(): number {
     return this.#cursors.reduce((sum, { position }) => sum + position.index - 1, 1);
   }

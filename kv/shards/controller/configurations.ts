@@ -48,8 +48,8 @@ export const latestKey = `${prefix}latest`;
 export const questionKey = `${prefix}question`;
 
 /**
- * The value that an operator writes to {@link questionKey} to make a controller that has lost all its data query the
- * store's groups.
+ * The value that starts the recovery of a controller that has lost all its data. An operator writes it to
+ * {@link questionKey}, and the controller then queries the store's groups.
  */
 export const askText = "ask";
 
@@ -71,7 +71,7 @@ export function writeOf(configuration: ShardConfiguration): Transaction {
   };
 }
 
-/** Returns the transaction that makes an empty controller ask the store's groups for their configurations. */
+/** Returns the transaction that starts the recovery of an empty controller; see {@link askText}. */
 export function recoveryOf(): Transaction {
   return { compare: [{ key: latestKey, absent: true }], then: [{ kind: "put", key: questionKey, value: askText }] };
 }
@@ -112,8 +112,8 @@ export interface GroupAnswer {
 export function unfinishedMovesOf(group: GroupId, { gaining, lost }: Readonly<GroupState>): UnfinishedMove[] {
   const moves: UnfinishedMove[] = [];
   for (const [shard, { source, later }] of gaining) {
-    // If the former owner was declared dead, this group fetches an older copy from an earlier owner. No configuration
-    // moved the shard from that earlier owner to this group, so there is no move to report.
+    // If the former owner was declared dead, this group fetches a replacement: older data from an earlier owner. No
+    // configuration moved the shard from that earlier owner to this group, so there is no move to report.
     if (!isReplacement(source)) moves.push({ shard, at: source.frozenAt, from: source.group, to: group });
     for (const change of later) {
       if (change.kind === "lost") moves.push({ shard, at: change.frozenAt, from: group, to: change.to });

@@ -1,27 +1,28 @@
 /**
  * The server side of the controller: which requests it accepts, and how it recovers missing configurations.
  *
- * **A controller that was restored or recovered may lack the newest configurations**, which groups have already
- * applied. If it accepted a change, two different configurations would have the same number. So it accepts no change
- * until it has queried the shard groups:
+ * **A controller that was restored or recovered may lack the newest configurations**, although groups have already
+ * applied them. If the controller accepted a change, two different configurations would have the same number. So it
+ * accepts no change until it has queried the shard groups:
  * 1. The controller's leader opens a *question* by writing a key that the groups poll. The leader of each group writes
  *    an *answer*, which contains the group's configuration and its unfinished shard moves.
  * 2. The controller immediately adopts the newest configuration among the answers, so clients can find all shards
  *    again.
  * 3. When all groups have answered, the controller's leader reconstructs the missing configurations below the newest
- *    one, and closes the question. Only groups that were offline need these configurations, to catch up. The
- *    reconstructed configurations may differ from the originals, but every unfinished move happens at the configuration
- *    number that the groups recorded for it.
+ *    one, and closes the question. A group applies configurations one by one, so a group that was offline needs the
+ *    missing ones to catch up. The reconstructed configurations may differ from the originals, but every unfinished
+ *    move keeps its original configuration number.
  *
- * A group answers only the controller whose addresses it was started with. So any other controller, such as a test copy
- * next to the live store, gets no answers and never accepts a change. A dead group cannot answer either. When an
- * operator *gives up* such a group (declares it permanently dead), the operator's client writes an empty answer for it.
+ * A group's servers are started with the addresses of one controller, and answer only that controller. Suppose that a
+ * backup of the controller is restored at other addresses, as a test. That second controller gets no answers, so it
+ * never accepts a change. A dead group cannot answer either. When an operator *gives up* such a group (declares it
+ * permanently dead), the operator's client writes an empty answer for it.
  *
- * So the controller can miss a running group in two ways: the group was given up although it was only partitioned, or
- * it joined in a configuration that no other group has seen. In both cases, rules 7 to 9 of `shards/machine/machine.ts`
- * keep a shard from getting two owners. Those rules apply when a shard is fetched from another group, so they do not
- * cover the first groups of a store, whose shards start empty. A controller that knows of no group therefore waits
- * until an answer names at least one group.
+ * Recovery can finish without the answer of a running group in two cases. Either the group was given up although it was
+ * only partitioned, or it joined in a configuration that no other group has seen. In both cases, rules 7 to 9 of
+ * `shards/machine/machine.ts` keep a shard from getting two owners. But those rules apply only when a shard is fetched
+ * from another group. The first groups of a store fetch nothing, because their shards start empty, so the rules do not
+ * protect them. A controller that knows of no group therefore waits until an answer names at least one group.
  *
  * @module
  */
@@ -74,9 +75,9 @@ import { TokenTable } from "../../../raft/service/tokens.ts";
  * Reconstructs the configurations between `below` and `above`, and returns the first `limit` of them. Each of the
  * unfinished `moves` is placed at the configuration number that the groups have recorded for it.
  *
- * For any other change of owner, the original number is unknown. Such a change is either complete, or neither the old
- * nor the new owner has applied it. It is placed as early as possible. That way, a group that has already applied the
- * change is listed as the owner of the shards that it actually has, whichever configuration number it is at.
+ * All other moves are either complete, or have been applied by neither the old nor the new owner. Their original
+ * configuration numbers are unknown, so they are placed as early as possible. If a completed move were placed too late,
+ * the new owner could be at a configuration that still lists the old owner.
  */
 export function configurationsBetween(
   below: ShardConfiguration,
@@ -127,7 +128,7 @@ const minAskingMs = 2_000;
 const thresholds = defineThresholds("controller", {
   /** Maximum bytes of configurations in one transaction. */
   maxTransactionBytes: { normal: 256 * 1024, tiny: 64 },
-  /** Maximum number of configurations that one transaction writes, and maximum number of answers that it deletes. */
+  /** Limit per transaction on the number of configurations written, and on the number of answers deleted. */
   maxTransactionWrites: { normal: 100, tiny: 1 },
 });
 
@@ -183,8 +184,8 @@ export class ControllerState {
 
   /**
    * Whether any group is known to have joined. Until then, recovery must not finish. The first groups of a store do not
-   * fetch their shards from another group, so no other group has a record that they own those shards. If the controller
-   * missed them, it would assign the same shards a second time.
+   * fetch their shards from another group, so no other group has a record that they own those shards. If recovery
+   * finished without the answers of the first groups, the controller would assign their shards a second time.
    */
   get #knowsGroups(): boolean {
     return Object.keys(this.latest?.known ?? {}).length > 0;
@@ -211,7 +212,7 @@ export class ControllerState {
       });
     }
     if (latest === null || !this.#knowsGroups || this.#silentGroups(answers).length > 0) return null;
-    // Groups that this controller does not know of may have newer configurations, so give them time to answer.
+    // There may be groups that are unknown to this controller and have newer configurations. Give them time to answer.
     if (askingMs < minAskingMs) return null;
     const missing = this.#missing(latest, answers);
     const compare = [{ key: latestKey, value: String(latest.number) }];
@@ -247,8 +248,9 @@ export class ControllerState {
     if (this.#gapUnder(latest.number) !== null) {
       // A group that has left must answer too if another group is waiting for one of its shards.
       for (const { moves } of answers.values()) for (const { from } of moves) required.add(from);
-      // A group that is behind will apply the reconstructed configurations, so they must contain every unfinished move.
-      // Any group, even one that has left, may have recorded such a move, so all groups must answer.
+      // If a group is behind, it will apply the reconstructed configurations. These configurations must then contain
+      // every unfinished move. Any group, even one that has left, may have recorded such a move, so all groups must
+      // answer.
       const isBehind = (group: GroupId): boolean => {
         const { configuration = null } = answers.get(group) ?? {};
         return configuration !== null && configuration.number < latest.number;
@@ -260,8 +262,9 @@ export class ControllerState {
   }
 
   /**
-   * Returns the numbers of the configurations just below and just above the highest gap in the sequence of
-   * configurations. `below` is null if there is no configuration below the gap. Returns null if there is no gap.
+   * Finds the highest gap in the numbers of the stored configurations, and returns the numbers on either side of it.
+   * For example, if 0, 1, 4 and 5 are stored, `below` is 1 and `above` is 4. `below` is null if the gap starts at 0.
+   * Returns null if there is no gap.
    */
   #gapUnder(latest: number): { readonly below: number | null; readonly above: number } | null {
     const exists = (number: number): boolean => this.#read(keyOf(number)) !== "";
@@ -355,16 +358,16 @@ export class ControllerRecovery {
   }
 }
 
-// The controller's servers accept only writes of the next configuration and the writes needed for recovery. Any other
-// write could leave a configuration that no group can read.
+// The controller's servers accept only two kinds of writes: the next configuration, and the keys used for recovery. Any
+// other write could corrupt a configuration, so that no group could read it.
 
 const advice =
   "this cluster is the controller of a sharded store and holds only configurations; for the store's keys use " +
   "balsa shards get, put and so on, balsa shards shell, or a ShardClerk";
 
 /**
- * Returns the rules of the controller's servers. Any client may read configurations. Writing the next configuration
- * requires a token that has the `admin` right in the newest configuration.
+ * Returns the rules of the controller's servers. Any client may read configurations. To write the next configuration, a
+ * client needs an access token with the `admin` right. The newest configuration lists the valid tokens.
  */
 export function controllerRules(
   state: ControllerState,

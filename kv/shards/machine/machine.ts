@@ -4,9 +4,9 @@
  * groups (state "lost"). The frozen data of a reassigned shard is called a *copy*.
  *
  * Every change of a shard is a command in the group's log, so all replicas agree on the order of client commands and
- * moves. The state determines the group's next *step*, such as installing a chunk or dropping a copy, and the leader
- * submits that step as a command (see `shards/server/mover.ts`). So a new leader needs no information from a leader
- * that has crashed.
+ * moves. A move consists of *steps*, such as installing a chunk or dropping a copy. The leader derives the next step
+ * from the replicated state alone, and submits it as a command (see `shards/server/mover.ts`). So a new leader needs no
+ * information from a leader that has crashed.
  *
  * ```text
  *            configure n: this group owns it,         last chunk installed
@@ -22,33 +22,34 @@
  * whether an unreachable group is dead or partitioned, or whether there is a newer configuration. Data would be lost or
  * forked if two groups served a shard, if a group continued with an old copy, or if a copy was dropped too soon. Hence
  * these rules:
- * 1. A group applies the configurations one by one, without waiting for moves to finish. If a configuration changes the
- *    owner of a shard that the group is still fetching, only that change is deferred until the shard is complete. So a
- *    dead group delays only the shards that must be fetched from it.
- * 2. A command for a shard is executed only while the group serves the shard. The configuration that takes the shard
- *    away is in the same log, so no command is executed after it.
+ * 1. A group applies the configurations one by one, without waiting for moves to finish. A configuration may reassign a
+ *    shard that the group is still fetching. The group defers that one reassignment until the shard is complete, and
+ *    applies the rest of the configuration immediately. So a dead group delays only the shards that must be fetched
+ *    from it.
+ * 2. A command for a shard is executed only while the group serves the shard. Client commands and configurations are in
+ *    the same log. Once a configuration has taken the shard away, all later commands for the shard are refused.
  * 3. A shard that is reassigned to another group (state "lost") is frozen. The group keeps the copy, identified by the
- *    number of the configuration that took the shard away. The copy is dropped when the new owner confirms, quoting
- *    that number, that it has the shard in its replicated state. A shard may leave a group, return and leave again, so
- *    a group may have several copies of it. The new owner therefore derives from the configurations which copy it must
- *    fetch, and accepts no other copy.
+ *    number of the configuration that took the shard away. Once the new owner has the shard in its replicated state, it
+ *    sends a drop request with that number, and the group drops the copy. A shard may leave a group, return and leave
+ *    again, so a group may have several copies of it. The new owner therefore derives from the configurations which
+ *    copy it must fetch, and accepts no other copy.
  * 4. A chunk is accepted only if it belongs to the expected copy and starts where the previous chunk ended.
  *
  * A configuration can *give up* a group, which declares that the group has failed permanently. The copies that the
- * failed group holds are then unavailable. A new owner that was to fetch such a copy instead fetches a *replacement*:
- * the older copy from which the failed group got the shard. If that older copy no longer exists, the shard starts
- * empty.
- * 5. Once the holder of the older copy has applied the configuration that gives up the group, it sends or drops the
- *    copy only at the request of groups that have also applied that configuration. So the group that was given up can
- *    no longer fetch the copy, and a reply that the copy is "gone" stays true.
+ * failed group holds are then unavailable. A group that needs such a copy fetches a *replacement*. For example, a shard
+ * is assigned to group H, then to G, then to N, and G is given up. N then fetches the older copy that H kept for G. If
+ * that older copy no longer exists, the shard starts empty.
+ * 5. Once H has applied the configuration that gives up G, it accepts fetch and drop requests for the copy only from
+ *    groups that have also applied that configuration. So G can no longer fetch the copy. If H replies that the copy is
+ *    "gone", that reply is final.
  * 6. A group that was given up may come back without knowing that it was given up. So in each term, a group executes
  *    no command and serves no read until its leader has checked that there is no newer configuration. To keep
  *    serving, a group therefore needs the controller only after an election.
  *
  * **Configuration numbers may be reused.** Copies are identified by configuration numbers. A controller that was
  * restored from an older backup queries the groups for the configurations that it has missed
- * (`shards/controller/state.ts`). But the only group that has such a configuration may be partitioned, and the
- * controller then creates a different configuration with the same number. For example:
+ * (`shards/controller/state.ts`). But a missed configuration may exist in only one group, and that group may be
+ * partitioned. The controller then creates a different configuration with the same number. For example:
  *
  * | step | the controller | group A | groups B and C |
  * |---|---|---|---|
@@ -59,15 +60,15 @@
  * These rules prevent a shard from getting two owners:
  * 7. The former owner's log records the next owner, and no other group gets the copy. While a shard has no owner, its
  *    copy is withheld until the next configuration assigns one.
- * 8. Rule 7 cannot protect a replacement, because its holder's log does not record which group takes over from the
- *    group that was given up. So before a group serves a shard from a replacement, it checks that the controller still
- *    has the same configuration as the group.
+ * 8. Rule 7 cannot protect a replacement. In the example of rule 5, H's log names G as the next owner, and does not
+ *    record that N takes over from G. So before a group serves a shard from a replacement, it checks that the
+ *    controller still has the same configuration as the group.
  * 9. When the controller has been restored or recovered, each group compares its configuration with the controller's,
  *    and stops serving if they differ. It also stops if the controller belongs to another store
  *    (`shards/store_identity.ts`).
  *
- * One case remains: if a group is given up although it is only partitioned and has a leader, it keeps serving the
- * clients that can reach it until it learns that it was given up.
+ * The rules leave one case open. An operator may give up a group that is only partitioned and still has a leader. Until
+ * that group learns that it was given up, it keeps serving the clients that can reach it.
  *
  * @module
  */
@@ -117,7 +118,7 @@ import { defineThresholds } from "../../../raft/ports/thresholds.ts";
 import type { SessionResult } from "../../../raft/service/protocol.ts";
 import type { Refusal } from "../../../raft/service/replies.ts";
 
-/** The result of a command that was not executed, because the group does not serve the shard in its configuration. */
+/** The result of a command that was not executed, because the group does not currently serve the command's shard. */
 export type Elsewhere = Extract<Refusal, { readonly kind: "elsewhere" }>;
 
 /** The result of a group's command. */
@@ -139,7 +140,7 @@ const refusals = [
   "notExpected",
   /** The bytes are not a valid shard. */
   "damaged",
-  /** The group does not have that configuration yet. */
+  /** The group has not yet applied the configuration that the step depends on. */
   "behind",
   /** The copy was meant for a group that was given up. */
   "givenUp",
@@ -165,15 +166,16 @@ const accepted: GroupResult = { kind: "accepted" };
 /**
  * The disk space of dropped copies is freed only by the next snapshot. So a snapshot is taken early if enough bytes
  * were dropped: at least `minDroppedBytes`, and at least `minDroppedRatio` times the bytes that the group still has.
- * The ratio is lower once the last copy has been dropped, so that a snapshot usually follows the end of a move. With
+ * The ratio is lower once the last copy has been dropped, so that a snapshot is usually taken when a move ends. With
  * either ratio, the snapshot writes at most 4 bytes per byte freed.
  */
 const thresholds = defineThresholds("shardGroup", { minDroppedBytes: { normal: 4096, tiny: 1 } });
 const minDroppedRatio = { afterLastCopy: 1 / 4, whileCopiesRemain: 1 };
 
 /**
- * Arriving shards may fill a group to this multiple of its quota, so that full groups can still exchange shards. Beyond
- * that limit, the group stops fetching, because otherwise all its servers would run out of memory together.
+ * Arriving shards may fill a group up to this multiple of its storage quota, so that full groups can still exchange
+ * shards. Beyond that limit, the group stops fetching, because otherwise all its servers would run out of memory
+ * together.
  */
 const moveAllowance = 1.25;
 
@@ -187,14 +189,17 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   onLeases: ((expiryMs: number) => void) | null = null;
   readonly #options: KvMachineOptions;
   readonly #onChanged: () => void;
-  /** An empty shard, used only to compute digests of results. Those digests do not depend on a shard's state. */
+  /**
+   * An empty shard, used only to call `digestOfResult`. Any shard would do, because that method does not read the
+   * shard's state.
+   */
   readonly #blank = new HostedShard({});
   #state: GroupState = emptyGroupState();
-  /** The configuration of the state that {@link discard} has released. */
+  /** The configuration that the group had when {@link discard} was called. */
   #discardedConfiguration: ShardConfiguration | null = null;
   /**
-   * Bytes of all keys and values, including those of reassigned shards. If the quota counts memory, the shards that are
-   * still arriving are included too.
+   * Bytes of all keys and values, including those of reassigned shards. The quota counts either encoded size or memory
+   * usage (`GroupState.countsMemory`). If it counts memory, the shards that are still arriving are included too.
    */
   #storeBytes = 0;
   /** See `StateMachine.shrunkAt`. Not part of the replicated state. */
@@ -233,16 +238,16 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   }
 
   /**
-   * Returns whether the group may fetch the next chunk of a shard. Above its quota, the group continues only one shard
-   * from each former owner: the shard of which the most bytes have arrived. Otherwise many incomplete shards could fill
-   * the group up to {@link moveAllowance}, and the group would be stuck, because only a complete shard can move on to
-   * another group.
+   * Returns whether the group may fetch the next chunk of a shard. Above its quota, the group fetches only one shard at
+   * a time from each former owner, and prefers the shard with the most bytes received. Otherwise many incomplete shards
+   * could fill the group up to {@link moveAllowance}. The group would then be stuck, because it can free memory by
+   * passing on a complete shard, but not an incomplete one.
    */
   mayFetch(shard: number, { source, bytes }: GainingShard): boolean {
     const { countsMemory, quotaBytes, gaining } = this.#state;
     if (!countsMemory || quotaBytes === 0 || this.#storeBytes <= quotaBytes) return true;
-    // A shard of which nothing has arrived never has priority. Its former owner may not have the copy yet, so it could
-    // block the other shards.
+    // A shard with no bytes received never has priority. Its former owner may not have the copy yet, and waiting for
+    // that copy would block the other shards.
     const isAhead = ([number, other]: [number, GainingShard]): boolean =>
       other.source.group === source.group && other.bytes > 0 && (other.bytes - bytes || shard - number) > 0;
     return !this.isOverfull && ![...gaining].some(isAhead);
@@ -304,9 +309,9 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     const bytesBefore = this.#storeBytes;
     const { clusterTimeMs } = context;
     // Groups have different clocks, so the time that a shard spends between two groups must not count against its
-    // leases. The first call of `timeStepped` advances the served shards' clocks to now, in case the command freezes
-    // one of them. The second call matters for a shard that has just arrived: it treats the time since the shard was
-    // frozen as a clock jump, which postpones the shard's expiry times by that amount.
+    // leases. The first call of `timeStepped` advances the clock of each served shard to now, in case the command
+    // freezes the shard. The second call matters if the command completes an arriving shard. That call treats the time
+    // since the shard was frozen as a clock jump, and postpones the shard's expiry times by the length of the jump.
     this.timeStepped(clusterTimeMs, clusterTimeMs);
     const result = this.#step(command, context);
     this.timeStepped(0, clusterTimeMs);
@@ -348,8 +353,8 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
 
   /**
    * Returns a digest of the group's shards, including the sequence numbers and contents of the shards that it serves.
-   * Each call also checks some values of one shard for memory corruption, taking the shards in turn, and throws if it
-   * finds any.
+   * Each call also checks some values of one shard for memory corruption, and throws if a value is corrupt. The shards
+   * are checked in round-robin order.
    */
   digest(): number {
     const { serving, lost, gaining, obligations } = this.#state;
@@ -367,8 +372,8 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   }
 
   /**
-   * See `StateMachine.newerDigest`. The digest covers whether the quota counts memory and, for each served shard, the
-   * key version above which new keys start. Returns 0 until monotonic key versions are enabled in the group.
+   * See `StateMachine.newerDigest`. The digest covers `countsMemory` and each served shard's version floor (new keys
+   * get a key version above that floor). Returns 0 until monotonic key versions are enabled in the group.
    */
   newerDigest(): number {
     if (!this.#state.keepsVersions) return 0;
@@ -407,8 +412,8 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   }
 
   /**
-   * See `StateMachine.discard`. Until the restore ends, this replica answers like one that has applied nothing: it
-   * serves no shard, and is "behind" for every copy.
+   * See `StateMachine.discard`. Until the snapshot has been restored, this replica behaves as if it had applied
+   * nothing: it serves no shard, and replies "behind" to every request for a copy.
    */
   discard(): void {
     for (const { store } of this.#state.serving.values()) store.waiting.close();
@@ -466,7 +471,7 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
         return accepted;
       case "versions":
         this.#state.keepsVersions = true;
-        // A reassigned shard never changes.
+        // Only served shards are updated, because copies must never change.
         for (const { store } of this.#state.serving.values()) store.state.store.keepVersions(command.above);
         return accepted;
     }
@@ -501,9 +506,10 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   }
 
   /**
-   * Records the next owners of the shards that have had no owner since configuration `frozenAt` (rule 7). Members
-   * running the first release (commit 88bbc65) do not record this, so their state would diverge. This method is
-   * therefore called only if the group uses monotonic key versions, which proves that it has no such members.
+   * Records the next owner of each copy that was frozen when the last group left, in configuration `frozenAt` (rule 7).
+   * Members running the first release (commit 88bbc65) do not record these owners, so their state would diverge. This
+   * method is therefore called only once monotonic key versions are enabled, which requires that all members run a
+   * later release.
    */
   #nameNextOwners(frozenAt: number, { shards }: ShardConfiguration): void {
     const { lost, gaining } = this.#state;
@@ -596,7 +602,7 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   }
 
   #drop(name: CopyName, since: number): GroupResult {
-    // A missing copy was already dropped, unless this group has not yet applied the configuration that creates it.
+    // A group that is behind may not have created the copy yet. In any other group, a missing copy was already dropped.
     if (this.number < Math.max(since, name.frozenAt)) return { kind: "refused", reason: "behind" };
     const copy = this.#state.lost.get(copyKey(name));
     if (copy !== undefined && this.#isWithheld(copy, since)) return { kind: "refused", reason: "givenUp" };
@@ -613,10 +619,10 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   }
 
   /**
-   * Returns whether the copy must be withheld from a requester that has applied configuration `since` (rule 5). This
-   * concerns only a copy that was meant for a group that was given up. A later owner of the shard may have started to
-   * fetch the copy as a replacement, and may then have been given up too. To exclude such a requester, `since` must be
-   * at least the number of the latest configuration that gave up a group.
+   * Returns whether the copy must be withheld from a requester that has applied configuration `since` (rule 5). A copy
+   * is withheld only if its next owner, `to`, was given up. Another group may then have started to fetch the copy as a
+   * replacement, and may have been given up too. To exclude that group as well, the requester must have applied the
+   * latest configuration that gave up any group.
    */
   #isWithheld({ to }: LostShard, since: number): boolean {
     const { configuration } = this.#state;

@@ -14,11 +14,11 @@
  * | a fetched shard whose former owner has yet to drop its copy | `[5, shard, source]` |
  * | last, exactly one | `[6, number of frames before it]` |
  *
- * `frozenAt` is the number of the configuration that took a shard from its owner, and `to` is the next owner. A
- * `source` identifies the former owner's copy of a shard; `shards/commands.ts` defines its encoding. A `change` is a
- * change of owner that is deferred until the shard has been fetched. It is `[source]` if this group gains the shard
- * again, and `[frozenAt, to]` if the shard is reassigned. The frames of each kind are ordered by shard, then by
- * `frozenAt`.
+ * `frozenAt` is the number of the configuration that took a shard from its owner, and `to` is the next owner. The
+ * former owner keeps the shard's frozen data, called a *copy*, until the next owner has fetched it. A `source`
+ * identifies such a copy; `shards/commands.ts` defines its encoding. A `change` is a change of owner that is deferred
+ * until the shard has been fetched. It is `[source]` if this group gains the shard again, and `[frozenAt, to]` if the
+ * shard is reassigned. The frames of each kind are ordered by shard, then by `frozenAt`.
  *
  * @module
  */
@@ -54,7 +54,7 @@ interface Part {
   readonly content: Iterable<Uint8Array>;
 }
 
-/** Returns a snapshot of the current state. Its slices are encoded lazily. */
+/** Returns a snapshot of the current state, as a sequence of byte arrays that are encoded lazily. */
 export function groupSlices(group: GroupId, state: Readonly<GroupState>): Iterable<Uint8Array> {
   const { configuration } = state;
   const header: CborValue = [
@@ -158,7 +158,7 @@ export class GroupSnapshotReader {
   readonly #options: KvMachineOptions;
   readonly #state: GroupState = emptyGroupState();
   readonly #frames = new FrameReader((item) => this.#frame(item));
-  /** Receives the content of the current shard; `#finish` runs when it is complete. */
+  /** Receives the content of the current shard; `#finish` runs when the content is complete. */
   #content: ((bytes: Uint8Array) => void) | null = null;
   #finish: () => void = () => {};
   #count = 0;
@@ -274,8 +274,8 @@ export class GroupSnapshotReader {
 }
 
 // A backup contains the snapshot of an imaginary group that serves all shards. That snapshot is merged from the
-// snapshots of the real groups. When the backup is restored, its shards are read one at a time, because they may not
-// all fit in one machine's memory.
+// snapshots of the real groups. When the backup is restored, its shards are read one at a time, because together they
+// may exceed the memory of one host.
 
 /** Merges the served shards of several groups into one group snapshot, in which each shard appears once. */
 export class MergedSnapshot {
@@ -355,7 +355,7 @@ export async function indexOfSnapshot(chunks: AsyncIterable<Uint8Array>): Promis
   return { configuration: found, offsets };
 }
 
-/** Restores a shard from chunks that start at its offset. */
+/** Restores one shard of a merged snapshot. `chunks` must start at the shard's offset in the {@link SnapshotIndex}. */
 export async function shardFromSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<HostedShard> {
   const hosted = new HostedShard({});
   const restoring = hosted.restoring();

@@ -1,11 +1,11 @@
 /**
- * The replicated state of a group: the shards that it serves, the shards that it is gaining (fetching from their former
- * owners), and the shards that it has lost. A "lost" shard was reassigned to another group. This group keeps the
- * shard's frozen data, called a *copy*, until the new owner has fetched it.
+ * The replicated state of a group: the shards that it serves, the shards that it is *gaining* (fetching from their
+ * former owners), and the shards that were reassigned to other groups (called "lost" in the code). This group keeps the
+ * frozen data of a reassigned shard, called a *copy*, until the new owner has fetched it.
  *
  * Each shard is a complete key/value store, with keys, versions, locks and client sessions. It has its own command
- * sequence numbers, which move with it. So its fencing tokens keep increasing after a move, and a call that is retried
- * after a move finds its session and its result at the new owner.
+ * sequence numbers, which move with it. So the shard's fencing tokens keep increasing after a move. If a client retries
+ * a call after a move, the new owner has the client's session and the result of the call.
  *
  * @module
  */
@@ -24,8 +24,8 @@ import { Sessions } from "../../../raft/service/server/sessions.ts";
 
 /**
  * Sequence numbers reserved per millisecond of cluster time. When a shard's newest commands are lost in a failure, the
- * shard advances its sequence number to this value times the cluster time. The shard cannot have executed that many
- * commands, so it never reuses the number of a lost command.
+ * shard continues at sequence number `numbersPerMs * clusterTimeMs`. A shard executes fewer commands per millisecond
+ * than this on average, so the lost commands all had lower numbers, and no number is reused.
  */
 const numbersPerMs = 16;
 
@@ -62,7 +62,7 @@ export class HostedShard extends Sessions<Operation, Outcome, KvQuery, KvAnswer>
     store.countsMemory = group.countsMemory;
     store.quotaBytes = Math.min(quotaBytes, store.bytes + freeBytes);
     const result = this.apply(command, context);
-    // The quota belongs to the group, so it must not move with the shard.
+    // Restore the shard's own settings. The quota belongs to the group, so it must not move with the shard.
     store.quotaBytes = quotaBytes;
     store.countsMemory = countsMemory;
     return result;
@@ -95,7 +95,7 @@ export class HostedShard extends Sessions<Operation, Outcome, KvQuery, KvAnswer>
   }
 }
 
-/** A copy of a shard that this group has lost. */
+/** The copy of a shard that was reassigned from this group to another. */
 export interface LostShard {
   /** The shard. */
   readonly shard: number;
@@ -153,7 +153,7 @@ export class GainingShard {
     return this.#bytes;
   }
 
-  /** The memory of the keys that have arrived. */
+  /** The memory used by the keys that have arrived, in bytes. */
   get memoryBytes(): number {
     return this.#hosted.store.restoredBytes;
   }
@@ -165,8 +165,8 @@ export class GainingShard {
 
   /**
    * Adds the next chunk. Keeps its bytes without copying them. `allowsTtls` is whether the group's cluster version
-   * supports keys with a TTL. If it does not, a copy with such a key counts as damaged, because members that run an
-   * older release treat it that way and all replicas must agree.
+   * supports keys with a TTL. If it does not, a copy with such a key is rejected as damaged. Members that run an older
+   * release would reject that copy, and all replicas must agree.
    */
   take({ offset, bytes, isLast }: CopyChunk, allowsTtls: boolean): ChunkOutcome {
     // Two successive leaders may install the same chunk. If the chunk were added twice, the snapshot's checks would
@@ -221,19 +221,19 @@ export interface GroupState {
    * `openTerm`. A write fails if it would raise the total size of the group's shards above the quota.
    */
   quotaBytes: number;
-  /** Whether the quota counts memory; see `kv/state/memory.ts`. */
+  /** Whether the quota counts memory usage instead of encoded size; see `kv/state/memory.ts`. */
   countsMemory: boolean;
   /**
-   * Whether the served shards use monotonic key versions; see `Store.keepVersions`. The group's log decides this. An
-   * arriving copy has its own setting, but that setting is ignored: members running older releases would not see it,
-   * and the replicas would diverge.
+   * Whether the served shards use monotonic key versions; see `Store.keepVersions`. Only a command in the group's log
+   * enables this. An arriving copy has its own setting, but the group ignores it. Members running older releases cannot
+   * read that setting, so using it would make the replicas diverge.
    */
   keepsVersions: boolean;
   /** Shards that the group serves. */
   readonly serving: Map<number, HostedShard>;
   /** Shards that the group owns and is still fetching. */
   readonly gaining: Map<number, GainingShard>;
-  /** Copies of shards that the group has lost, by {@link copyKey}. */
+  /** Copies of the shards that were reassigned from this group, by {@link copyKey}. */
   readonly lost: Map<string, LostShard>;
   /** Copies that this group has fetched and that their former owners have yet to drop, by {@link copyKey}. */
   readonly obligations: Map<string, Obligation>;
@@ -378,7 +378,10 @@ export interface Gain {
   readonly source: ShardCopy | null;
 }
 
-/** Returns how `group` gained the shard that it lost, or will lose, in configuration `frozenAt`. */
+/**
+ * Returns when and from where `group` gained the shard. A group may own a shard several times; this function looks at
+ * the period of ownership that ends with configuration `frozenAt`.
+ */
 export async function gainOf(shard: number, { group, frozenAt }: ShardCopy, at: ConfigurationAt): Promise<Gain> {
   // The group owned the shard in configuration frozenAt - 1. Go back to the first configuration of that period.
   let gainedAt = frozenAt - 1;

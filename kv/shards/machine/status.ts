@@ -31,8 +31,9 @@ export interface GroupReport {
   /** The status of each server, in the order of their addresses. An entry is null if that server has not answered. */
   readonly servers: readonly (GroupStatus | null)[];
   /**
-   * The status of the most up-to-date server, preferring the leader. It is null if no server has responded, or if none
-   * of the responding servers still has the data directory with which the group joined.
+   * The status of the most up-to-date server, preferring the leader. It is null if no server has responded. A server is
+   * ignored if its cluster id differs from the one in the configuration, as happens when the group's data directories
+   * have been replaced.
    */
   readonly latest: GroupStatus | null;
 }
@@ -47,11 +48,11 @@ export interface GroupWait {
   readonly shards: readonly number[];
   /** Bytes of these shards that have arrived. */
   readonly bytes: number;
-  /** Total bytes of these shards, as reported by the other group. */
+  /** Total bytes of these shards, as reported by the group that they are fetched from. */
   readonly allBytes: number;
   /** Why the group must wait, as a message for operators. It is empty if the move is making progress. */
   readonly reason: string;
-  /** The group whose unreachability causes the wait, or null if the wait has another cause. */
+  /** The unreachable group that causes the wait, or null if the wait has another cause. */
   readonly silent: GroupId | null;
 }
 
@@ -199,16 +200,16 @@ function rank(status: GroupStatus | null): number {
 // made since the lost group became their owner.
 //
 // The configurations list the successive owners of a shard, and each owner may still be waiting to fetch the shard from
-// its predecessor. So the owners are queried from the last one backwards, until an owner has the data. If that owner
-// comes after the lost group, the shard loses nothing.
+// its predecessor. So the owners are queried from the newest to the oldest, until one of them has the data. If that
+// group became the owner later than the lost group, the shard loses nothing.
 
 /** A shard that loses its newest data if a group is given up. */
 export interface ShardLoss {
   /** The shard. */
   readonly shard: number;
   /**
-   * The group that still has the shard as it was before the lost group gained it. The writes since then are lost. If no
-   * group has such a copy, this is null and the shard starts empty.
+   * The earlier owner that still has an old copy of the shard. The shard continues from that copy, and all later writes
+   * are lost. If no group has a copy, this is null and the shard starts empty.
    */
   readonly from: GroupId | null;
   /** Whether the group `from` is unreachable too, so that it is unknown whether it has the data. */
@@ -280,8 +281,8 @@ function stateOf(
   if (number < gainedAt) return "coming";
   const [current] = rows.filter(({ state }) => state !== "lost");
   if (current?.state === "serving" && number < frozenAt) return "here";
-  // The group may have owned the shard more than once. If it is still fetching the shard for an earlier period of
-  // ownership, it will fetch `source` only afterwards, so that also counts as "coming".
+  // The group may have owned the shard more than once. It may still be fetching the shard for an earlier period of
+  // ownership, and will fetch `source` only afterwards. That case also counts as "coming".
   return current?.state === "gaining" && source !== null && current.frozenAt <= source.frozenAt ? "coming" : "gone";
 }
 
@@ -330,7 +331,8 @@ export function sumOfStatistics(state: Readonly<GroupState>): ReturnType<KvMachi
     const { keys, hash } = hosted.store.figures();
     sum.keys += keys;
     sum.storeBytes += hosted.bytesIn(state);
-    // A sum does not depend on the order of the shards; the factor makes it change if two shards swap their contents.
+    // A sum does not depend on the order of the shards. Each hash is multiplied by a factor that depends on the shard
+    // number, so that the sum changes if two shards swap their contents.
     high = (high + Math.imul(Number.parseInt(hash.slice(0, 8), 16) | 0, 2 * shard + 1)) | 0;
     low = (low + Math.imul(Number.parseInt(hash.slice(8), 16) | 0, 2 * shard + 1)) | 0;
   }

@@ -1,10 +1,12 @@
 /**
- * Runs on a group's leader, and updates the group's addresses in the sharded store's configuration when members are
- * added or removed, or move to another address. In this file, "the configuration" never means the Raft membership.
+ * Keeps a group's addresses up to date in the sharded store's configuration. The group's leader updates them when
+ * members are added or removed, or move to another address. In this file, "the configuration" always means the sharded
+ * store's configuration, never the Raft membership.
  *
  * The group's log has the addresses at which the members reach each other. The configuration has the addresses that
- * clients and other groups use. An address in the configuration that was never in the log, such as a proxy's, is called
- * a *separate* address. Only a probe (a status request to that address) can show to which member it leads.
+ * clients and other groups use. The two may differ, for example if clients connect through a proxy. An address is
+ * called *separate* if it is in the configuration but was never in the log. To find out which member is behind a
+ * separate address, the leader sends a *probe* (a status request) to it.
  *
  * **An unanswered probe proves nothing**: the network may lose it, and a server may be unable to reach the clients'
  * addresses at all. So the configuration is changed only on evidence: a membership change in the log, or an answer to a
@@ -40,17 +42,18 @@ export interface AddressEvidence {
   readonly hasChanged: boolean;
   /**
    * Maps each address in the configuration to the name of the server that answered a probe there. The value is null if
-   * the address did not answer, or was not probed because it is a member's address in the log.
+   * there was no answer. It is also null for a member's current address in the log, because such an address is not
+   * probed.
    */
   readonly found: ReadonlyMap<string, string | null>;
 }
 
 /**
- * Returns the addresses that the configuration should have, and whether they lead to all members.
+ * Returns the addresses that the configuration should have, and whether every member is reachable at one of them.
  *
- * - A member's address in the log is added, unless the member answers at a separate address. If some separate address
- *   does not answer, it could belong to any member that seems to be missing. In that case, a member's address is added
- *   only if the member is new and connected to the leader.
+ * - A member's address in the log is added, unless the member answers at a separate address. But if some separate
+ *   address does not answer, any member could be behind it. In that case, a member's address is added only if the
+ *   member is new (`isNew`) and connected to the leader.
  * - An address is removed only if the remaining addresses lead to all members. A separate address that does not answer
  *   is removed only after a membership change.
  */
@@ -92,7 +95,7 @@ export class AddressWatch {
    * because they may become the leader in the middle of a change.
    */
   #baseline: ReadonlySet<string> | null = null;
-  /** The addresses in the configuration that were found to be right for {@link #baseline}, joined by commas. */
+  /** The configuration's addresses when they were last verified, joined by commas. See {@link #baseline}. */
   #verified = "";
 
   /** Creates the task. Call {@link run} to start it. */
@@ -124,9 +127,9 @@ export class AddressWatch {
   }
 
   /**
-   * Returns the members with which this server started. A server that was just added to a running group has never seen
-   * the membership from before it was added. So it leaves itself out of the result, which makes it count as a new
-   * member.
+   * Returns the initial baseline: the members with which this server started. If this server was just added to a
+   * running group, it has never seen the earlier membership. It then leaves itself out of the baseline, so that it
+   * counts as a new member.
    */
   #firstBaseline(): ReadonlySet<string> {
     const { id, members: { options: { peers, stored } } } = this.#options;

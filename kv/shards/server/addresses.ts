@@ -1,7 +1,7 @@
 /**
- * The addresses of a group's servers in the configuration. Before a group joins, the servers at those addresses are
- * asked which group and store they belong to, because shards assigned to a wrong address would be unavailable.
- * Afterwards `address_watch.ts` keeps the addresses in sync with the group's membership.
+ * Checks and changes the addresses of a group's servers in the sharded store's configuration. If a group joined with
+ * wrong addresses, its shards would be unavailable. So before a group joins, each server is asked which group and store
+ * it belongs to. Afterwards `address_watch.ts` keeps the addresses in sync with the group's membership.
  *
  * @module
  */
@@ -27,7 +27,7 @@ export interface Introduction {
   readonly status: GroupStatus | null;
   /** Why the server has not answered. It is empty if the server has answered. */
   readonly reason: string;
-  /** Whether a server of another cluster has this address. */
+  /** Whether the server at this address belongs to another cluster. */
   readonly isOther: boolean;
   /** The highest cluster version that the server supports, if it has answered. */
   readonly version?: number;
@@ -66,10 +66,10 @@ export async function introductionsOf(
 }
 
 /**
- * Checks whether a group can join. It can if a majority of its servers have answered, they all belong to one cluster,
- * and the group gets its configurations from this store's controller. In that case, returns the id of the cluster.
- * Otherwise returns a refusal, which is "silentGroup" if a later attempt may succeed. `store` is the id of this sharded
- * store, or null if the store has not been created yet.
+ * Checks whether a group can join. There are three conditions: a majority of its servers have answered, they all belong
+ * to one cluster, and the group gets its configurations from this store's controller. If all three hold, returns the id
+ * of the cluster. Otherwise returns a refusal, which is "silentGroup" if a later attempt may succeed. `store` is the id
+ * of this sharded store, or null if the store has not been created yet.
  */
 export function identityFrom(
   group: GroupId,
@@ -104,8 +104,9 @@ export function identityFrom(
 
 /**
  * Changes the addresses of a group's servers, provided that the configuration still lists the addresses `before`. The
- * group's shards are unaffected. The configuration must have at least one group. After the last group has left, the
- * current configuration number identifies the frozen copies of its shards, so only a join may advance that number.
+ * group's shards are unaffected. Refuses if the configuration has no groups. In that case, `copyAfter` in `config.ts`
+ * assumes that the shards were taken from their last owners at the current configuration number. Any change other than
+ * a join would break that assumption.
  */
 export function relocate(
   configuration: ShardConfiguration,

@@ -54,9 +54,9 @@ interface ControllerPoll {
   /** The value of {@link questionKey}; empty if there is none. */
   readonly question: string;
   /**
-   * Number of connections to the controller opened so far. When it changes, the group compares its configuration with
-   * the controller's again, because a new connection may reach a different controller that happens to have the same
-   * `newest` and `question`.
+   * Number of connections to the controller opened so far. A new connection may reach a different controller that
+   * happens to have the same `newest` and `question`. So whenever this count changes, the group compares its
+   * configuration with the controller's again.
    */
   readonly connects: number;
 }
@@ -164,11 +164,14 @@ export class ConfigurationWatch {
   readonly #options: WatchOptions;
   readonly #pause: Pause;
   #problem = "";
-  /** The cluster id in the last question that was answered, and the number of the configuration in that answer. */
+  /**
+   * Identifies the last answer sent: the id of the controller cluster that asked, and the configuration number that was
+   * reported.
+   */
   #answered = "";
   /**
-   * The term, question and connection count at the last check that found the group's configuration to agree with the
-   * controller's. The check is repeated when any of them changes.
+   * The term, question and connection count when the group last verified its configuration against the controller's.
+   * The check is repeated when any of the three changes.
    */
   #confirmed = "";
 
@@ -259,9 +262,10 @@ export class ConfigurationWatch {
   }
 
   /**
-   * Returns how the controller's configurations contradict the group's configuration, or an empty string if they agree.
-   * The check runs in each term, on each new connection, and whenever the controller's question changes, which happens
-   * when the controller is restored or recovered. See rules 6 and 9 of `shards/machine/machine.ts`.
+   * Compares the group's configuration with the controller's. Returns a description of the conflict, or an empty string
+   * if they agree. The check runs in each term, on each new connection, and whenever the controller's question changes.
+   * (The question changes when the controller is restored or recovered.) See rules 6 and 9 of
+   * `shards/machine/machine.ts`.
    */
   async #difference(configuration: ShardConfiguration, polled: ControllerPoll): Promise<string> {
     const { newest, question, connects } = polled;
@@ -300,7 +304,7 @@ export class ConfigurationWatch {
     tell?.("groupClosed", `group ${machine.group} serves no keys: ${reason}`);
   }
 
-  /** Reports the group's configuration and unfinished moves to the controller, unless it has already done so. */
+  /** Reports the group's configuration and unfinished moves to the controller, unless they were already reported. */
   async #answer(clusterId: string): Promise<void> {
     const { machine, leader, controller, askTimeoutMs } = this.#options;
     // A new leader may not have applied all entries that were committed before its term, so it could report an outdated
