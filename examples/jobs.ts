@@ -1,6 +1,6 @@
 /**
  * A webhook queue. Submit a job to any node. The webhook is sent when it is due, and retried with exponential backoff
- * until the receiver accepts it. A job that is submitted twice with the same Idempotency-Key header is added once.
+ * until the receiver accepts it. Submitting a job twice with the same Idempotency-Key header adds it only once.
  *
  *     deno task example jobs
  *     curl 127.0.0.1:8001 -d '{ "url": "http://127.0.0.1:8001/echo", "body": "hello", "inMs": 3000 }'

@@ -17,7 +17,7 @@ const server = await KvServer.start({ id, listen: peers[id] ?? "", peers, dataDi
 const clerk = server.clerk();
 const election = clerk.election("registry", { leaseMs: 3_000 });
 
-/** Keeps this instance registered. Returns when the lease is lost. */
+/** Keeps this instance registered. Returns when the lease has expired or cannot be renewed. */
 async function register(): Promise<void> {
   await using lease = await clerk.lease({ ttlMs: 3_000 });
   await clerk.put(`instances/${id}`, `http://127.0.0.1:${port}`, { lease: lease.id });

@@ -8,9 +8,9 @@
  * | `barrier/NAME/in/ID` | a participant that has entered and not left |
  * | `barrier/NAME/open` | created once all participants have entered, deleted once all have left; its value identifies the round |
  *
- * No participant enters while the barrier is open, so rounds do not overlap. Only a participant that has entered can
- * open the barrier, and only a participant that knows the current value of the `open` key can close it. A delayed
- * request from one round therefore cannot open or close the barrier in the next round.
+ * No participant enters while the barrier is open, so rounds do not overlap. A delayed request from one round cannot
+ * open or close the barrier in the next round, because both requests are conditional. Opening requires that the
+ * sender's `in` key still exists. Closing requires that the `open` key still has the value of the sender's round.
  *
  * @module
  */
@@ -124,8 +124,8 @@ export class Barrier {
   }
 
   /**
-   * Deletes the barrier's keys, which removes all participants. Participants that are waiting continue to wait until a
-   * new round opens.
+   * Deletes the barrier's keys, which removes all participants. Pending calls of {@link enter} keep waiting until the
+   * barrier next opens.
    */
   async clear(options: CallOptions = {}): Promise<void> {
     checks.call.assert("clear()", options);
@@ -173,8 +173,9 @@ export class Barrier {
   }
 
   /**
-   * Removes this participant after `enter` has failed, and rethrows `failure`. If the barrier has opened with this
-   * participant in the meantime, `enter` succeeds after all, and this method returns the round's id.
+   * Removes this participant after `enter` has failed, and rethrows `failure`. However, the barrier may have opened in
+   * the meantime, with this participant inside. This method then returns the round's id, and `enter` succeeds after
+   * all.
    */
   async #withdraw(failure: unknown): Promise<string> {
     const limits = { timeoutMs: withdrawTimeoutMs };

@@ -2,9 +2,10 @@
  * The run-time checks of the options that each call of a Clerk accepts.
  *
  * An unknown option normally causes only a warning, because programs share one options object between different calls.
- * It is an error if ignoring it would change what the call does. That applies to a misspelling of an essential option,
- * and to the options in `rejected`, which maps each name to advice for the error message. `tolerates` turns such an
- * error back into a warning.
+ * But an unknown option is an error if ignoring it would change what the call does. There are two such cases: a
+ * misspelling of an important option such as `prefix`, and an option that the check lists in `rejected`. `rejected`
+ * maps option names to advice for the error message. If the check's `tolerates` function returns true, the error
+ * becomes a warning again.
  *
  * @module
  */
@@ -75,7 +76,7 @@ export function isLifetimeOption(name: string): boolean {
 
 const isLockOption = (name: string): boolean => name === "leaseMs";
 
-/** The checks of a Clerk's options, by the call that takes them. */
+/** The option checks, one for each call or group of calls. */
 export const checks = {
   clerk: checkOf<ClerkOptions>(clerkKinds, { ignored: platformNames }),
   /** Any call that has no options of its own. */
@@ -85,8 +86,8 @@ export const checks = {
     tolerates: isLockOption,
   }),
   /**
-   * The conditional writes that replace a value. They detach the key from its lease. `lease` is therefore an error: if
-   * it were ignored, the key would never expire.
+   * `putIfVersion` and `compareAndSet`. These calls do not support `lease`, and they detach the key from any lease that
+   * it has. Passing `lease` is an error, because ignoring the option would leave a key that never expires.
    */
   replace: checkOf<TtlOptions>({ ttlMs: "unchecked", ...callKinds }, {
     rejected: { ...conditions, lease: leasing },
@@ -99,13 +100,14 @@ export const checks = {
   }),
   delete: checkOf<CallOptions>(callKinds, {
     rejected: { ...conditions, prefix: "use deletePrefix" },
-    // A string `prefix` only causes a warning: the caller is probably reusing the options of the range that found the
-    // key.
+    // A string `prefix` only causes a warning: the caller probably found the key with `range()` and is reusing that
+    // call's options.
     tolerates: (name, value) => name === "prefix" && typeof value === "string",
   }),
   deletePrefix: checkOf<CallOptions>(callKinds, {
     rejected: { from: wholePrefix, to: wholePrefix, limit: wholePrefix },
-    // Together with `prefix`, `limit` only causes a warning: these are a range's options, and `limit` is its page size.
+    // `limit` only causes a warning if `prefix` is also set. The caller is then probably reusing the options of
+    // `range()`, where `limit` is just the page size.
     tolerates: (name, _value, options) => name === "limit" && typeof options["prefix"] === "string",
   }),
   get: checkOf<GetOptions>(getKinds, { toleratesIndex: true }),

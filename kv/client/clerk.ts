@@ -108,9 +108,9 @@ export class StoreCalls extends KeyCalls {
 
   /**
    * Grants a lease and returns its id. `ttlMs` is the TTL in milliseconds, from 100 to 2,678,400,000. It is measured in
-   * cluster time, the clock that is replicated through the log. Keys that are attached to the lease are deleted
-   * atomically when the lease is revoked or expires. The caller must renew the lease with {@link keepLeaseAlive}, or
-   * use {@link lease}, which renews automatically.
+   * cluster time, the clock that is replicated through the log. When the lease is revoked or expires, its keys are
+   * deleted atomically. The caller must renew the lease with {@link keepLeaseAlive}, or use {@link lease}, which renews
+   * automatically.
    */
   grantLease(ttlMs: number, options: CallOptions = {}): Promise<number> {
     return checks.call.rejection("grantLease()", options) ??
@@ -260,8 +260,8 @@ export class StoreCalls extends KeyCalls {
 
   /** @internal */
   protected override longPoll(query: KvQuery, options: ServiceWaitOptions): Promise<KvAnswer> {
-    // This query must go to the leader. The main client's long-poll connection carries watches and may lead to any
-    // node, so use the spare client, which has its own connections.
+    // This query must go to the leader. The long-poll connection of `#service` is unsuitable, because it carries
+    // watches and may be connected to a follower. `spare` is a second client with its own connections.
     return this.#service.spare.wait(query, options);
   }
 
@@ -276,8 +276,9 @@ export class StoreCalls extends KeyCalls {
     const range = (query: RangeOptions): Promise<Page<RangeEntry>> =>
       this.range({ ...query, timeoutMs: Infinity, scope });
     /**
-     * Runs `read`. If `read` fails because a different cluster now answers at the same addresses, the watch's position
-     * is no longer valid. In that case, switches to the new cluster and runs the callback `instead`.
+     * Returns the result of `read()`. That call fails if the cluster has been replaced by a different one at the same
+     * addresses, because the watch's position is meaningless there. In that case, this function switches to the new
+     * cluster and returns the result of `instead()`.
      */
     const inScope = async <Result>(read: () => Promise<Result>, instead: () => Promise<Result>): Promise<Result> => {
       try {
@@ -309,10 +310,10 @@ export class StoreCalls extends KeyCalls {
  * executed exactly once, even if it is sent several times. Calls may run concurrently; to order two writes, await the
  * first one.
  *
- * A call times out after 10 seconds unless `timeoutMs` is set. Calls that wait for other clients, such as watching
- * keys, acquiring a lock or entering a barrier, have no timeout by default. Calls fail with a {@link ClerkError}. The
- * code "unknown" means that a write may have been executed. Any other code means that the write was definitely not
- * executed.
+ * A call times out after 10 seconds unless `timeoutMs` is set. There is no default timeout for calls that wait for
+ * other clients: watching keys, acquiring a lock or entering a barrier, for example. Calls fail with a
+ * {@link ClerkError}. The code "unknown" means that a write may have been executed. Any other code means that the write
+ * was definitely not executed.
  *
  * @example A single-node cluster and a Clerk
  * ```ts
@@ -361,10 +362,10 @@ export class Clerk extends StoreCalls implements AsyncDisposable {
   }
 
   /**
-   * Yields all keys that start with `prefix`, in order and with their values. They come from a consistent snapshot that
-   * is taken after the call starts. If a follower is available, it serves the snapshot. The server discards the
-   * snapshot after 30 seconds without a request for more data. If the cluster uses access tokens, this call requires
-   * the `read` right for the prefix.
+   * Yields all keys that start with `prefix`, in order and with their values. The entries come from a consistent
+   * snapshot that is taken after the call starts. If a follower is available, it serves the snapshot. The server
+   * discards the snapshot after 30 seconds without a request for more data. If the cluster uses access tokens, this
+   * call requires the `read` right for the prefix.
    */
   async *snapshot(options: SnapshotOptions = {}): AsyncGenerator<SnapshotEntry> {
     checks.snapshot.assert("snapshot()", options);
@@ -396,8 +397,9 @@ export class Clerk extends StoreCalls implements AsyncDisposable {
   }
 
   /**
-   * Atomically writes entries to the table that stores the data of `Deno.openKv`. One call can write at most 1,000
-   * entries and 800 KiB. Use this method to import the entries of a {@link snapshot}.
+   * Atomically writes entries of `Deno.openKv`, which the cluster stores in a table separate from its ordinary keys.
+   * One call can write at most 1,000 entries and 800 KiB. Use this method to import the entries that {@link snapshot}
+   * passes to `onOpenKvEntry`.
    */
   putOpenKvEntries(entries: readonly OpenKvEntry[], options: CallOptions = {}): Promise<void> {
     const rejection = checks.call.rejection("putOpenKvEntries()", options, { entries: [entries, "array"] });

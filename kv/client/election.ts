@@ -2,9 +2,9 @@
  * Leader election among the clients of a cluster. At most one client leads at a time, and all clients can find out who
  * the leader is.
  *
- * An election consists of a lock, whose holder is the leader, and a key in which the leader proclaims (publishes) a
- * value, such as its address. The key also holds the leader's fencing token, so that a delayed write from a former
- * leader can be recognized.
+ * An election consists of a lock and a key. The holder of the lock is the leader. In the key, the leader proclaims
+ * (publishes) a value, such as its address. The key also holds the leader's fencing token, so that a delayed write from
+ * a former leader can be recognized.
  *
  * @module
  */
@@ -91,9 +91,9 @@ export class Election {
 
   /**
    * Waits until no other client leads, runs `work` as the leader, resigns, and returns the result of `work`. If
-   * leadership is lost in the meantime, the signal is aborted, and `work` is responsible for stopping. Rejects with the
-   * same errors as {@link campaign}, or with the error that `work` throws. `timeoutMs` applies to the campaign, not to
-   * the work.
+   * leadership is lost in the meantime, the signal passed to `work` is aborted, and `work` is responsible for stopping.
+   * Rejects with the same errors as {@link campaign}, or with the error that `work` throws. `timeoutMs` applies to the
+   * campaign, not to the work.
    */
   async lead<Result>(work: (lead: Lead) => Result | Promise<Result>, options: LeadOptions = {}): Promise<Result> {
     leadCheck.assert("lead()", options, { work: [work, "function"] });
@@ -104,8 +104,9 @@ export class Election {
 
   /**
    * Waits until no other client leads, then becomes the leader and proclaims `value`. Waits indefinitely unless
-   * `timeoutMs` is set. This client leads until the caller resigns or disposes of the result. Rejects with the same
-   * errors as `Lock.acquire`, or with "lockLost" if the lock was lost before `value` was proclaimed.
+   * `timeoutMs` is set. This client leads until the caller resigns or disposes of the returned {@link Leadership}.
+   * Rejects with the same errors as `Lock.acquire`, or with "lockLost" if the lock was lost before `value` was
+   * proclaimed.
    */
   async campaign(value: string, options: CallOptions = {}): Promise<Leadership> {
     checks.call.assert("campaign()", options);
@@ -136,7 +137,8 @@ export class Election {
     for (let former = await this.#clerk.lockState(name, options); former.token !== 0;) {
       const proclaimed = parse((await this.#clerk.getValue(name, options)).value);
       const { token } = await this.#clerk.lockState(name, options);
-      // Tokens are unique. If the token is unchanged after reading the key, this leader held the lock throughout.
+      // Fencing tokens are unique. If the lock has the same token before and after the read of the key, one leader held
+      // the lock throughout.
       if (token === former.token) return proclaimed?.token === token ? proclaimed : null;
       former = { ...former, token };
     }
@@ -164,8 +166,9 @@ export class Election {
   }
 
   /**
-   * Sends a write that changes nothing if the leader's lock should have expired by now but is still reported as held.
-   * Servers of earlier releases expire a lock only when a client writes, so a dead leader would otherwise stay forever.
+   * Sends a no-op write when the leader's lock is still reported as held although it should have expired by now.
+   * Servers of earlier releases expire a lock only when a client writes. Without this write, they could report a dead
+   * leader forever.
    */
   async #advanceTime(limits: CallOptions): Promise<void> {
     const { name } = this.#lock;
@@ -230,8 +233,9 @@ export class Leadership implements AsyncDisposable {
       if (!this.#held.isHeld) throw this.#lost();
       const former = await this.#clerk.getValue(key, options);
       // A greater token in the key usually means that a later leader wrote the value, which must not be overwritten.
-      // But the key may also have been imported from another cluster, whose tokens are unrelated. The lock tells the
-      // two cases apart: if this client still holds it after reading the key, there has been no later leader.
+      // But the key may also have been imported from another cluster, whose tokens are unrelated. To tell the two cases
+      // apart, check the lock after reading the key. If this client still holds the lock, there has been no later
+      // leader.
       const isGreater = (parse(former.value)?.token ?? 0) > this.token;
       if (isGreater && (await this.#clerk.lockState(key, options)).token !== this.token) throw this.#lost();
       const { kind } = await this.#clerk.putIfVersion(key, `${this.token} ${value}`, former.version, limits);

@@ -47,9 +47,9 @@ export type ClerkErrorCode =
   | "unknownLease"
   /** Not executed: the lease already has 10,000 keys. */
   | "leaseFull"
-  /** A lease expired, was revoked or could not be renewed before its holder released it. */
+  /** A lease ended before its holder released it: it expired, was revoked or could not be renewed. */
   | "leaseLost"
-  /** A lock expired or could not be renewed before its holder released it. */
+  /** A client lost a lock that it had not released: the lock's lease expired or could not be renewed. */
   | "lockLost"
   /**
    * Not executed: the Clerk's access token does not allow the call, or the cluster requires a token and the Clerk has
@@ -137,7 +137,7 @@ export function operationError(failure: Exclude<Outcome, number>, operation: Ope
 
 const upgradeHint = "; it probably runs an older release, so upgrade it";
 
-/** Returns whether a message says that the server does not know a kind of operation or query. */
+/** Returns whether an error message says that the server does not recognize the kind of operation or query. */
 export function isUnknownKind(message: string): boolean {
   return /the server refused it: .*this (operation|query)[ a-z]* is unknown/.test(message);
 }

@@ -18,8 +18,8 @@ export async function* follow(createWatch: () => Watch): AsyncIterableIterator<R
   let last: ReadResult | null = null;
   for await (const event of watch) {
     const state = stateOf(event);
-    // If the servers have discarded changes that the watch has not read yet, it yields another snapshot. Skip that
-    // snapshot if the key is still the same.
+    // If the servers have discarded changes that the watch has not read yet, the watch yields another snapshot. Skip
+    // that snapshot if the key's value and version are unchanged.
     const isUnchanged = event.kind === "snapshot" && state.version === last?.version &&
       valuesEqual(state.value, last.value);
     last = state;

@@ -33,7 +33,10 @@ export function toJson(key: string, value: unknown): string {
   throw new ClerkError("invalid", `${attempt}: the value is undefined; use delete to remove the key`);
 }
 
-/** Describes a value that JSON would omit, reject or replace; returns null for any other value. */
+/**
+ * If `JSON.stringify` would omit, reject or alter `part`, returns a description of `part` for an error message.
+ * Otherwise returns null. An undefined property is allowed.
+ */
 function problemOf(part: unknown, isInArray: boolean): string | null {
   switch (typeof part) {
     case "bigint":

@@ -104,8 +104,8 @@ export abstract class KeyCalls {
    * Sets the value of a key. The key loses any previous TTL or lease. Fails with "unknownLease" if `lease` is set and
    * that lease does not exist.
    *
-   * With `ttlMs`, the key is deleted shortly after that time, never before it, and watches see the deletion. `append` and
-   * `increment` keep a key's TTL.
+   * With `ttlMs`, the key is deleted shortly after its TTL has elapsed, never earlier. Watches see the deletion.
+   * `append` and `increment` keep a key's TTL.
    *
    * @example A key that expires
    * ```ts
@@ -125,8 +125,8 @@ export abstract class KeyCalls {
     if (rejection !== null) return rejection;
     const { lease, ttlMs } = options;
     if (lease !== undefined) {
-      // Only warn about `ttlMs`, because a program may reuse the options of `lease()` when it attaches keys to the
-      // lease.
+      // Passing `ttlMs` as well is not an error, because a program may reuse the options object that it passed to
+      // `lease()`.
       if (ttlMs !== undefined) warnAbout("ttlMs and lease", 'put() ignores "ttlMs" beside "lease"; give one of them');
       return this.execute({ kind: "putWithLease", key, value, lease }, options, done);
     }
@@ -166,8 +166,8 @@ export abstract class KeyCalls {
   /**
    * Replaces the value of a key if the key's version is `version`. Pass version 0 to create a missing key. With
    * sessions enabled (the default), the write is executed exactly once, even if it was sent several times. The result
-   * is "maybe" only if the outcome cannot be known. That happens if the session has expired. It also happens if the
-   * write has been sent and then the call times out or is aborted, or the Clerk is closed.
+   * is "maybe" only if the outcome cannot be known. That happens if the session has expired, or if the call is
+   * interrupted after the write was sent: by a timeout, an abort, or closing the Clerk.
    *
    * @example A counter without lost updates
    * ```ts
@@ -333,9 +333,10 @@ export abstract class KeyCalls {
   }
 
   /**
-   * Returns the memory usage of keys, grouped by prefix, largest first. Each group's prefix ends at the first separator
-   * after `prefix`. Keys without a separator are counted under `prefix` itself. The keys are counted in several
-   * requests of a few thousand keys each, so the result may or may not include concurrent writes.
+   * Returns the memory usage of keys, grouped by prefix, largest first. A key's group is the key up to the first
+   * separator after `options.prefix`: "users/1" belongs to "users/". Keys without such a separator are counted under
+   * `options.prefix` itself. The keys are counted in several requests of a few thousand keys each, so the result may or
+   * may not include concurrent writes.
    *
    * @example Finding the largest prefixes
    * ```ts
@@ -367,8 +368,8 @@ export abstract class KeyCalls {
   /**
    * Tries once to acquire the lock `name` for `leaseMs` of cluster time, the clock that is replicated through the log.
    * Most programs should use `Lock`, which renews the lease and waits in the lock's queue. If this call fails with
-   * "unknown", the lock may have been acquired without the caller learning the fencing token. It then stays held until
-   * the lease expires.
+   * "unknown", the lock may have been acquired without the caller learning the fencing token. The lock then stays held
+   * until its lease expires.
    */
   acquireLock(name: string, leaseMs: number, options: CallOptions = {}): Promise<AcquireResult> {
     return checks.call.rejection("acquireLock()", options) ??
@@ -397,7 +398,7 @@ export abstract class KeyCalls {
 
   /**
    * Returns the milliseconds until a key expires, through its TTL or its lease. Returns null if the key is missing or
-   * does not expire, and 1 if it has expired but has not been deleted yet.
+   * does not expire. Returns 1 if the key has expired but has not been deleted yet.
    */
   ttl(key: string, options: GetOptions = {}): Promise<number | null> {
     return checks.get.rejection("ttl()", options) ??
@@ -443,15 +444,16 @@ export abstract class KeyCalls {
 
   /**
    * Watches a key, or all keys with a prefix. Yields each change exactly once, in log order and without gaps, even if
-   * connections break or the leader changes. The watch requests more changes only after the consumer has taken all
+   * connections break or the leader changes. The watch requests more changes only after the consumer has read all
    * earlier changes, so a slow consumer delays only itself.
    *
-   * If the consumer falls so far behind that all servers have discarded the next change, the consumer gets a
-   * `CompactedError`, or a `snapshot` event with all watched keys if the options request one. A server keeps at most
-   * 65,536 changes or 32 MiB of changes. When a server restores a Raft snapshot, it discards all earlier changes.
+   * A consumer may fall so far behind that all servers have discarded the next change. By default, the iteration then
+   * rejects with a `CompactedError`. With the `snapshot` option, it yields a `snapshot` event with all watched keys and
+   * continues. A server keeps at most 65,536 changes or 32 MiB of changes. When a server restores a Raft snapshot, it
+   * discards all earlier changes.
    *
    * The iteration rejects with "aborted" when the signal is aborted, and with "closed" when the Clerk is closed.
-   * Changes that are made before `started` resolves may be missed.
+   * The watch may miss changes that are made before its `started` promise resolves.
    *
    * @example A local copy of some keys, kept up to date
    * ```ts
@@ -483,9 +485,9 @@ export abstract class KeyCalls {
   }
 
   /**
-   * Follows a key: yields its value and version initially and then once after each change, in order. A missing key is
-   * "" with version 0. If a slow consumer falls so far behind that the servers have discarded changes, the iteration
-   * skips to the current value. To follow several keys, use {@link watch}.
+   * Follows a key: yields its value and version initially and then once after each change, in order. A missing key
+   * yields the value "" and version 0. If a slow consumer falls so far behind that the servers have discarded changes,
+   * the iteration skips to the current value. To follow several keys, use {@link watch}.
    *
    * The iteration rejects with "aborted" when the signal is aborted, and with "closed" when the Clerk is closed.
    *

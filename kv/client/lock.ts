@@ -1,15 +1,16 @@
 /**
  * A distributed lock. It has at most one holder at a time, and each holder gets a fencing token.
  *
- * The holder has a lease, which is renewed as long as the lock is held and the cluster answers. A holder that crashes,
- * hangs or is partitioned loses the lock when the lease expires, so that others can acquire it. The holder may not
- * notice immediately: a process that is paused just before a write may resume after another client has acquired the
- * lock. The *fencing token*, which increases with every acquisition, protects a resource from such writes: the resource
- * remembers the largest token it has seen and rejects smaller ones (Kleppmann 2016, "How to do distributed locking").
- * If the resource is a set of keys in this store, add the comparison `{ lock, token }` to a transaction.
+ * The holder has a lease, which is renewed as long as the lock is held and the cluster answers. If the holder crashes,
+ * hangs or is partitioned, the lease expires and others can acquire the lock. The old holder may not notice
+ * immediately. For example, its process may be paused just before a write, and resume after another client has acquired
+ * the lock. The *fencing token* protects a resource from such late writes. The token increases with every acquisition,
+ * and the resource remembers the largest token it has seen and rejects smaller ones (Kleppmann 2016, "How to do
+ * distributed locking"). If the resource is a set of keys in this store, add the comparison `{ lock, token }` to a
+ * transaction.
  *
- * The lease is measured in cluster time, which advances with the entries of the log. See `renewed_lease.ts` for how the
- * holder tracks the lease with its own clock, and `lock_queue.ts` for how a client waits.
+ * The lease is measured in cluster time, the clock that is replicated through the Raft log. See `renewed_lease.ts` for
+ * how the holder tracks the lease with its own clock, and `lock_queue.ts` for how a client waits.
  *
  * @module
  */
@@ -81,8 +82,8 @@ export class Lock {
 
   /**
    * Waits until the lock is free and acquires it. Waits indefinitely unless `timeoutMs` is set. Waiting clients get the
-   * lock in the order in which they joined its queue. If the cluster version is below 7, they poll instead, and get the
-   * lock in no particular order.
+   * lock in the order in which they joined its queue. Lock queues need cluster version 7. In an older cluster, waiting
+   * clients poll, and get the lock in no particular order.
    *
    * On failure, rejects with a {@link ClerkError} with the code "timeout", "aborted", "closed", "storeFull" or
    * "unknown". The code "unknown" means that this client may have acquired the lock without learning the fencing token.
@@ -97,8 +98,8 @@ export class Lock {
     const pollOptions = { ...options, attempt, timeoutReason, nextMs: () => heldUntilMs };
     return await poll(this.#clerk, pollOptions, async (limits) => {
       // While the holder's lease lasts, only read the lock's state, which is cheaper than trying to acquire the lock.
-      // Once the lease is due to expire, try to acquire the lock. A read might never show the expiry, because cluster
-      // time advances only with writes.
+      // Once the lease is due to expire, try to acquire the lock, which is a write. Reads alone might never show the
+      // expiry, because only writes advance cluster time.
       const isHeld = clock.monotonicMs() < heldUntilMs && (await this.#clerk.lockState(this.name, limits)).token !== 0;
       const result = isHeld ? null : await this.#attempt(limits);
       if (result instanceof HeldLock) return result;
@@ -158,7 +159,10 @@ export class Lock {
     });
   }
 
-  /** Releases a lock that no caller will receive. If that fails, the lease is left to expire. */
+  /**
+   * Releases a lock that was acquired too late to be returned to the caller. If the release fails, the lease is left to
+   * expire.
+   */
   #releaseUnused(result: AcquireResult, scope: ClusterScope): void {
     if (result.kind !== "acquired") return;
     this.#clerk.releaseLock(this.name, result.token, { timeoutMs: this.#leaseMs, scope }).catch(() => {});

@@ -4,17 +4,17 @@
  * A waiter joins the queue and gets a *ticket*, the number that identifies its place. It also has a lease, which it
  * renews while it waits. When the cluster grants it the lock, the same lease becomes the lock's lease. The waiter
  * learns of the grant from a long-poll query, or else from the answer to its next renewal. Invariants:
- * 1. The client measures the lease from the time at which it began to send the last acknowledged enqueue or renewal.
- *    The answer to a long-poll query never restarts the lease. So a late or stale answer cannot make the client believe
- *    that it holds a lock whose lease has expired.
- * 2. A waiter keeps using its ticket, however long the cluster is unreachable, until the cluster reports that the
- *    waiter is no longer in the queue.
+ * 1. The client restarts its lease timer only when an enqueue or a renewal is acknowledged, and counts from when it
+ *    first sent that request. The answer to a long-poll query never restarts the lease. So a late or stale answer
+ *    cannot make the client believe that it holds a lock whose lease has expired.
+ * 2. A waiter keeps its ticket during an outage of any length. It drops the ticket only when the cluster reports that
+ *    the waiter is no longer in the queue, or when it gives up.
  * 3. A waiter that gives up (on a timeout, an abort or a close) leaves the queue. If it has been granted the lock
  *    without noticing, leaving also releases the lock. If the cluster does not answer, the waiter's lease expires
  *    instead.
- * 4. Once the lock is handed to the caller, it is renewed by its fencing token, and the ticket is never used again. A
- *    restore from a backup may put the ticket back into the queue. Renewals by ticket would then succeed even though
- *    another client holds the lock.
+ * 4. Once the caller has the lock, renewals identify it by the fencing token, never by the ticket. The reason is that
+ *    restoring a backup may put the ticket back into the queue. A renewal with the ticket would then succeed even
+ *    though another client holds the lock.
  *
  * @module
  */
@@ -31,12 +31,12 @@ import { ClusterScope } from "../../raft/service/client/cluster_scope.ts";
 import type { ServiceWaitOptions } from "../../raft/service/client/options.ts";
 import { quote } from "../../raft/encoding/truncate.ts";
 
-/** How long a waiter that gives up waits for the cluster to confirm that it has left the queue, in milliseconds. */
+/** How long to wait for the cluster to confirm that a waiter has left the queue, in milliseconds. */
 const leaveWaitMs = 500;
 
 /**
- * The maximum time between two renewals, in milliseconds. Only a renewal reveals that a waiter is no longer in the
- * queue, for example because a backup was restored.
+ * The maximum time between two renewals, in milliseconds. A waiter can vanish from the queue, for example when a backup
+ * is restored, and it finds out only at its next renewal.
  */
 const maxRenewalMs = 10_000;
 
@@ -132,8 +132,8 @@ class QueuedWaiter {
 
   async run(): Promise<QueueOutcome> {
     if (this.#signal.aborted) return left;
-    // The signal must not cancel the enqueue: a waiter that gives up needs the ticket from the answer to leave the
-    // queue.
+    // The signal must not cancel the enqueue request. Its answer contains the ticket, which the waiter needs in order
+    // to leave the queue.
     const limits = { timeoutMs: this.#leaseMs + defaultTimeoutMs, scope: this.#scope };
     const operation = { kind: "enqueueLock", name: this.#name, leaseMs: this.#leaseMs } as const;
     const enqueuing = this.#calls.execute(operation, limits, ticketOf);
@@ -146,7 +146,7 @@ class QueuedWaiter {
     } catch (error) {
       if (!(error instanceof ClerkError) || error.code === "storeFull" || error.code === "closed") throw error;
       if (error.code === "invalid") return { kind: "unsupported" };
-      // The caller's next attempt to acquire the lock reports the error, if it persists.
+      // Ignore other errors. If one persists, the caller's next attempt to acquire the lock will report it.
     }
     await this.#within(leaveWaitMs, enqueuing.then((ticket) => this.#leave(ticket)).catch(() => {}));
     return left;
@@ -199,7 +199,7 @@ class QueuedWaiter {
       this.#sentAtMs = sentAtMs;
       return token;
     } catch (error) {
-      // If the session has expired, the next renewal opens a new one.
+      // "unknown" can mean that the Clerk's session has expired. Keep waiting: the next renewal opens a new session.
       if (error instanceof ClerkError && error.code === "unknown" && !this.#scope.isReplaced) return 0;
       throw error;
     }

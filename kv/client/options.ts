@@ -43,8 +43,9 @@ export interface ClerkOptions {
   readonly attemptTimeoutMs?: number;
   /**
    * Whether writes use a session, so that each is executed exactly once; true by default. A Clerk without sessions
-   * leaves no state on the servers. It can only read and call `putIfVersion`, which returns "maybe" if a retry finds a
-   * different key version, because the first attempt may have caused that change.
+   * leaves no state on the servers. It can only read and call `putIfVersion`. If a retry of `putIfVersion` finds an
+   * unexpected key version, the result is "maybe", because the first attempt may have succeeded and changed the
+   * version.
    */
   readonly sessions?: boolean;
   /** Closes the Clerk when aborted. */
@@ -79,8 +80,8 @@ export interface CallOptions {
   /** Cancels the call when aborted. */
   readonly signal?: AbortSignal | undefined;
   /**
-   * If this call is part of a longer call, this is the time at which the longer call's timeout started, in monotonic
-   * milliseconds. Defaults to the current time.
+   * The time from which `timeoutMs` counts, in monotonic milliseconds. Defaults to the current time. A call that
+   * consists of several requests passes its own start time to each of them.
    *
    * @internal
    */
@@ -124,9 +125,9 @@ export interface LeaseOptions extends CallOptions {
 /** Settings of one read. */
 export interface GetOptions extends CallOptions {
   /**
-   * "linearizable", the default, sees every write that was acknowledged before the read. "lease" gives the same
-   * guarantee as long as the servers' clocks stay within `clockDriftBound`, and saves a round trip because the leader
-   * answers under its leader lease. "stale" may return an older state.
+   * "linearizable", the default, sees every write that was acknowledged before the read. "lease" saves a round trip,
+   * because the leader answers under its leader lease. Such a read is also linearizable, provided that no server's
+   * clock runs more than `clockDriftBound` times as fast as another's. "stale" may return an older state.
    */
   readonly consistency?: Consistency;
 }
@@ -173,8 +174,8 @@ export interface SnapshotOptions extends Pick<CallOptions, "signal"> {
    */
   readonly ttls?: boolean;
   /**
-   * Called for each key that was written through `Deno.openKv`, after all other keys have been yielded. Without this
-   * option, the keys of `Deno.openKv` are skipped.
+   * Called for each key that was written through `Deno.openKv`. These calls come after all ordinary keys have been
+   * yielded. Without this option, the keys of `Deno.openKv` are skipped.
    */
   readonly onOpenKvEntry?: (entry: OpenKvEntry) => void;
 }
@@ -242,8 +243,8 @@ export type AcquireResult =
   /** The lock was acquired. The fencing token is greater than all earlier tokens. */
   | { readonly kind: "acquired"; readonly token: number }
   /**
-   * Another client holds the lock, or is next in its queue. That client's lease expires after `remainingMs` of cluster
-   * time (the clock that is replicated through the log) unless it is renewed.
+   * Another client holds the lock, or is next in its queue. Unless that client renews its lease, the lease expires
+   * after `remainingMs` of cluster time (the clock that is replicated through the log).
    */
   | { readonly kind: "held"; readonly remainingMs: number };
 

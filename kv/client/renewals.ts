@@ -2,9 +2,9 @@
  * Lets renewals of locks and leases overtake the same client's other calls.
  *
  * A renewal can get stuck behind megabytes of writes or replies: in the client's queue, and in the buffers of its
- * connection. So a renewal that is not answered promptly is also sent on a spare connection, which carries nothing else,
- * and the first answer counts. Executing a renewal twice is harmless. A client whose renewals are prompt never opens the
- * spare connection.
+ * connection. So if a renewal is not answered promptly, the client sends it again on a spare connection that carries no
+ * bulk traffic. The first answer counts. Executing a renewal twice is harmless. The spare connection is opened only
+ * when it is first needed.
  *
  * @module
  */
@@ -28,7 +28,7 @@ export function isRenewal({ kind }: Operation): boolean {
 type Send<Result> = (options: CallOptions) => Promise<Result>;
 
 /**
- * Sends a renewal with `usual`, and again with `spare` if the answer is late. The first request to succeed or fail
+ * Sends a renewal by calling `usual`. If the answer is late, also calls `spare`. Whichever request settles first
  * decides the result, and the other request is cancelled.
  */
 export async function sendRenewal<Result>(

@@ -1,5 +1,5 @@
 /**
- * A lease that is renewed in the background while it is held: either the lease of a lock, or a lease for keys.
+ * Renews a lease in the background while it is held. The lease either belongs to a lock, or has keys attached to it.
  *
  * The holder measures the lease with its own clock, starting from when it sent the last successful renewal. The lease
  * therefore expires for the holder before it expires in the cluster, as long as the clocks run at about the same rate.
@@ -17,7 +17,7 @@ import type { ClusterScope } from "../../raft/service/client/cluster_scope.ts";
 /** A lease is renewed once this fraction of its duration has passed. The remaining time is left for retries. */
 export const renewalShare = 1 / 3;
 
-/** The pause before a renewal with an unknown outcome is repeated, in milliseconds. */
+/** The delay before retrying a renewal whose outcome is unknown, in milliseconds. */
 const retryMs = 20;
 
 interface RenewedLeaseOptions {
@@ -62,17 +62,17 @@ export abstract class RenewedLease implements AsyncDisposable {
   }
 
   /**
-   * The milliseconds until the lease expires unless it is renewed, according to this client's clock. Another client may
-   * then acquire the lock, so the protected work must have finished by then. The value keeps counting down after the
-   * lease is lost or released.
+   * The milliseconds until the lease expires unless it is renewed, according to this client's clock. If the lease
+   * belongs to a lock, another client may acquire the lock after that time, so the work that needs the lock must finish
+   * earlier. The value keeps counting down after the lease is lost or released.
    */
   get remainingMs(): number {
     return Math.max(0, this.#expiresAtMs - this.#options.clock.monotonicMs());
   }
 
   /**
-   * Aborted if the lease is lost before {@link release} is called. The protected work must then stop. The cluster
-   * deletes any keys that are attached to the lease.
+   * Aborted if the lease is lost before {@link release} is called. Any work that relies on the lease must then stop.
+   * The cluster deletes any keys that are attached to the lease.
    */
   get signal(): AbortSignal {
     return this.#lost.signal;
@@ -97,7 +97,7 @@ export abstract class RenewedLease implements AsyncDisposable {
   }
 
   /**
-   * Stops the renewals without releasing the lease, so that another program can take it over.
+   * Stops the renewals without releasing the lease, so that another program can take over renewing it.
    *
    * @internal
    */
@@ -137,12 +137,12 @@ export abstract class RenewedLease implements AsyncDisposable {
       this.#expiresAtMs = sentAtMs + durationMs;
       this.#scheduleRenewal();
     } catch (error) {
-      // If a different cluster now answers at the same addresses, the lease ends at once, because that cluster may
-      // already have granted the lock to another client.
+      // If the cluster has been replaced by a different one at the same addresses, treat the lease as expired. The new
+      // cluster does not know the lease, and may already have granted the lock to another client.
       if (scope?.isReplaced) this.#expiresAtMs = -Infinity;
       if (this.#isReleased) return;
-      // A renewal fails with "unknown" before its timeout if the Clerk's session has expired, for example because the
-      // servers' clocks jumped forward. The lease may still be alive, so retry while there is time left.
+      // The Clerk's session can expire, for example when the servers' clocks jump forward. The renewal then fails
+      // early, with the code "unknown". The lease may still be alive, so retry while there is time left.
       if (error instanceof ClerkError && error.code === "unknown" && this.remainingMs > retryMs) {
         this.#timer = clock.after(retryMs, () => void this.#renew());
       } else this.#lose(error instanceof Error ? error.message : String(error));

@@ -12,7 +12,7 @@ import { type Operation, operationText } from "../operations/mod.ts";
 
 /**
  * Converts an operation's outcome to the caller's result, or throws. `isRepeated` is true if the operation was resent
- * without a session, so that an earlier attempt may also have been executed.
+ * without a session. Nothing deduplicates such a retry, so an earlier attempt may also have been executed.
  */
 export type ToResult<Result> = (outcome: Outcome, operation: Operation, isRepeated: boolean) => Result;
 
@@ -62,7 +62,8 @@ export function acquireResult(outcome: Outcome, operation: Operation): AcquireRe
 export function putIfVersionResult(outcome: Outcome, operation: Operation, isRepeated: boolean): PutIfVersionResult {
   if (typeof outcome === "number") return { kind: "ok", version: outcome };
   if (outcome.kind !== "versionMismatch" && outcome.kind !== "noKey") throw operationError(outcome, operation);
-  // The first attempt may have succeeded. The retry would then have failed because that attempt changed the version.
+  // If this was a retry, the first attempt may have succeeded and changed the key's version, which would also explain
+  // the failure.
   return isRepeated ? { kind: "maybe" } : outcome;
 }
 

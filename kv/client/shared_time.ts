@@ -13,9 +13,10 @@ export type SharedDeadline<Options extends CallOptions> =
   & Required<Pick<CallOptions, "timeoutMs" | "sinceMs">>;
 
 /**
- * Returns options that make all requests of a longer call share one deadline. A timeout error then reports the whole
- * timeout, not the remainder that was left for the last request. `defaultMs` applies if `timeoutMs` is not set. Calls
- * that wait for other clients use Infinity as `defaultMs`. Throws a {@link ClerkError} if the timeout is invalid.
+ * Returns the options to pass to each request of a call, so that all its requests share one deadline. The options hold
+ * the call's start time and its whole timeout. A timeout error therefore reports the whole timeout, not just the time
+ * that was left for the last request. `defaultMs` applies if `timeoutMs` is not set. Calls that wait for other clients
+ * use Infinity as `defaultMs`. Throws a {@link ClerkError} if the timeout is invalid.
  */
 export function sharedDeadline<Options extends CallOptions>(
   options: Options,
@@ -36,7 +37,7 @@ export interface PollOptions extends CallOptions {
   readonly attempt: string;
   /** The reason to report if the call times out. */
   readonly timeoutReason: string;
-  /** Returns the time by which the next check must start, in monotonic milliseconds. */
+  /** Returns the latest time for the next call of `check`, in monotonic milliseconds. It cuts the backoff short. */
   readonly nextMs?: () => number;
 }
 

@@ -57,11 +57,11 @@ export function transactionOf(transaction: Transaction): TransactionOperation {
   }
   transactionCheck.assert("transaction()", transaction);
   for (const [name, part] of Object.entries(transaction)) {
-    // An unknown field whose value is an array or an object probably holds comparisons or writes under a wrong name.
-    // Reject it, because ignoring it would silently drop them.
+    // If an unknown field holds an array or an object, it probably contains comparisons or writes under a wrong name.
+    // Reject the field, so that its contents are not silently dropped.
     if (!isObject(part) || Object.hasOwn(transactionKinds, name)) continue;
-    // Exception: if `compare` and `then` are both present and the field names no key or lock, it is the caller's own
-    // data.
+    // Exception: the field is ignored as unrelated data if `compare` and `then` are both present, and no object in the
+    // field has a `key` or `lock` property.
     const namesKey = [part].flat().some((item) => isObject(item) && ("key" in item || "lock" in item));
     if (!namesKey && transaction.compare !== undefined && transaction.then !== undefined) continue;
     const problem = `the field ${quote(name)} is unknown; use "compare", "then" and "else"`;
@@ -116,8 +116,8 @@ function comparisonOf(comparison: TransactionComparison): Comparison {
   if ("version" in comparison) return { kind: "version", key, version: comparison.version };
   if (absent) return { kind: "version", key, version: 0 };
   const advice = "give version, value or absent: true";
-  // A comparison with only `key` tests that the key is missing. With any further field, such as `exists` or
-  // `absent: false`, the caller may mean the opposite, so reject the comparison.
+  // The comparison has no condition. A bare `{ key }` is treated as "the key is missing". But with any further field,
+  // such as `exists` or `absent: false`, the caller may mean "the key exists", so reject the comparison.
   if (Object.keys(comparison).length > 1) {
     const problem = `the comparison of ${quote(key)} has no condition; ${advice}`;
     throw new ClerkError("invalid", `Cannot run the transaction: ${problem}`);

@@ -1,5 +1,6 @@
 /**
- * The JSON form of a transaction, which `balsa txn` and the HTTP API take. Its values are strings.
+ * The JSON form of a transaction, which `balsa txn` and the HTTP API take. In this form, the values of keys are always
+ * strings, never bytes.
  *
  * @module
  */
@@ -24,7 +25,7 @@ const known = {
 /** Returns a suggestion for a misspelt name, such as ` did you mean "key"?`, or "". */
 type Suggest = (name: string, known: readonly string[]) => string;
 
-/** Parses a transaction. Throws a {@link ClerkError} if it is malformed or has a field that would be ignored. */
+/** Parses a transaction. Throws a {@link ClerkError} if it is malformed or has an unknown field. */
 export function parseTransaction(text: string, suggest: Suggest = () => ""): Transaction {
   let parsed: unknown;
   try {

@@ -3,10 +3,10 @@
  *
  * Every command (write) that the store executes has an *index*. This is the store's increasing sequence number, not the
  * index of a Raft log entry. The state of a watch is a position in this sequence of commands. All changes before that
- * position have been delivered. The watch can request later changes from any server, and does so only after the
- * consumer has taken all earlier changes. Lost connections, leader changes and slow consumers are therefore harmless,
- * unless a consumer falls so far behind that all servers have discarded the next change. The watch then either fails or
- * yields a snapshot of the keys, depending on its options.
+ * position have been delivered. The watch can request later changes from any server. It requests them only after the
+ * consumer has read all earlier changes. Lost connections, leader changes and slow consumers are therefore harmless.
+ * The exception is a consumer so far behind that all servers have discarded the next change. The watch then either
+ * fails or yields a snapshot of the keys, depending on its options.
  *
  * @module
  */
@@ -30,15 +30,15 @@ export type WatchTarget =
 /** Settings of a watch. */
 export interface WatchOptions {
   /**
-   * The index (sequence number) of the first command to report changes from, 1 or more. By default, only future changes
-   * are reported.
+   * Reports changes starting at the command with this index (sequence number), which must be at least 1. By default,
+   * only future changes are reported.
    */
   readonly fromIndex?: number;
   /**
    * When to yield all watched keys as a `snapshot` event. With "never", the default, the watch fails with a
-   * {@link CompactedError} if the servers have discarded the next change. With "ifCompacted", it yields a snapshot in
-   * that case and continues from there. With "first", it also starts with a snapshot. The whole snapshot is held in
-   * memory.
+   * {@link CompactedError} if the servers have discarded the next change. With "ifCompacted", it yields a snapshot
+   * instead of failing, and then continues. "first" is like "ifCompacted", but the watch also starts with a snapshot.
+   * The whole snapshot is held in memory.
    */
   readonly snapshot?: "never" | "ifCompacted" | "first";
   /** Cancels the watch when aborted; the iteration rejects with "aborted". */
@@ -46,7 +46,10 @@ export interface WatchOptions {
 }
 
 const secondArgument = "give it in the second argument";
-/** Whether an option belongs to `range()`. It only causes a warning, as programs reuse those options for a watch. */
+/**
+ * Whether an option belongs to `range()`. Such an option causes a warning instead of an error, because programs reuse
+ * the options of `range()` for a watch.
+ */
 const isRangeOption = (name: string, value: unknown): boolean =>
   (name === "prefix" || name === "from") && typeof value === "string";
 const targetCheck = checkOf<WatchTarget>({ key: "unchecked", prefix: "unchecked" }, {
@@ -98,7 +101,10 @@ export type WatchEvent =
     readonly index: number;
   };
 
-/** The result of reading changes when the position is invalid because a different cluster now answers. */
+/**
+ * What {@link WatchSource.ask} returns if the cluster has been replaced by a different one at the same addresses. The
+ * watch's position is meaningless in the new cluster.
+ */
 interface ReplacedReading {
   readonly kind: "compacted";
   /** The current position in the new cluster. */
@@ -126,7 +132,7 @@ export class Watch implements AsyncIterableIterator<WatchEvent>, AsyncDisposable
   readonly #closing = new AbortController();
   readonly #signal: AbortSignal;
   #position: WatchPosition = fromNow;
-  /** The changes received so far of a command whose remaining changes have not arrived yet. */
+  /** One command's changes may be split across several replies. This buffers them until all have arrived. */
   #partial: readonly KeyChange[] = [];
   /** The received events. The events from position `#at` onward have not been yielded yet. */
   #events: WatchEvent[] = [];
@@ -218,7 +224,10 @@ export class Watch implements AsyncIterableIterator<WatchEvent>, AsyncDisposable
     await this.#readSnapshot();
   }
 
-  /** Queues the changes of each command whose changes have all arrived. */
+  /**
+   * Queues a reply's changes as events. If the reply ends in the middle of a command, holds that command's changes
+   * back.
+   */
   #enqueue({ changes, index: nextIndex, offset }: Extract<WatchReading, { readonly kind: "changes" }>): void {
     this.#position = { index: nextIndex, offset };
     const all = this.#partial.length === 0 ? changes : [...this.#partial, ...changes];
@@ -258,8 +267,8 @@ function problemOf({ isPrefix, key }: WatchSelection, fromIndex: number | undefi
 }
 
 /**
- * Maximum number of attempts to read a snapshot. An attempt fails if keys change between the reads of two pages and the
- * servers have already discarded those changes.
+ * Maximum number of attempts to read a snapshot. A snapshot is read in pages, and any changes made between pages are
+ * then replayed. An attempt fails if the servers have already discarded those changes.
  */
 const maxAttempts = 5;
 
@@ -297,8 +306,9 @@ async function readOnce(
   { isPrefix, key }: WatchSelection,
   signal: AbortSignal,
 ): Promise<WatchedState | null> {
-  // Send a prefix even for a single key, because the server checks access tokens against the prefix. For a key of the
-  // maximum size, omit the upper bound: the bound would be too long, and no other key can start with such a key.
+  // Send a prefix even for a single key, because the server checks access tokens against the prefix. The upper bound
+  // `to` then excludes longer keys. If the key already has the maximum size, `to` would be too long. It is not needed
+  // either, because no key can be longer.
   const keys = { prefix: key, ...(isPrefix || utf8Bytes(key) === maxKeyBytes ? {} : { to: `${key}\0` }) };
   const pages: Page<RangeEntry>[] = [];
   for (let cursor: string | null = null;;) {

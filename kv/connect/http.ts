@@ -1,8 +1,8 @@
 /**
  * A gateway that serves KV Connect, the protocol of `Deno.openKv("http://…")`, from a cluster. This file has the
- * request limits, the calls, and the HTTP handler (HTTP/1.1 for Node's client, HTTP/2 for Deno). The messages are
- * defined in `kv/state/open_kv/messages.ts`. The cluster stores the data of `Deno.openKv` in a *table* that is separate
- * from its ordinary keys.
+ * request limits, the code that answers the protocol's calls, and the HTTP handler (HTTP/1.1 for Node's client, HTTP/2
+ * for Deno). The messages are defined in `kv/state/open_kv/messages.ts`. The cluster stores the data of `Deno.openKv`
+ * in a *table* that is separate from its ordinary keys.
  *
  * | status | meaning | Deno's observed reaction |
  * |---|---|---|
@@ -50,8 +50,8 @@ import { defineThresholds } from "../../raft/ports/thresholds.ts";
 import { ServiceClient } from "../../raft/service/client/client.ts";
 import type { ServiceClientOptions } from "../../raft/service/client/options.ts";
 
-// The following limits are those of Deno's client, and the error messages are those of denokv. A write is validated
-// before it enters the log. The table does not check these limits again.
+// The following limits match Deno's client, and the error messages match denokv, Deno's own KV Connect server. The
+// gateway validates a write before it enters the Raft log. The table does not check these limits again.
 
 const maxKeyBytes = 2048;
 /** The end of a range may be one byte longer than the longest key, so that the range can include that key. */
@@ -131,8 +131,8 @@ export interface WatchStep {
 
 const thresholds = defineThresholds("connectGateway", {
   /**
-   * The number of keys whose values are fetched per query. The values fit into one answer even if all have the maximum
-   * size.
+   * The batch size, in keys, for fetching values that did not fit into a read's first answer. One batch fits into an
+   * answer even if all its values have the maximum size.
    */
   keysPerFetch: { normal: 32, tiny: 1 },
 });
@@ -166,7 +166,8 @@ export function readWatch(body: Uint8Array): Watch | Reply {
 export async function watchStep(store: ConnectStore, { keys }: Watch, seen: readonly Check[]): Promise<WatchStep> {
   const { ranges } = await store.read({ ranges: keys.map(({ key }) => rangeOf(key)), unless: seen });
   if (ranges.length === 0) return { frame: null, seen };
-  // Mark every key as changed and send its entry, because Deno reports a key that is marked as unchanged as missing.
+  // Mark every key as changed and send its entry. If a key were marked as unchanged, Deno would tell the program that
+  // the key is missing.
   const outputs = ranges.map(({ values: [entry = null] }) => ({ changed: true, entry }));
   const message = watchOutput.encode({ status: readSuccess, keys: outputs });
   const frame = new Uint8Array(4 + message.length);
@@ -190,9 +191,10 @@ async function answerRead(store: ConnectStore, read: SnapshotRead): Promise<Repl
 }
 
 /**
- * Returns a consistent snapshot of the ranges. Values that do not fit into the first answer are fetched afterwards, in
- * batches. If one of them was overwritten in the meantime, the read restarts. In practice the loop terminates, because
- * the first answer contains the most recently written values, and the omitted values rarely change.
+ * Returns a consistent snapshot of the ranges. If the values do not all fit into one answer, the cluster omits the
+ * oldest ones and marks them with encoding 0. This function then fetches the omitted values in batches. If one of them
+ * was overwritten in the meantime, the read restarts. Restarts are rare in practice, because frequently written values
+ * are recent and so are not omitted.
  */
 async function readRanges(store: ConnectStore, ranges: readonly ReadRange[]): Promise<readonly ReadRangeOutput[]> {
   const known = new Map<string, KvEntry>();
@@ -246,7 +248,7 @@ export interface ConnectHandlerOptions {
   readonly accessToken?: string;
 }
 
-/** The only supported protocol version, which is the newest. */
+/** The newest version of KV Connect. No other version is supported. */
 const protocolVersion = 3;
 
 /** The URL path under which calls are served. Deno does not accept a trailing slash. */
@@ -256,8 +258,8 @@ const endpoint = `/v${protocolVersion}`;
 const databaseId = "00000000-0000-0000-0000-000000000000";
 
 /**
- * Time, in milliseconds, for which a client may cache the metadata. If this is less than 5 minutes, Node's client
- * requests the metadata before each call.
+ * How long a client may cache the answer to its initial metadata request, in milliseconds. If this is less than 5
+ * minutes, Node's client requests the metadata before each call.
  */
 const metadataMs = 3_600_000;
 
@@ -317,8 +319,8 @@ function responseTo({ status, body }: Reply): Response {
 }
 
 /**
- * Answers the metadata request, which tells a client where to send its calls. Any status other than 200 terminates the
- * client's program.
+ * Answers the metadata request, which tells a client where to send its calls. If the status is not 200, the client
+ * program terminates.
  */
 async function metadata(request: Request, token: string): Promise<Response> {
   const { supportedVersions } = await request.json().catch(() => null) ?? {};
@@ -416,7 +418,10 @@ export class ConnectClient implements ConnectStore, AsyncDisposable {
     return this.#client.execute({ kind: "connectWrite", checks, mutations }, { timeoutMs: Infinity }, resultOf);
   }
 
-  /** Reads the table. The repeated reads of a watch use the leader lease, which saves a round trip. */
+  /**
+   * Reads the table. A watch's polls after the first one (those with `unless`) use the leader lease, which saves a
+   * round trip.
+   */
   read({ ranges, unless }: TableQuery): Promise<TableAnswer> {
     const consistency = unless.length === 0 ? "linearizable" : "lease";
     return this.#client.read({ kind: "connect", ranges, unless }, { consistency }, (answer) => {

@@ -3,13 +3,13 @@
  *
  * Access:
  * 1. **The cluster authorizes every call, with the request's own token.** Each token has its own Clerk, and the handler
- *    caches neither rights nor data. With TLS, the handler may connect with a node's certificate, and the cluster gives
- *    such a connection full access if it presents no token. For a request without a token, the handler therefore
- *    presents {@link noToken}, which grants no rights.
- * 2. **A foreign web page can neither read nor write.** Browsers send `Origin` with every request that can write or
- *    whose response a script can read. That origin must be the API's own, or be listed in `origins`. In addition,
- *    `Host` must be loopback or be listed in `hosts`. This stops DNS rebinding, in which a page points its own host
- *    name at this address and so passes the origin check. GET never writes.
+ *    caches neither rights nor data. With TLS, the handler may connect with a node's certificate. The cluster gives
+ *    full access to such a connection unless the connection presents a token. An HTTP request without a token must not
+ *    get that access, so the handler presents {@link noToken}, which grants no rights.
+ * 2. **A foreign web page can neither read nor write.** Browsers send `Origin` whenever a request can write, or a
+ *    script can read the response. That origin must be the API's own, or be listed in `origins`. In addition, `Host`
+ *    must be loopback or be listed in `hosts`. The `Host` check stops DNS rebinding, in which an attacker points their
+ *    own host name at the API's address, so that their page passes the origin check. GET never writes.
  * 3. **A stored value never runs in a browser.** It is served as plain text, bytes or JSON, with sniffing turned off.
  * 4. **Every resource that a client can use is limited**; see `callers.ts`. Beyond a limit, a request is refused at
  *    once.
@@ -38,7 +38,10 @@ import type { Value } from "../values.ts";
 import { quote } from "../../raft/encoding/truncate.ts";
 import { isLoopback } from "../../raft/ports/network.ts";
 
-/** Options of an {@link HttpApi}; all have defaults. The inherited ones apply to its connections to the cluster. */
+/**
+ * Options of an {@link HttpApi}; all have defaults. The inherited Clerk options configure the API's connections to the
+ * cluster.
+ */
 export interface HttpApiOptions
   extends
     Pick<ClerkOptions, "clusterName" | "timeoutMs" | "attemptTimeoutMs" | "tls" | "network" | "clock" | "random"> {
@@ -67,15 +70,20 @@ const optionsCheck = checkOf<HttpApiOptions>({
   maxClerks: "number",
 }, { rejected: { token: "each request brings its own token in the Authorization header" } });
 
-/** A placeholder token for requests without one. No cluster can have issued it, because the token name is invalid. */
+/**
+ * A placeholder token for requests without one. A token has the form `NAME.SECRET`. "(none)" is not a valid name, so no
+ * cluster can have issued this token.
+ */
 const noToken = "(none).";
 
-/** Maximum size of a transaction's JSON, in bytes. It leaves space for escapes in a value of the maximum size. */
+/**
+ * Maximum size of a transaction's JSON, in bytes. It is twice the maximum value size, to leave space for JSON escapes.
+ */
 const maxTransactionBytes = 2 * maxValueBytes;
 
 /**
- * A body of up to this many bytes does not count towards the limit on body bytes in flight, only towards the limit on
- * requests. Large, slow uploads therefore cannot block small writes.
+ * Request bodies up to this size, in bytes, are exempt from the limit on body bytes in flight. Large, slow uploads
+ * therefore cannot block small writes. The limit on the number of requests still applies.
  */
 const smallBodyBytes = 16 * 1024;
 
@@ -90,7 +98,7 @@ const tokensKnownMs = 1_000;
 
 const noQuery: Query = {};
 
-/** Maps a path without its parameter, such as "/v1/kv/", to the routes of that path, keyed by HTTP method. */
+/** The routes, keyed by path and then by HTTP method. A path omits its parameter: "/v1/kv/" for "/v1/kv/{key}". */
 const routesByPath = new Map<string, Map<string, Route>>();
 for (const route of routes) {
   const path = route.path.replace(/\{\w+\}$/, "");
@@ -141,13 +149,14 @@ export class HttpApi implements AsyncDisposable {
     checkSites(options);
     const { sharded, hosts: _hosts, origins: _origins, requireTokens: _required, maxClerks = 64, ...rest } = options;
     this.#options = options;
-    // Use `noToken` only with TLS. Without TLS it is not needed, because the cluster cannot mistake the Clerk for a
-    // node. It would also fail, because a Clerk does not send a token to another machine unencrypted.
+    // Use `noToken` only with TLS. Without TLS, the Clerk has no node certificate, so it gets no extra rights that
+    // `noToken` would have to remove. Using `noToken` would also make calls fail, because a Clerk refuses to send a
+    // token to another machine unencrypted.
     const anonymous = options.tls === undefined ? undefined : noToken;
     const connect = (token: string): Clerk | ShardClerk =>
       new (sharded ? ShardClerk : Clerk)(addresses, { ...rest, token: token || anonymous });
     this.#callers = new Callers(connect, maxClerks);
-    // Reports invalid addresses and certificates now instead of at the first request.
+    // Create one Clerk now, so that invalid addresses or certificates fail here and not at the first request.
     this.#callers.get("");
   }
 
@@ -276,8 +285,8 @@ export class HttpApi implements AsyncDisposable {
   }
 
   /**
-   * Throws if the cluster has no access tokens. The check is a read without a token, which the cluster must refuse.
-   * Concurrent requests share one check.
+   * Throws if the cluster has no access tokens. The check sends a read without a token. A cluster that has tokens
+   * refuses that read. Concurrent requests share one check.
    */
   #requireTokens(): Promise<void> {
     const caller = this.#callers.get("");
@@ -292,8 +301,9 @@ export class HttpApi implements AsyncDisposable {
     try {
       await clerk.getValue("any", hadTokens ? { timeoutMs: tokensKnownMs } : {});
     } catch (error) {
-      // "forbidden" shows that the cluster has tokens. After a timeout, assume that it still has them if it had them
-      // before. Otherwise, one unavailable shard would make the API refuse the requests for all other shards.
+      // "forbidden" shows that the cluster has tokens. If the read times out, rely on an earlier check that found
+      // tokens. The read goes to only one shard, and an outage of that shard must not block the requests for all other
+      // shards.
       const code = error instanceof ClerkError ? error.code : null;
       if (code !== "forbidden" && !(code === "timeout" && hadTokens)) throw error;
       [caller.isProven, this.#tokensSeenMs] = [true, clerk.clock.monotonicMs()];
@@ -320,8 +330,8 @@ function withoutRoute(method: string, path: string, methods: Map<string, Route> 
 }
 
 /**
- * Throws if a write lacks a required parameter, or if it has a precondition header or a body that its route would
- * ignore.
+ * Throws if a write lacks a required parameter. Also throws if the route would ignore part of the request: a
+ * precondition header such as `If-Match`, or the body.
  */
 function checkWrite(request: Incoming, route: Route, query: Query): void {
   for (const header of ["If-Match", "If-None-Match"] as const) {

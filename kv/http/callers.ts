@@ -1,5 +1,6 @@
 /**
- * Keeps one Clerk for each access token in use, and limits what HTTP clients may have in flight.
+ * Keeps one Clerk for each access token in use. Also limits the requests, streams and body bytes that HTTP clients may
+ * have in flight.
  *
  * A *caller* stands for all clients that send the same token. A token is *proven* once a request with it has succeeded.
  * Until then, it may be an attacker's guess.
@@ -25,7 +26,7 @@ type Usage = Record<Resource, number>;
 
 const noUsage = (): Usage => ({ requests: 0, streams: 0, bodyBytes: 0 });
 
-/** Counts what one caller uses of the resources in {@link httpLimits}, and adds it to the total of all callers. */
+/** Tracks one caller's usage of the resources in {@link httpLimits}. Also updates the total usage of all callers. */
 class Budget {
   readonly #own = noUsage();
   readonly #all: Usage;
@@ -85,8 +86,8 @@ export class Callers {
   }
 
   /**
-   * Returns the caller with this token. An idle caller can be evicted and its Clerk closed, so reserve a request on it
-   * before the next `await`.
+   * Returns the caller with this token. Call `take("requests")` on the result before the next `await`. Otherwise the
+   * `Caller` counts as idle, so it may be evicted and its Clerk closed.
    */
   get(token: string): Caller {
     let caller = this.#callers.get(token);
@@ -114,8 +115,8 @@ export class Callers {
   }
 
   /**
-   * Removes one idle caller and closes its Clerk. Prefers an unproven caller, so that requests with wrong tokens do not
-   * close the connections of valid ones.
+   * Removes one idle caller and closes its Clerk. Prefers an unproven caller, so that requests with invalid tokens do
+   * not evict the callers with valid tokens.
    */
   #evict(): void {
     const idle = [...this.#callers].filter(([, { isIdle }]) => isIdle);

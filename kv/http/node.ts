@@ -1,5 +1,5 @@
 /**
- * Serves the HTTP API next to a node, for `balsa node --api`.
+ * Serves the HTTP API in a node's process, for `balsa node --api`.
  *
  * It uses `node:http`, because `Deno.serve` cannot limit the number of connections. Without a limit, connections could
  * use up the process's file descriptors, and a node that cannot open a file must stop.
@@ -27,7 +27,7 @@ export interface NodeApiOptions extends Pick<HttpApiOptions, "hosts" | "origins"
   readonly listen: string;
   /** The controller's servers, if the node belongs to a shard group. */
   readonly controllers?: readonly string[] | undefined;
-  /** Writes to the node's log. */
+  /** Receives the events for the node's diagnostic log. */
   readonly emit?: Tell;
 }
 
@@ -35,13 +35,13 @@ export interface NodeApiOptions extends Pick<HttpApiOptions, "hosts" | "origins"
 type RunningNode = AsyncDisposable & { readonly address: string };
 
 /**
- * The maximum size of a request's URL and headers, in bytes. The URL of a range may hold four percent-encoded keys of
- * the maximum size.
+ * The maximum size of a request's URL and headers, in bytes. The URL of a range request may hold four percent-encoded
+ * keys of the maximum size: `prefix`, `from`, `to` and `cursor`.
  */
 const maxHeaderSize = 16 * maxKeyBytes;
 const maxConnections = 4_096;
 const maxClerks = 64;
-/** A connection is closed if more pipelined requests than this are waiting behind the request that is being served. */
+/** The maximum number of pipelined requests that may wait on one connection. One more closes the connection. */
 const maxPipelined = 32;
 /**
  * The file descriptors reserved for each Clerk. A Clerk has up to three connections to a cluster, or two to each shard
@@ -50,7 +50,10 @@ const maxPipelined = 32;
 const descriptorsPerClerk = 16;
 const maxDescriptors = maxConnections + maxClerks * descriptorsPerClerk;
 
-/** Divides a quarter of the free descriptors among the API's connections and its Clerks. The node gets the rest. */
+/**
+ * Gives the API up to a quarter of the free file descriptors, and splits that share between HTTP connections and
+ * Clerks. The node gets the rest.
+ */
 export function apiBudgetOf(free: number): { descriptors: number; connections: number; clerks: number } {
   const descriptors = Math.min(maxDescriptors, Math.floor(free / 4));
   const clerks = Math.max(2, Math.floor(maxClerks * descriptors / maxDescriptors));
@@ -101,9 +104,10 @@ export async function startWithApi(
     sharded: controllers !== undefined || clusterName === controllerClusterName,
     tls,
     origins,
-    // On a non-loopback address, allow any host name by default. The host check guards against DNS rebinding, but such
-    // an address requires TLS or `insecure`. With TLS, a rebinding page fails the browser's certificate check. With
-    // `insecure`, everyone who reaches the port is trusted anyway.
+    // On a non-loopback address, allow any host name by default. The host check guards against DNS rebinding. It is
+    // unnecessary here, because a non-loopback address requires TLS or `insecure`. With TLS, the browser rejects the
+    // node's certificate for the attacker's host name. With `insecure`, everyone who reaches the port is trusted
+    // anyway.
     hosts: hosts ?? (isLocal ? [] : ["*"]),
     requireTokens: !isLocal && !insecure,
     maxClerks: budget.clerks,
@@ -112,7 +116,8 @@ export async function startWithApi(
   stack.defer(async () => {
     const closed = new Promise((resolve) => server.close(resolve));
     await api.close();
-    // Lets the requests that have just failed write their responses.
+    // The requests in flight have just failed, because the API was closed. Give them time to write their error
+    // responses.
     await new Promise((resolve) => setTimeout(resolve));
     server.closeAllConnections();
     await closed;
@@ -152,20 +157,21 @@ function serve(server: Server, api: HttpApi, { listen, emit }: NodeApiOptions, c
     }),
   );
   let [open, reportedMs] = [0, -Infinity];
-  // Count the connections to notice when the limit is reached, because Deno does not emit "drop" when it refuses one.
+  // Count the connections to notice when the limit is reached, because Deno does not emit the "drop" event when it
+  // refuses a connection.
   server.on("connection", (socket) => {
     socket.once("close", () => open--);
     if (++open < connections || performance.now() < reportedMs + 60_000) return;
     reportedMs = performance.now();
     emit?.(
       "connectionsFull",
-      `refuses connections to the API, which has ${connections}; spread clients over more nodes`,
+      `refuses connections to the API: the limit of ${connections} is reached; spread clients over more nodes`,
     );
   });
   const { hostname: host, port } = parseAddress(listen);
   return new Promise((resolve, reject) => {
-    // This listener stays after the server has started listening. An error then means that one connection could not be
-    // accepted, and without a listener it would crash the process.
+    // This listener stays after the server has started listening. A later error only means that one connection could
+    // not be accepted. Without a listener, that error would crash the process.
     server.on("error", (cause) => {
       reject(new Error(`Cannot serve the API on ${listen}: ${describeListenError(cause, host)}`, { cause }));
     });
@@ -177,8 +183,9 @@ function serve(server: Server, api: HttpApi, { listen, emit }: NodeApiOptions, c
 }
 
 /**
- * Starts a pipelined request only when the previous response of its connection is sent. Otherwise the requests would run
- * out of order, unread responses would pile up, and a queued watch would never learn that its client has disconnected.
+ * Starts a pipelined request only after the previous response on its connection has been sent. Otherwise the requests
+ * would run out of order, unread responses would pile up, and a queued watch would never learn that its client has
+ * disconnected.
  */
 function oneAtATime(listener: RequestListener): RequestListener {
   const waiting = new WeakMap<object, number>();
@@ -198,7 +205,10 @@ function oneAtATime(listener: RequestListener): RequestListener {
   };
 }
 
-/** A response of at least this many bytes may not fit into the socket's buffer. */
+/**
+ * A response of at least this many bytes may not fit into the socket's buffer. It therefore gets a timeout, in case the
+ * client stops reading.
+ */
 const largeBytes = 16 * 1024;
 
 function send({ status, headers, body }: Reply, response: ServerResponse): void {

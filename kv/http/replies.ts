@@ -43,7 +43,10 @@ export function valueReply(body: Value, etag: string): Reply {
   return { status: 200, headers: { "content-type": type, etag, ...safeHeaders }, body };
 }
 
-/** Returns a value as a JSON field, like `balsa --json`: `value` for a string, and `bytes` in hexadecimal otherwise. */
+/**
+ * Returns a value as a JSON field, like `balsa --json`: `{ value }` for a string, and `{ bytes }` with hexadecimal
+ * digits for binary data.
+ */
 export function valueField(value: Value): { value: string } | { bytes: string } {
   if (typeof value === "string") return { value };
   return { bytes: Buffer.from(value.buffer, value.byteOffset, value.length).toString("hex") };

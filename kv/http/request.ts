@@ -101,8 +101,8 @@ export function invalid(reason: string): Problem {
 }
 
 /**
- * Decodes percent-encoded UTF-8. Throws for invalid input, which `URLSearchParams` would silently decode to a different
- * key.
+ * Decodes percent-encoded UTF-8. Throws if the input is invalid. `URLSearchParams` would silently replace the invalid
+ * bytes, and the request would then address a different key.
  */
 export function decode(encoded: string): string {
   try {
@@ -130,7 +130,10 @@ export function readQuery(search: string, allowed: readonly string[]): Query {
   return query;
 }
 
-/** Returns the version that a write expects: 0 for a missing key, "any" for an existing key, or null for no condition. */
+/**
+ * Returns the key version that a write's `If-Match` or `If-None-Match` header requires. 0 means that the key must be
+ * missing, and "any" means that it must exist. Returns null if the write is unconditional.
+ */
 export function expectedVersion(request: Incoming): number | "any" | null {
   const [match, noneMatch] = [request.header("if-match"), request.header("if-none-match")];
   if (noneMatch !== null) {
@@ -177,8 +180,8 @@ export function incomingOf(request: Request): Incoming {
 }
 
 /**
- * Collects a body. It copies the chunks into one buffer. If it kept them in a list, a body sent in one-byte chunks
- * would take hundreds of times its size in memory.
+ * Collects a body by copying its chunks into one buffer. A list of chunks could take hundreds of times the body's size
+ * in memory, because a client can send one-byte chunks.
  */
 export class BodyBuffer {
   readonly #maxBytes: number;
