@@ -1,10 +1,10 @@
 /**
- * Internal entry point: the parts of `raft/` that the command-line tool (`shell/`) needs but the package's root module
- * does not export. `consoleLog` is public, but is exported here too: importing it from the root module would make the
- * MapReduce processes load the key/value store.
+ * Internal entry point: exports the non-public parts of `raft/` that the command-line tool (`shell/`) needs. It also
+ * exports the public `consoleLog`, for the MapReduce processes. If they imported `consoleLog` from the package's root
+ * module, they would needlessly load the key/value store.
  *
  * This module is unstable: it is not among the package's exports and may change in any release. If the shell needs
- * another name, export it here from the file that declares it, instead of publishing it in `mod.ts`.
+ * another name, re-export the name here, directly from the file that declares it. Do not publish it in `mod.ts`.
  *
  * @module
  */

@@ -4,7 +4,8 @@
  * - **probe**: the leader does not know where the logs agree. It sends one AppendEntries at a time until one succeeds.
  * - **replicate**: the logs agree up to matchIndex. The leader sends entries without waiting for replies, up to a
  *   maximum number of messages in flight.
- * - **snapshot**: the entries that the follower needs have been compacted. The leader sends a snapshot, one chunk at a time.
+ * - **snapshot**: the follower needs entries that the leader has compacted. The leader sends a snapshot, one chunk at a
+ *   time.
  *
  * @module
  */
@@ -42,14 +43,20 @@ export class Progress {
   nextIndex: LogIndex;
   /** Ticks since the leader last heard from the follower, or since the follower became a member. */
   silentTicks = 0;
-  /** Number of the latest heartbeat round that the follower has acknowledged (see `reads.ts`); only grows. */
+  /**
+   * Number of the latest heartbeat round that the follower has acknowledged; only grows. A round is one broadcast of
+   * heartbeats; see `reads.ts`.
+   */
   ackedReadRound = 0;
   /**
    * Start time of round {@link ackedReadRound} on the leader's monotonic clock, in milliseconds (thesis section 6.4.1).
    * Initially -Infinity.
    */
   ackedRoundStartMs = -Infinity;
-  /** Whether a probe is in flight. The next probe waits for a reply to this probe or to a heartbeat. */
+  /**
+   * Whether a probe is in flight. The leader sends the next probe only after the follower has replied to this probe or
+   * to a heartbeat.
+   */
   probeSent = false;
   /** The snapshot being sent. Null unless the state is "snapshot". */
   pendingSnapshot: PendingSnapshot | null = null;
@@ -79,7 +86,7 @@ export class Progress {
     }
   }
 
-  /** Records that an AppendEntries whose last entry is `last` was sent. */
+  /** Records that the leader has sent an AppendEntries. `last` is the index of the message's last entry. */
   sent(last: LogIndex): void {
     if (this.state === "probe") this.probeSent = true;
     else {

@@ -1,7 +1,8 @@
 /**
  * Raft as a pure state machine. {@link Raft.step} takes an event, {@link Raft.propose} takes a command, and
- * {@link Raft.takeReady} returns the effects. This file holds the rules for all servers (Figure 2, "All Servers") and
- * delegates the rest to one file per role.
+ * {@link Raft.takeReady} returns the effects: messages to send, and entries to persist or apply. The *driver*, the code
+ * that calls these methods, carries out the effects. This file holds the rules for all servers (Figure 2, "All
+ * Servers") and delegates the rest to one file per role.
  *
  * @module
  */
@@ -33,7 +34,7 @@ import {
 export class Raft {
   readonly #state: RaftState;
 
-  /** Starts as a follower from the stored state; the entries that the snapshot covers count as applied. */
+  /** Starts as a follower from the stored state; all entries in the snapshot count as applied. */
   constructor(config: RaftConfig, initial: InitialState) {
     validateConfig(config);
     this.#state = new RaftState(config, initial);
@@ -109,9 +110,9 @@ export class Raft {
   }
 
   /**
-   * Returns the index that must be applied before a read is served under the leader's lease, or null if this node has
-   * no lease; see {@link leaseIndex}. The first call makes the leader request a lease, which takes effect once a quorum
-   * has acknowledged the next round of heartbeats.
+   * Returns the index that this node must apply before it serves a lease read, or null if this node has no leader
+   * lease; see {@link leaseIndex}. On the first call, the leader requests a lease from its followers. The lease takes
+   * effect once a quorum has acknowledged the next round of heartbeats.
    */
   leaseIndex(nowMs: number): LogIndex | null {
     wantLease(this.#state);
@@ -246,9 +247,10 @@ export class Raft {
   }
 
   /**
-   * Appends the first entry of this node's cluster, unless the log already has it. All initial members bootstrap with
-   * the same entry at index 1, term 1, so no leader has to send it. The index is higher if disaster recovery has turned
-   * this node into a new single-node cluster: the new cluster's first entry then follows the node's old log.
+   * Appends the configuration entry with which this node's cluster starts, unless the log already has that entry. All
+   * initial members bootstrap with the same entry at index 1, term 1, so no leader has to send it. Disaster recovery is
+   * a special case: it turns this node into a new single-node cluster and keeps the node's old log. The entry then
+   * follows the old log, at a higher index.
    */
   #bootstrap(entry: ConfigurationEntry): void {
     const state = this.#state;

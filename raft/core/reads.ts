@@ -2,10 +2,10 @@
  * Linearizable reads without a log entry (thesis section 6.4).
  *
  * The leader records its commitIndex, then starts a heartbeat round to confirm that it is *still* the leader: a quorum
- * must reply to a message that was sent after the read arrived. Any node that has applied the recorded index can then
- * serve the read. Rounds are numbered: each AppendEntries carries the number of the latest round, and the reply echoes
- * that number. A reply confirms that round and all earlier rounds. Round numbers are unique within a term, so a late
- * reply cannot confirm a read that arrived after the reply was sent.
+ * must reply to a message that was sent after the read arrived. Any node can then serve the read once it has applied
+ * the recorded index. A *round* is one broadcast of heartbeats. Rounds are numbered: each AppendEntries carries the
+ * number of the latest round, and the reply echoes that number. A reply confirms that round and all earlier rounds.
+ * Round numbers are unique within a term, so a late reply cannot confirm a read that arrived after the reply was sent.
  *
  * @module
  */
@@ -83,7 +83,10 @@ export class ReadIndexQueue {
     return confirmed;
   }
 
-  /** Refuses this node's own reads when it loses leadership. Other nodes retry their reads automatically. */
+  /**
+   * Called when this node loses leadership. Refuses this node's own reads, and drops the reads of other nodes, which
+   * retry automatically.
+   */
   refuseAll(effects: Effects): void {
     for (const read of [...this.#rounds.flatMap((round) => round.reads), ...this.#waiting]) {
       if (read.from === null) effects.answerRead({ kind: "refused", context: read.context });
@@ -106,7 +109,7 @@ export class RoundTimes {
 
   /** Records the start time of the latest round. */
   note(round: number, startMs: number): void {
-    // All rounds between two ticks have the same time.
+    // The core learns the time only from ticks, so all rounds between two ticks have the same start time.
     if (this.#times.at(-1)?.startMs === startMs) return;
     this.#times.push({ round, startMs });
     if (this.#times.length > this.#capacity) this.#times.shift();

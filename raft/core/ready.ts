@@ -1,12 +1,14 @@
 /**
- * The core's output: effects as data. `takeReady` returns one Ready; the driver must carry it out in this order.
+ * The core's output: effects as data. `takeReady` returns one Ready; the driver (the code that calls the core) must
+ * carry out the effects in this order.
  *
  * 0. If `lostEntries` is set, the disk has lost acknowledged entries. Stop, and send nothing, not even this Ready's
  *    messages.
  * 1. Send `messages` immediately. A leader sends AppendEntries in parallel with its own disk write (thesis 10.2.1).
  * 2. If `persist` is set, start it as one write and one fsync. At most one write is in flight, and the core batches new
- *    entries meanwhile. When the write is durable, send its `messagesAfterPersist`, then step `{ type: "persisted", last }`.
- * 3. Apply `restoreSnapshot`, then `committedEntries`; then step `{ type: "applied", index }`.
+ *    entries meanwhile. When the write is durable, send its `messagesAfterPersist`, then call
+ *    `step({ type: "persisted", last })`.
+ * 3. Apply `restoreSnapshot`, then `committedEntries`; then call `step({ type: "applied", index })`.
  * 4. Serve `readStates` whose index has been applied.
  * 5. Store and send snapshot chunks; nothing else waits for them.
  *
@@ -35,8 +37,8 @@ export interface PersistBatch {
    */
   readonly logStart: SnapshotMeta | null;
   /**
-   * Entries to append; if the stored log already has their first index, they replace the stored entries from that index
-   * on.
+   * Entries to append. If the stored log already has an entry at the index of `entries[0]`, the driver first removes
+   * that entry and all later entries.
    */
   readonly entries: readonly Entry[];
   /** Messages that may be sent only once the batch is durable: votes, acknowledgements, RequestVotes. */
@@ -98,7 +100,7 @@ export interface Ready {
   readonly snapshotSends: readonly SnapshotSend[];
 }
 
-/** The state that the write in flight makes durable. */
+/** The state that will be durable once the current write completes. */
 interface WriteInFlight {
   readonly hardState: HardState;
   readonly last: EntryId;
@@ -161,8 +163,8 @@ export class Effects {
   }
 
   /**
-   * Asks the driver to replace the stored log and the state machine's state with a received snapshot, so that both
-   * match the core's log.
+   * Asks the driver to install a received snapshot: to discard the stored log, and to restore the state machine from
+   * the snapshot. The stored log and the state machine then match the core's in-memory log again.
    */
   restore(snapshot: SnapshotMeta): void {
     this.#restoreSnapshot = snapshot;

@@ -46,8 +46,8 @@ export interface LeaderLease {
 /** State that only a leader has (Figure 2, "Volatile state on leaders"). */
 export interface LeaderState {
   /**
-   * Index of the no-op that this leader appended at the start of its term; reads wait until it is committed (thesis
-   * section 6.4).
+   * Index of the no-op that this leader appended at the start of its term; reads wait until the no-op is committed
+   * (thesis section 6.4).
    */
   readonly firstIndex: LogIndex;
   /** One record for each other member. */
@@ -70,8 +70,8 @@ export interface LeaderState {
   /** Non-null while the leader requests a lease from its followers. */
   lease: LeaderLease | null;
   /**
-   * Whether this leader has sent a TimeoutNow. If so, it has no lease for the rest of its term, because the receiver
-   * may be elected at any moment (thesis section 6.4.1).
+   * Whether this leader has sent a TimeoutNow. If so, the leader has no lease for the rest of its term, because the
+   * receiver of the TimeoutNow may be elected at any moment (thesis section 6.4.1).
    */
   hasSentTimeoutNow: boolean;
 }
@@ -95,28 +95,29 @@ export class RaftState {
   /** Ticks since this node last heard from the leader, or since its campaign started; does not grow on a leader. */
   electionElapsedTicks = 0;
   /**
-   * Ticks since this node last heard from a leader of any term, or since it started. Unlike electionElapsedTicks, it is
-   * not reset by a campaign or a new term, because the last leader may still hold a lease, which relies on this node
-   * not voting for an election timeout.
+   * Ticks since this node last heard from a leader of any term, or since it started. Except in a leadership transfer,
+   * the node refuses to vote until this count reaches one election timeout, because the last leader may still hold a
+   * lease. So unlike electionElapsedTicks, the count is not reset by a campaign or a new term.
    */
   ticksSinceLeader = 0;
   /**
-   * Ticks since this node last promised to neither vote nor campaign for one election timeout, even if it sees that its
-   * leader has died. Leader leases rely on this promise. The node makes the promise at startup, on the first message
-   * from a new leader, and on each message with `usesLease`. This value is never less than ticksSinceLeader.
+   * Ticks since this node's last *promise*. A promise lasts one election timeout. During that time the node neither
+   * votes nor campaigns, even if it sees that its leader has died. Leader leases rely on this promise. The node makes
+   * the promise at startup, on the first message from a new leader, and on each message with `usesLease`. This value is
+   * never less than ticksSinceLeader.
    */
   ticksSincePromise = 0;
   /**
-   * The last PreVote that this node ignored because a leader was alive. Reset to null when that leader sends another
-   * message.
+   * The last PreVote that this node ignored because a leader was alive. The node can still answer the PreVote if it
+   * notices that the leader has exited. Reset to null when the leader sends another message.
    */
   unansweredPreVote: PreVote | null = null;
   /** The driver's monotonic time at the latest tick, in milliseconds. Initially -Infinity. */
   tickedAtMs = -Infinity;
   /**
    * The node campaigns when electionElapsedTicks reaches this deadline. The deadline is normally a random value between
-   * one and two election timeouts. It is earlier after the leader's process has exited, and later for a candidate with
-   * high latency to the voters. See `config.ts`.
+   * one and two election timeouts. A follower shortens the deadline when it notices that the leader's process has
+   * exited. A candidate extends the deadline if its latency to the voters is high. See `config.ts`.
    */
   electionDeadlineTicks = 0;
   /** The latest term for which this node abandoned its PreVote in favour of a rival; 0 for none. */
@@ -124,10 +125,11 @@ export class RaftState {
   /** Whether the current campaign was started by a leadership transfer. */
   isSuccessor = false;
   /**
-   * Duration in ticks of the fastest election that this process has won with the votes of other nodes. A candidate
-   * extends its election timeout according to the round-trip time of its PreVote, and this value caps that round-trip
-   * time. A slower PreVote was probably delayed not by latency, but by voters that were unreachable or had just heard
-   * from a leader. The value is Infinity before the first win, and is reset to Infinity when an election times out.
+   * Duration in ticks of the fastest election that this process has won, not counting elections in which it was the
+   * only node to vote. A candidate estimates its latency to the voters from the duration of its PreVote, and extends
+   * its election timeout accordingly. This value caps the estimate. If a PreVote took longer, the cause was probably
+   * not latency: more likely, the voters were unreachable or had just heard from a leader. The value is Infinity before
+   * the first win, and is reset to Infinity when an election times out.
    */
   #minVoteTicks = Infinity;
   /** Votes in the current campaign, this node's own included. */
@@ -155,9 +157,9 @@ export class RaftState {
   }
 
   /**
-   * Whether this node may campaign. A node that has been removed from the active configuration may still campaign until
-   * that configuration is known to be committed, because the node may have the only up-to-date log (thesis section
-   * 4.2.2). Such a node does not count its own vote.
+   * Whether this node is eligible to campaign. Every voter is eligible. If the active configuration has removed this
+   * node from the voters, the node may still campaign until it knows that this configuration is committed. The reason
+   * is that the node may have the only up-to-date log (thesis section 4.2.2). Such a node does not count its own vote.
    */
   get isPromotable(): boolean {
     const { log, config } = this;
@@ -197,7 +199,8 @@ export class RaftState {
       this.currentTerm = term;
       this.votedFor = null;
     }
-    // Reads that a former leader could not confirm must start over: another leader may have committed writes since.
+    // If this node was the leader, its unconfirmed reads must start over: another leader may have committed writes in
+    // the meantime.
     this.leadership?.reads.refuseAll(this.effects);
     this.leadership = null;
     this.role = "follower";
@@ -210,8 +213,8 @@ export class RaftState {
   /** Starts a PreVote: term and vote stay as they are (thesis section 9.6). */
   becomePreCandidate(): void {
     invariant(this.role !== "leader", "a leader does not campaign");
-    // If this node is still a candidate, its election has timed out. Even if some voters answered, the other voters
-    // needed for a quorum may be farther away than in earlier elections, so forget how fast those elections were.
+    // If this node is still a candidate, its election has timed out. The node may now need votes from more distant
+    // voters than in earlier elections, even if some voters did answer. So forget how fast the earlier elections were.
     if (this.role === "candidate") this.#minVoteTicks = Infinity;
     this.role = "preCandidate";
     this.leader = null;

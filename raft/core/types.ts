@@ -7,8 +7,8 @@
 
 /**
  * A member id: 1 to 64 characters, generated when a data directory is created. The id never changes. For example,
- * `n3#x7k20dm4q9ab` identifies a data directory of the node named `n3`. A node that has lost its disk has forgotten its
- * votes and the entries that it acknowledged, so it must rejoin with a new id.
+ * `n3#x7k20dm4q9ab` identifies a data directory of the node named `n3`. If a node loses its disk, it forgets its votes
+ * and its acknowledged entries, so it must rejoin with a new id.
  */
 export type NodeId = string;
 
@@ -86,8 +86,9 @@ export interface EntryHeader extends EntryId {
    */
   readonly clusterTimeMs: number;
   /**
-   * A lower bound on the real time between the previous timestamp in the log and this entry's timestamp, in
-   * milliseconds. Present only if the wall clock may have jumped in between. Added in cluster version 7.
+   * A lower bound on the time that really passed between the previous timestamp in the log and this entry's timestamp,
+   * in milliseconds. Present only if the wall clock may have jumped in between, so that replicas can distinguish the
+   * jump from elapsed time. Added in cluster version 7.
    */
   readonly elapsedMs?: number;
 }
@@ -113,8 +114,8 @@ export interface ConfigurationEntry extends EntryHeader {
   /** The configuration that is active from this entry on. */
   readonly configuration: Configuration;
   /**
-   * Set if disaster recovery wrote this entry. Recovery starts a new cluster from a surviving log. Any entries that the
-   * former cluster had committed beyond the end of that log are lost.
+   * Set if disaster recovery wrote this entry. Recovery starts a new cluster from a surviving log. If the former
+   * cluster had committed entries beyond the end of that log, those entries are lost.
    */
   readonly isRecovery?: true;
   /**

@@ -1,5 +1,6 @@
 /**
- * The checks of `balsa node --check`: whether a node could start on this machine, and others could connect to it.
+ * The checks of `balsa node --check`: whether a node could start on this machine, and whether other nodes and clients
+ * could connect to it.
  *
  * @module
  */
@@ -111,7 +112,10 @@ function problemOfPurpose(certificate: X509Certificate): string | null {
   return "is for another purpose; create one whose extendedKeyUsage is serverAuth and clientAuth";
 }
 
-/** Returns why a certificate does not match the host at which others dial the node; null if no mismatch is evident. */
+/**
+ * Checks that the certificate names the host at which others dial this node. Returns the problem as a sentence
+ * fragment, or null if no mismatch is evident.
+ */
 async function problemOfHosts(certificate: X509Certificate, options: NodeOptions): Promise<string | null> {
   const { id, listen, peers = {}, advertise = peers[id] } = options;
   if (advertise !== undefined) return problemOfHost(certificate, parseAddress(advertise).hostname);
@@ -146,7 +150,8 @@ async function writableFolder(path: string, wanted = path): Promise<string> {
   const found = await stat(path).catch((error) => error);
   const isMissing = found instanceof Error && "code" in found && /^(?:ENOENT|ENOTDIR)$/.test(String(found.code));
   if (isMissing && folderOf(path) !== path) return await writableFolder(folderOf(path), wanted);
-  // Deno's permissions may cover only the directory to be created, and not its ancestors.
+  // A failed `stat` is not reported as a problem. Deno's permissions may cover only the directory to be created, in
+  // which case this process cannot inspect the ancestors.
   if (found instanceof Error) return path;
   if (!found.isDirectory()) throw new Error(`${path} is not a directory; give another one`);
   const problem = await whyNotWritable(wanted, path);
@@ -168,8 +173,9 @@ async function checkListening(address: string): Promise<string | void> {
 async function checkPortsDiffer(listen: string, http: string): Promise<void> {
   const [one, other] = [parseAddress(listen), parseAddress(http)];
   if (one.port !== other.port || one.port === 0) return;
-  // The ports are equal, and two different hosts can still conflict, such as 0.0.0.0 and 127.0.0.1. Find out by
-  // listening on both hosts at once. Use a free port for this, because a running node may occupy the configured port.
+  // The ports are equal, so the addresses conflict if their hosts overlap, as 0.0.0.0 and 127.0.0.1 do. Test for an
+  // overlap by listening on both hosts at once. Use a free port for this, because a running node may occupy the
+  // configured port.
   const first = await listenIfFree(formatAddress({ ...one, port: 0 })).catch(() => null);
   if (first === null) return;
   const { port } = parseAddress(first.address);

@@ -1,6 +1,6 @@
 /**
- * Divides the file descriptors of the process among a node's disk, peers, monitoring port and clients. A node that
- * cannot open a file must stop, so connections must never take the last descriptors.
+ * Divides the file descriptors of the process among a node's disk, peers, monitoring port and clients. If a node cannot
+ * open a file, it has to shut down. So connections must never take the last descriptors.
  *
  * @module
  */
@@ -38,11 +38,12 @@ const spareReserve: Reserve = { share: 1 / 8, min: 32, max: 512 };
 const fullReserve = ownReserve.max + httpReserve.max + spareReserve.max;
 
 /**
- * Additional descriptors for connections in the TLS handshake. A node with TLS uses them only if they are available.
+ * Additional descriptors for connections in the TLS handshake. These descriptors are optional: if the process lacks
+ * them, the node does not lower its client limit to make up for them.
  */
 const tlsReserve = 1_536;
 
-/** Returns the budget of a node that is asked to serve `wanted` clients with `free` descriptors. */
+/** Divides `free` descriptors into a budget. `wanted` is the configured maximum number of client connections. */
 export function budgetOf(free: number, wanted: number): ConnectionBudget {
   const sizeOf = ({ share, min, max }: Reserve): number => Math.max(min, Math.min(max, Math.floor(share * free)));
   const httpConnections = sizeOf(httpReserve);
@@ -55,8 +56,8 @@ export function budgetOf(free: number, wanted: number): ConnectionBudget {
 }
 
 /**
- * Returns the budget of a node whose data directory is open. Also reports the client limit as an event, and sets the
- * connection limit of the monitoring port.
+ * Returns a node's budget. The node's data directory must already be open. Also reports the client limit as an event,
+ * and sets the connection limit of the monitoring port.
  */
 export function planConnections(options: NodeOptions, platform: Platform, monitor: Monitor): ConnectionBudget {
   const { tell } = monitor;
@@ -68,7 +69,7 @@ export function planConnections(options: NodeOptions, platform: Platform, monito
   const accepts = `accepts up to ${budget.limits.maxConnections} client connections`;
   if (!budget.isLimitLowered) tell?.("connectionLimit", accepts);
   else {
-    // The runtime has already opened a few dozen descriptors.
+    // Add 64 for the descriptors that the runtime has already opened.
     const needed = wanted + fullReserve + 64;
     tell?.(
       "fewDescriptors",

@@ -49,8 +49,8 @@ export interface HealthSample {
   /** The store's quota, and the largest store size that fits in this node's memory, in bytes; null without a store. */
   readonly store: { readonly quotaBytes: number; readonly fitBytes: number } | null;
   /**
-   * Time of the newest scheduled backup (0 if there is none) and the backup interval, both in milliseconds; null if
-   * backups are not scheduled.
+   * Time at which the last scheduled backup was saved (0 if none has been saved) and the backup interval, both in
+   * milliseconds; null if backups are not scheduled.
    */
   readonly backup: { readonly newestMs: number; readonly everyMs: number } | null;
 }
@@ -58,13 +58,16 @@ export interface HealthSample {
 /** Threshold for a slow write, in milliseconds. A slow disk does not delay heartbeats, but it does delay clients. */
 const slowWriteMs = 500;
 /**
- * Minimum fraction of the disk that should be free, because a new snapshot is written in full before the old snapshot
- * is deleted.
+ * Minimum fraction of the disk that should be free, because a node needs space to write a whole new snapshot before it
+ * deletes an old one.
  */
 const minFreeFraction = 0.1;
 /** Maximum normal clock offset, in milliseconds. Synchronized clocks differ by a few milliseconds. */
 const tolerableOffsetMs = 1_000;
-/** Tolerance factor for the memory check, because identical machines report slightly different heap limits. */
+/**
+ * The quota may exceed what fits in this node's memory by this factor without causing a warning. The tolerance is
+ * needed because identical machines report slightly different heap limits.
+ */
 const memoryTolerance = 1.05;
 
 /** Returns an event and a message for each condition that may lead to an outage. */

@@ -20,7 +20,7 @@ import type { Storage } from "../storage/storage.ts";
 import { type HealthSample, warningsOf, whyNotAlive, whyNotReady } from "./health.ts";
 import type { NodeOptions } from "./options.ts";
 
-/** Parts of a node that are monitored once its directory is open. */
+/** The components of a node that the monitor checks. They exist only once the data directory is open. */
 interface MonitoredParts {
   /** The cluster's membership. It also holds a reference to the node. */
   readonly members: Members;
@@ -32,7 +32,9 @@ interface MonitoredParts {
   readonly storage: Storage;
 }
 
-/** Interval between health checks, in milliseconds. The statistics of durable writes cover the same window. */
+/**
+ * Interval between health checks, in milliseconds. The storage's statistics of write durations also cover one minute.
+ */
 const checkIntervalMs = 60_000;
 
 /** Collects the status of all members as a JSON-serializable object. Returns null while the node is starting. */
@@ -93,8 +95,8 @@ export class Monitor implements AsyncDisposable {
   }
 
   /**
-   * Starts the HTTP server. Call this method before opening the data directory, because opening it can take a long
-   * time. Rejects if the server cannot listen.
+   * Starts the HTTP server. Call this method before opening the data directory, so that health probes get an answer
+   * while the directory is opening, which can take a long time. Rejects if the server cannot listen.
    */
   async serve(address: string): Promise<void> {
     this.#http = await serveHttp(address, (request) => handleRequest(request, this.#httpSources));
@@ -186,13 +188,13 @@ export class Monitor implements AsyncDisposable {
 
 /**
  * The default for `onEvent`: writes the events that need attention to the console. Two warnings are omitted:
- * `peerLost`, because it occurs whenever a node restarts, and `connectionRefused`, because the refused caller receives
- * the reason directly.
+ * `peerLost`, because it occurs whenever a node restarts, and `connectionRefused`, because the caller already learns
+ * why it was refused.
  */
 function warnOnConsole(event: NodeEvent): void {
   if (event.event === "founded") {
-    // A server logs the bootstrap of a cluster as a warning. But every program that embeds a node bootstraps a cluster
-    // on its first run, so lower the level to "info" here.
+    // This event reports the bootstrap of a cluster, which a standalone server logs as a warning. But for a program
+    // that embeds a node, a bootstrap is normal on the first run, so lower the level to "info" here.
     return writeLine("warn", textLine({ ...event, level: "info", message: "Started a new, empty cluster" }));
   }
   const isRoutine = event.level === "info"

@@ -51,8 +51,8 @@ export const realPlatform: Platform = {
 };
 
 /**
- * The oldest supported Deno version. Earlier versions either cannot lock a file or panic when an OpenTelemetry meter is
- * requested.
+ * The oldest supported Deno version. Some earlier versions cannot lock a file, and the others panic when a program
+ * requests an OpenTelemetry meter.
  */
 export const oldestDeno = "2.7.5";
 
@@ -89,10 +89,14 @@ export interface ClientService<Request> {
   /** Handles a request. */
   readonly onRequest: RpcHandler<Request>;
   /**
-   * Returns the reply to a request that failed with an unexpected error. If omitted, the connection is closed instead.
+   * Returns the reply to a request that failed with an unexpected error. Without this function, such an error closes
+   * the connection.
    */
   readonly failureReply?: (failure: RequestFailure<Request>) => CborValue;
-  /** Returns the reason a caller may not change the membership, or null if it may. If omitted, all callers may. */
+  /**
+   * Authorizes a caller to change the membership. Returns null to allow the change, or else the reason for the refusal.
+   * Without this function, all callers are allowed.
+   */
   readonly authorizeOperator?: (caller: Caller) => OperatorRefusal | null;
   /** Collects the status of all members for `/status.json`. Returns null while the node is starting. */
   readonly clusterStatus?: ClusterStatusSource;
@@ -273,10 +277,10 @@ export async function servePort<Request>(
 }
 
 /**
- * Derives the timeouts of peer connections from the election timeout. To elect a leader soon after a partition heals,
- * nodes must reconnect within a few election timeouts. They therefore abandon a connection attempt after at most three
- * election timeouts, and retry. Waiting for TCP to retry would take longer than an election, because TCP retransmits a
- * lost SYN only after 1 s and 3 s.
+ * Derives the timeouts of peer connections from the election timeout. When a partition heals, nodes must reconnect
+ * within a few election timeouts, so that they can elect a leader soon. They therefore abandon a connection attempt
+ * after at most three election timeouts, and retry. Waiting for TCP to retry would take longer than an election,
+ * because TCP retransmits a lost SYN only after 1 s and 3 s.
  */
 function peerLimits(
   timeoutMs: number,

@@ -20,17 +20,18 @@ export interface NodeOptions {
   readonly listen: string;
   /**
    * The `HOST:PORT` address at which other nodes and clients reach this node. Port 0 stands for the port on which the
-   * node listens. Defaults to the node's own entry in `peers`, or else to `listen`. If `listen` is a wildcard such as
-   * 0.0.0.0, the last fallback is instead the address that the cluster's log has for this node.
+   * node listens. Defaults to the node's own entry in `peers`. Without such an entry, it defaults to `listen`. But if
+   * `listen` is a wildcard such as 0.0.0.0, the node keeps the address that is recorded in the cluster's log.
    */
   readonly advertise?: string | undefined;
   /**
-   * The nodes that bootstrap a cluster together, as a map from each node's name to the address at which *this* node
-   * dials it. This node's own entry is the default of `advertise`. All nodes must list the same names.
+   * The nodes that bootstrap a cluster together. Each key is a node's name, and each value is the address that *this*
+   * node dials to reach that node. This node's own entry is the default of `advertise`. All nodes must list the same
+   * names.
    *
-   * After the bootstrap, these addresses are only initial contacts, because the log records the members and their
-   * addresses. The exception is an address that the log has never recorded for any member, such as the address of a
-   * proxy: this node keeps dialing the peer at that address.
+   * After the bootstrap, the log records the members and their addresses, and the addresses in `peers` serve only for
+   * the first contact. There is one exception. If an address in `peers` has never appeared in the log, this node
+   * assumes that the address is a special route, such as a proxy, and keeps dialing it.
    */
   readonly peers?: Readonly<Record<string, string>> | undefined;
   /**
@@ -65,8 +66,8 @@ export interface NodeOptions {
   readonly http?: string | undefined;
   /**
    * Maximum number of client connections; defaults to 4,096. Connections of members and operators do not count. A
-   * single remote address may use at most three quarters of the limit. The node lowers the limit if the process cannot
-   * open enough files.
+   * single remote address may use at most three quarters of these connections. The node lowers the limit if the process
+   * cannot open enough files.
    */
   readonly maxConnections?: number | undefined;
   /** Called for each event of the node. Use it for logging, for example with {@link consoleLog}. */
@@ -176,7 +177,10 @@ export function validateNodeOptions(options: NodeOptions): void {
   validateTiming(id, { ...defaultTiming, ...options.timing });
 }
 
-/** Returns the addresses of the other nodes in the options, keyed by name, or by address if the name is unknown. */
+/**
+ * Returns the addresses of the other nodes. An address from `peers` is keyed by the node's name. An address from `join`
+ * has no name, so it is its own key.
+ */
 export function contactsOf({ id, peers = {}, join = [] }: NodeOptions): Readonly<Record<string, string>> {
   const named = Object.entries(peers).filter(([name]) => name !== id);
   return Object.fromEntries([...named, ...join.map((address) => [address, address])]);

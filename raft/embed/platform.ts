@@ -42,10 +42,10 @@ export interface Platform {
 }
 
 /**
- * A platform for tests that keeps files and network in memory and runs in real time. It needs no permissions, directory
- * or port, and leaves no files behind. Pass the same platform to all nodes of a cluster, and pass the platform's
- * `network` to their clients. A data directory keeps its files across restarts on the same platform. For faults and
- * virtual time, use `Simulation` from `@balsa/balsa/testing`.
+ * An in-memory platform for tests. Its files and network exist only in memory, but it runs in real time. It needs no
+ * permissions, directory or port, and leaves no files behind. Pass the same platform to all nodes of a cluster, and
+ * pass the platform's `network` to their clients. A data directory keeps its files across restarts on the same
+ * platform. For faults and virtual time, use `Simulation` from `@balsa/balsa/testing`.
  *
  * @example Run three servers in memory, and restart one with its data
  * ```ts

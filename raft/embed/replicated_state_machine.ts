@@ -94,8 +94,9 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
     });
     this.node = new RaftNode({
       ...ports,
-      // After a snapshot, keep compacted entries in memory, up to a quarter of `maxRaftState`. A follower that lags
-      // briefly can then catch up without a snapshot, and the cost in memory is small.
+      // After a snapshot, keep the newest compacted entries in memory, up to a quarter of `maxRaftState` (the log size
+      // that triggers a snapshot). A follower that lags briefly can then catch up without a snapshot, and the cost in
+      // memory is small.
       limits: { maxRetainedBytes: Math.max(0, this.#settings.maxRaftStateBytes / 4), ...ports.limits },
       applier: this.#driver,
       commands: this.#commands,
@@ -133,8 +134,8 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
   }
 
   /**
-   * Starts a member on resources (storage, transport, clock) that the caller opens and closes. Servers and tests use
-   * this instead of {@link start}.
+   * Starts a member with the caller's storage, transport and clock. The caller opens and closes these resources.
+   * Servers and tests use this instead of {@link start}.
    */
   static async attach<Command, Result, Query = never, Answer = never>(
     ports: NodePorts,
@@ -220,18 +221,19 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
   }
 
   /**
-   * Raises the cluster version to `version` (see `core/version.ts`). All members must support that version, and this
-   * node must have known of their support for at least `understoodForMs` milliseconds. Resolves to null on success, or
-   * to the reason for the failure. Works only on the leader.
+   * Raises the cluster version to `version` (see `core/version.ts`). All members must support that version. In
+   * addition, at least `understoodForMs` milliseconds must have passed since this node first saw that they all support
+   * it. Resolves to null on success, or to the reason for the failure. Works only on the leader.
    */
   async raiseVersion(version: number, understoodForMs = 0): Promise<VersionObstacle | null> {
     return version <= this.node.clusterVersion ? null : await this.#raiseVersion(version, understoodForMs);
   }
 
   /**
-   * Returns true if a majority is known to have the same state digest as this node at `index`. Also returns true if no
-   * comparison is possible, because this node has no digest or the cluster has only one voter. Otherwise requests the
-   * other members' digests and returns false; call it again later.
+   * Checks whether this node's state at `index` matches the state of a majority, by comparing digests (checksums of the
+   * state). Returns true if a match is already known. Also returns true if no comparison is possible, because this node
+   * has no digest or the cluster has only one voter. Otherwise requests the other members' digests and returns false;
+   * call it again later.
    */
   isAgreed(index: LogIndex): boolean {
     const { agreedIndex, configuration: { voters, outgoing } } = this.node.status();
@@ -373,8 +375,8 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
 }
 
 /**
- * Upper limit for `maxCommandBytes`. A command of this size fits in a 4 MiB peer frame along with the rest of its
- * message.
+ * Upper limit for `maxCommandBytes`. A frame between peers has at most 4 MiB, and must hold the command as well as the
+ * other fields of its message.
  */
 const commandBytesLimit = 3 * 1024 * 1024;
 

@@ -2,12 +2,13 @@
  * Checks the arguments of public functions at run time, because JavaScript and `deno run` do not check types.
  *
  * An argument of the wrong type is rejected. An unknown option is rejected if ignoring it would change what the call
- * does, as with a misspelled `prefix`. Any other unknown option only causes one warning, because programs pass the same
- * options object to different functions. Some other mistakes also cause only a warning, because release 0.1 accepted
- * them and existing programs may work correctly despite them.
+ * does, as with a misspelled `prefix`. Any other unknown option causes only a warning, printed once, because programs
+ * often pass the same options object to different functions. Some other mistakes also cause only a warning: release 0.1
+ * accepted these mistakes, so programs that work correctly may contain them.
  *
- * Each option type has an {@link OptionsCheck} beside it. The check's table of kinds must name every option, or the
- * code does not compile. Checking a valid call costs one map lookup for each option passed.
+ * Each option type has an {@link OptionsCheck} beside it. The check has a table that maps each option to its expected
+ * type, called its *kind*. If the table omits an option, the code does not compile. Checking a valid call costs one map
+ * lookup for each option passed.
  *
  * @module
  */
@@ -27,8 +28,8 @@ export type Kind =
   | TolerantKind;
 
 /**
- * Wraps a kind so that some values of the wrong type cause a warning instead of an error. `tolerates` selects these
- * values: they work in practice, and release 0.1 accepted them.
+ * Wraps a kind so that some values of the wrong type cause a warning instead of an error. `tolerates` returns true for
+ * such a value. Use it for values that work in practice and that release 0.1 accepted.
  */
 export class TolerantKind {
   readonly kind: Kind;
@@ -77,7 +78,10 @@ export type Arguments = Readonly<Record<string, readonly [value: unknown, kind: 
 export interface OptionRules {
   /** Options that must be given. */
   readonly required?: readonly string[];
-  /** Unknown options that are rejected, even if misspelled. Maps each name to the advice for the error message. */
+  /**
+   * Unsupported options that cause an error instead of a warning. A misspelling of one of these names causes the error
+   * too. Maps each name to the advice for the error message.
+   */
   readonly rejected?: Readonly<Record<string, string>>;
   /** Unknown options that cause no warning, because callers commonly include them by spreading another object. */
   readonly ignored?: readonly string[];
@@ -87,15 +91,15 @@ export interface OptionRules {
    */
   readonly tolerates?: (name: string, value: unknown, options: Readonly<Record<string, unknown>>) => boolean;
   /**
-   * Whether a number in place of the options object only causes a warning. This happens when the function is used as
-   * the callback of `Array.map`, which passes an index as the second argument.
+   * Whether to warn, instead of throwing, if the caller passes a number as the options object. A number arrives when
+   * the function is used as the callback of `Array.map`, which passes an index as the second argument.
    */
   readonly toleratesIndex?: boolean;
 }
 
 /**
  * The property names of a `Platform`. Programs spread a whole platform into a client's options, although the client
- * uses only some of these properties. The others must not cause warnings.
+ * uses only some of these properties. The unused properties must not cause warnings.
  */
 export const platformNames: readonly string[] = [
   "clock",
@@ -108,7 +112,7 @@ export const platformNames: readonly string[] = [
   "freeDescriptors",
 ];
 
-/** Options whose misspelling is rejected, because ignoring the option would change what the call does. */
+/** A misspelling of one of these options is an error, because ignoring the option would change what the call does. */
 const essential = new Set([
   ...["prefix", "from", "to", "reverse", "cursor", "fromIndex", "lease", "ttlMs", "leaseMs"],
   ...["compare", "then", "else", "key", "version", "absent", "idempotencyKey"],
@@ -117,7 +121,7 @@ const essential = new Set([
 
 const expiry = ["ttl", "expire", "expires", "expiry", "expireIn", "expiresIn", "expireAt", "expiresAt", "ex", "px"];
 
-/** What other stores and libraries call an option. */
+/** For each option, the names that it has in other stores and libraries. These names count as misspellings. */
 const synonyms: Readonly<Record<string, readonly string[]>> = {
   ttlMs: [...expiry, "ttlSeconds", "expirationTtl"],
   leaseMs: expiry,
@@ -142,8 +146,8 @@ const synonyms: Readonly<Record<string, readonly string[]>> = {
 };
 
 /**
- * The topics of the warnings printed so far. The set is bounded, because topics contain option names, which may come
- * from a program's user input.
+ * The topics of the warnings printed so far. A *topic* is a key that deduplicates warnings. The set is bounded, because
+ * topics contain option names, which may come from a program's user input.
  */
 const reported = new Set<string>();
 const maxWarnings = 256;
@@ -158,7 +162,7 @@ export function warnAbout(topic: string, message: string): void {
 /** An unknown name that is longer than this is never treated as a misspelling of an option. */
 const maxNameLength = 64;
 
-/** Checks the arguments of the functions that take one type of options. */
+/** Checks the arguments of a call. Functions with the same `Options` type can share one instance. */
 export class OptionsCheck<Options> {
   readonly #toError: (message: string) => Error;
   readonly #kinds: ReadonlyMap<string, Kind>;
@@ -166,7 +170,7 @@ export class OptionsCheck<Options> {
   readonly #rejected: ReadonlyMap<string, string>;
   readonly #ignored: ReadonlySet<string>;
   readonly #rules: OptionRules;
-  /** Maps each unknown name to the option that was probably meant, so that repeated calls with that name stay fast. */
+  /** Caches, for each unknown name, the option that the caller probably meant. The cache keeps repeated calls fast. */
   readonly #meanings = new Map<string, string>();
 
   /** `toError` creates the error that a caller gets. */
@@ -191,7 +195,10 @@ export class OptionsCheck<Options> {
     if (problem !== null) throw this.#toError(`Cannot call ${call}: ${problem}`);
   }
 
-  /** Like {@link assert}, for a function that returns a promise without being async. Returns null for a valid call. */
+  /**
+   * Like {@link assert}, but returns a rejected promise instead of throwing, and null for a valid call. Use it in a
+   * function that returns a promise but is not declared `async`.
+   */
   rejection(call: string, options: unknown, positional?: Arguments): Promise<never> | null {
     const error = this.#errorOf(call, options, positional);
     return error === null ? null : Promise.reject(error);
@@ -256,10 +263,11 @@ export class OptionsCheck<Options> {
 
   /** Returns why an unknown option is rejected. Otherwise warns about it, once, and returns null. */
   #unknownProblem(call: string, options: Record<string, unknown>, path: string, name: string): string | null {
-    // `sinceMs` is internal. It marks one step of a longer call, which has already checked its own options.
+    // Only Balsa itself sets `sinceMs`, when a call is one step of a longer call. The longer call has already checked
+    // the user's options.
     if (this.#ignored.has(name) || options["sinceMs"] !== undefined) return null;
     const meant = this.#meaningOf(name);
-    // If the correctly spelled option is set too, the similar name is not a misspelling of it.
+    // If the caller has also set the option `meant`, then `name` is not a misspelling of that option.
     const isMisspelled = this.#kinds.has(meant) && (options[meant] ?? null) === null;
     const advice = isMisspelled ? `use ${quote(path + meant)}` : this.#rejected.get(meant);
     const matters = isMisspelled ? essential.has(meant) : advice !== undefined && !this.#kinds.has(meant);
@@ -268,14 +276,17 @@ export class OptionsCheck<Options> {
     if (matters && options[name] !== false && !this.#rules.tolerates?.(name, options[name], options)) {
       return `the option ${shown} is unknown; ${advice}`;
     }
-    // The topic omits the function's name. Otherwise a function that passes its options on to another function would
-    // cause two warnings for one mistake.
+    // The topic omits the function's name. Otherwise one mistake would cause two warnings whenever a function passes
+    // its options on to another function.
     const nextStep = isMisspelled || matters ? advice : "remove it";
     warnAbout(matters ? `lost ${shown}` : shown, `${call} ignores the unknown option ${shown}; ${nextStep}`);
     return null;
   }
 
-  /** Returns the known or rejected option that an unknown name stands for, or "" if there is none. */
+  /**
+   * Returns the option that the caller probably meant by an unknown name, or "" if none is similar. The result is a
+   * valid option or one from {@link OptionRules.rejected}.
+   */
   #meaningOf(name: string): string {
     if (this.#rejected.has(name)) return name;
     if (name.length > maxNameLength) return "";
@@ -331,14 +342,15 @@ function describeValue(value: unknown): string {
   return isInstance ? `an instance of ${tagOf(value)}` : describeType(value);
 }
 
-/** Removes case, separators, the unit "Ms" and a plural from a name. */
+/** Converts a name to lower case, and removes separators and a trailing "Ms" or plural "s". */
 function normalized(name: string): string {
   return name.replace(/[-_]/g, "").toLowerCase().replace(/(?<=.{3})m?s$/, "");
 }
 
 /**
  * Whether two names differ by one letter, or by two swapped letters. Short names often resemble each other by chance,
- * so only a swap counts for an option of 4 or 5 letters, and nothing counts for a shorter option.
+ * so the rule is stricter for them. If `option` has 4 or 5 letters, only a swap counts as a typo. If it has fewer, the
+ * result is always false.
  */
 function isTypo(given: string, option: string): boolean {
   let start = 0;

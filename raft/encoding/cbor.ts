@@ -16,8 +16,8 @@
  *
  * All lengths and integers use their shortest form (section 4.2.1), and all lengths are definite. The decoder rejects
  * tags, `undefined`, other simple values, half- and single-precision floats, NaN, infinities, indefinite lengths and
- * trailing bytes. Values are nested at most {@link maxDepth} deep and have at most {@link maxItems} items. A declared
- * length or count is compared with the remaining bytes *before* any memory is allocated.
+ * trailing bytes. Values are nested at most {@link maxDepth} deep and have at most {@link maxItems} items. *Before* the
+ * decoder allocates memory, it checks that a declared length or count fits in the remaining input.
  *
  * @example Encode and decode a value
  * ```ts

@@ -1,6 +1,6 @@
 /**
- * Reads CBOR of the strict subset (see `cbor.ts`) item by item. Compares each declared length or count with the remaining bytes
- * before it allocates memory.
+ * Reads CBOR of the strict subset (see `cbor.ts`) item by item. Before the reader allocates memory, it checks that a
+ * declared length or count fits in the remaining input.
  *
  * @module
  */
@@ -15,7 +15,10 @@ const utf8Decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
  * and then calling this function is more than twice as fast as TextDecoder.
  */
 const { latin1Slice } = Buffer.prototype;
-/** Strings of more bytes than this skip the ASCII check and use TextDecoder, whose fixed cost matters less for them. */
+/**
+ * Longer strings skip the ASCII check and go straight to TextDecoder, because its fixed cost per call matters less for
+ * a long string.
+ */
 const maxAsciiBytes = 1024;
 
 /** Major types (RFC 8949 section 3.1). */
@@ -115,9 +118,10 @@ export class CborReader {
   }
 
   /**
-   * A fast path for an array that has fewer than 24 items and whose first item is an unsigned integer below 24. Reads
-   * the array's head and first item, one byte each, and returns `24 * itemCount + firstItem` for use as a table index
-   * (see `CborWriter.tag`). For any other input, returns -1 without advancing. This is unrelated to CBOR tags.
+   * A fast path for a short array that starts with a small unsigned integer. If the item count and that integer are
+   * both below 24, each takes one byte. The method then reads these two bytes and returns `24 * itemCount + firstItem`
+   * for use as a table index (see `CborWriter.tag`). For any other input, returns -1 without advancing. Despite its
+   * name, the method is unrelated to CBOR tags.
    */
   tag(): number {
     const head = this.#bytes[this.#offset] ?? 0;
@@ -293,8 +297,9 @@ export class CborReader {
   }
 
   #decodeText(start: number, end: number): string {
-    // For short ASCII, the common case, this loop is faster than calling the decoder. From 13 characters on, V8 would
-    // store the concatenated string as a rope (a tree of substrings), which takes three times the memory.
+    // For short ASCII, the common case, this loop is faster than calling the decoder. The loop is limited to 12
+    // characters: from 13 characters on, V8 would store the concatenated string as a rope (a tree of substrings), which
+    // takes three times the memory.
     if (end - start < 13) {
       let text = "";
       let at = start;
@@ -331,7 +336,10 @@ export class CborReader {
     return initial >>> 5;
   }
 
-  /** Reads the head of an item that must have this major type. Returns its argument. */
+  /**
+   * Reads the head of an item that must have this major type. Returns the head's argument: an integer value, a length
+   * or a count (RFC 8949 section 3).
+   */
   #head(type: number): number {
     const initial = this.#bytes[this.#offset];
     if (initial === undefined) throw this.#error("the bytes end before the next item");

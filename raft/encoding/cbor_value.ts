@@ -24,7 +24,7 @@ export const maxDepth = 16;
  */
 export const maxItems = 65_536;
 
-/** Thrown when bytes are outside the subset, or when the subset cannot express a value. */
+/** Thrown when the input is not valid CBOR of the subset, or when the subset cannot express a value. */
 export class CborError extends Error {
   override readonly name = "CborError";
 }

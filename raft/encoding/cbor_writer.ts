@@ -16,7 +16,10 @@ const textType = 0x60;
 const arrayType = 0x80;
 const mapType = 0xa0;
 
-/** Maximum size of an item's head, in bytes. */
+/**
+ * Maximum size of an item's head, in bytes. The head holds the major type and an *argument*: an integer value, a length
+ * or a count.
+ */
 const maxHeadBytes = 9;
 
 /** Writes one CBOR item after another into a buffer. */
@@ -50,7 +53,7 @@ export class CborWriter {
 
   /**
    * Starts an array and writes its first item. `tag` is `24 * itemCount + firstItem`. The item count and the first item
-   * must both be below 24. This is unrelated to CBOR tags.
+   * must both be below 24. Despite its name, the method is unrelated to CBOR tags.
    */
   tag(tag: number): void {
     this.#reserve(2);
@@ -295,9 +298,10 @@ const maxPooledBytes = 4 * 1024;
  * its own buffer takes almost a microsecond, and garbage-collecting it takes even longer; a view into a larger buffer
  * costs a tenth of that.
  *
- * Arrays from a pool share a chunk, and each of them keeps the whole chunk alive. So use separate pools for arrays with
- * different lifetimes: one for frames, which are short-lived, and another for commands, which stay in the log together.
- * Otherwise a 100-byte command allocated among a thousand frames would retain 64 KiB.
+ * Many arrays from a pool share one buffer, called a chunk, and any one of them keeps the whole chunk from being
+ * garbage-collected. So use separate pools for arrays with different lifetimes: one for frames, which are short-lived,
+ * and another for commands, which stay in the log together. With a single pool, a 100-byte command could share its
+ * chunk with a thousand frames, and would retain all 64 KiB long after those frames were sent.
  */
 export class Pool {
   #chunk: Uint8Array<ArrayBuffer> = new Uint8Array(0);

@@ -26,7 +26,10 @@ export function checksumOfText(text: string): number {
   return crc32(new TextEncoder().encode(text));
 }
 
-/** Mixes a word into the state of a digest. Mixing the same word into two different states gives different results. */
+/**
+ * Mixes a word into the state of a digest. If two states differ, they still differ after the same word is mixed into
+ * both.
+ */
 export function mixWord(state: number, word: number): number {
   let scrambled = Math.imul(word, 0xcc9e2d51);
   scrambled = Math.imul((scrambled << 15) | (scrambled >>> 17), 0x1b873593);

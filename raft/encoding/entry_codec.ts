@@ -5,10 +5,10 @@
  * ```text
  * EntryId       = [index, term]
  * Configuration = [[[member id, address, votes], …], [former address, …], version]     members sorted by id, no duplicates
- *                 votes: 0 for a learner, 1 for a voter (of C_new, during joint consensus)
- *                        during joint consensus also: 2 for a voter of C_old only, 3 for a voter of C_old and C_new,
+ *                 votes: 0 for a learner, 1 for a voter. During joint consensus:
+ *                        1 for a voter of C_new only, 2 for a voter of C_old only, 3 for a voter of both,
  *                        4 for a voter of C_old that is a learner in C_new
- *                 version: omitted if it is 3; see `core/version.ts`
+ *                 version: the cluster version, omitted if it is 3; see `core/version.ts`
  * SnapshotMeta  = [EntryId, Configuration]
  * Entry         = [index, term, kind, clusterTimeMs, payload, elapsedMs]
  *                 kind 0, a command:         payload is the command's byte string
@@ -16,7 +16,7 @@
  *                 kind 2, a configuration:   payload is a Configuration
  *                 kind 3, a recovery:        payload is the Configuration of the recovered cluster; since version 5
  *                 kind 4, a dated recovery:  payload is [recoveredAtMs, Configuration]; since version 7
- *                 elapsedMs: omitted unless the clock may have stepped; since version 7
+ *                 elapsedMs: omitted unless the wall clock may have jumped; since version 7
  * ```
  *
  * All numbers are unsigned. The index and term are at most 2^52, and in an entry they are at
@@ -135,7 +135,7 @@ const impliedVersion = 3;
  */
 const votesNow = 1;
 const votedBefore = 2;
-/** Used instead of these bits for a voter in C_old that is a learner in C_new. */
+/** The whole value of `votes` for a member that is a voter in C_old and a learner in C_new. */
 const demoted = 4;
 
 /** Writes a configuration. */

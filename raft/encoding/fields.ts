@@ -1,7 +1,7 @@
 /**
  * Validates individual fields. Some functions check a caller's arguments, and return messages that say what to correct.
- * The others check received data, which is never trusted. Types are checked at run time too, because TypeScript cannot
- * check the output of `JSON.parse`.
+ * The other functions check untrusted data from the network or the disk. Types are checked at run time too, because
+ * TypeScript cannot check the output of `JSON.parse`.
  *
  * @module
  */
@@ -18,7 +18,9 @@ export interface TextLimits {
   readonly most: number;
   /** Whether the string is a key in the store. A command's keys determine the shard to which the command belongs. */
   readonly isKey?: boolean;
-  /** Advice that is appended to "give a string or a Uint8Array" when a value has the wrong type. */
+  /**
+   * Extra advice for a value of the wrong type. It is appended to the error message "give a string or a Uint8Array".
+   */
   readonly advice?: string;
 }
 
@@ -41,7 +43,7 @@ export function utf8Bytes(text: string): number {
   for (let position = 0; position < length; position++) {
     const unit = text.charCodeAt(position);
     if (unit < 0x80) continue;
-    // A surrogate pair has two units and four bytes: two bytes for each unit.
+    // A surrogate pair is two code units and takes four bytes in UTF-8, so each of its units counts as two bytes.
     bytes += unit < 0x800 || (unit >= 0xd800 && unit <= 0xdfff) ? 1 : 2;
   }
   return bytes;

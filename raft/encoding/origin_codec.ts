@@ -14,13 +14,19 @@ import type { CborWriter } from "./cbor_writer.ts";
 
 /** The predecessors of a recovered or restored cluster. */
 export interface ClusterOrigin {
-  /** Whether the cluster has started serving. Until then, the node checks whether a predecessor is still running. */
+  /**
+   * Whether the cluster has started serving. Before it starts, its node checks whether a predecessor is still running;
+   * see `members/continued.ts`.
+   */
   readonly isBegun: boolean;
   /** Ids of the predecessor clusters, oldest first; at least one. */
   readonly formerIds: readonly string[];
 }
 
-/** Maximum number of predecessors that a cluster remembers. The limit lets their ids fit into a `Hello` message. */
+/**
+ * Maximum number of predecessors that a cluster remembers. The limit ensures that the ids fit into a connection's
+ * handshake.
+ */
 export const maxFormerIds = 32;
 
 /** Writes an origin. */

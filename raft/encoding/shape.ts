@@ -1,7 +1,7 @@
 /**
- * Lets the format of each command and reply be defined in one place. An *item* is such a command or reply, or an
- * element of a list within one. Each kind of item has one function that visits all its fields; reading, writing and
- * validation all use that function.
+ * Building blocks for defining the format of each command and reply in one place. An *item* is a command, a reply, or
+ * an element of a list inside a command or reply. Each kind of item has one function that visits all its fields;
+ * reading, writing and validation all use that function.
  *
  * An item is encoded as a CBOR array. With {@link OneOf}, the array holds a numeric code for the item's kind, followed
  * by the item's fields. With {@link record}, it holds only the fields.
@@ -46,9 +46,9 @@ export interface ListLimits {
 }
 
 /**
- * A visitor for the fields of an item. Each method receives a field's current value, and returns the value that the
- * field will have in the resulting item. A visitor that writes returns its argument. A visitor that reads ignores the
- * current value and returns the decoded value.
+ * A visitor for the fields of an item. An item's `fields` function calls one method per field, passes the field's
+ * current value, and builds a new item from the results. When encoding, each method writes the value and returns it
+ * unchanged. When decoding, each method ignores the current value and returns the decoded value.
  */
 export interface Fields {
   /** A string. */
@@ -83,7 +83,7 @@ export interface Definition<Item extends { readonly kind: string }> {
   fields(io: Fields, item: Item): Item;
 }
 
-/** The union of the item types that a table of definitions defines. */
+/** The union of all item types in a table of definitions. */
 export type ItemOf<Table> = {
   [Kind in keyof Table]: Table[Kind] extends Definition<infer Item> ? Item : never;
 }[keyof Table];
@@ -155,7 +155,10 @@ export class OneOf<Item extends { readonly kind: string }> implements Shape<Item
     definition.fields(io, item);
   }
 
-  /** Returns the store keys in an item (the strings whose limits set `isKey`), including those in lists. */
+  /**
+   * Returns the store keys in an item, including the keys in its lists. A string field is a store key if its
+   * {@link TextLimits} have `isKey`.
+   */
   keysOf(item: Item): readonly string[] {
     return this.#inspect(item).keys;
   }
@@ -173,8 +176,8 @@ export class OneOf<Item extends { readonly kind: string }> implements Shape<Item
   }
 
   /**
-   * Reads the length and code of an item for which the two-byte fast path, `CborReader.tag`, does not apply. Returns
-   * undefined if no definition matches them.
+   * Reads an item's array length and code. This is the fallback for the two-byte fast path, `CborReader.tag`. Returns
+   * undefined if no definition has that length and code.
    */
   #readLongHead(from: CborReader): Tagged<Item> | undefined {
     try {
@@ -218,7 +221,10 @@ export function record<Item>(fields: (io: Fields, item: Item) => Item): Shape<It
   };
 }
 
-/** Returns a shape that converts items to CBOR values and back, for types that do not warrant their own definition. */
+/**
+ * Returns a shape that converts items to CBOR values and back. Use it for types where a `fields` function is not worth
+ * the effort.
+ */
 export function valueShape<Item>(toCbor: (item: Item) => CborValue, fromCbor: (value: CborValue) => Item): Shape<Item> {
   return {
     write: (to, item) => to.value(toCbor(item)),
@@ -378,7 +384,7 @@ class FieldWriter implements Fields {
   }
 }
 
-/** Counts fields, and collects store keys (the strings whose limits set `isKey`), without changing the item. */
+/** Counts an item's fields and collects its store keys (see {@link TextLimits.isKey}). Does not change the item. */
 export class FieldInspector implements Fields {
   /** Number of fields; a list counts as one. */
   count = 0;

@@ -1,7 +1,7 @@
 /**
  * The framing in which state machines write their snapshots incrementally. (Frames on a connection have a different
  * format: see `wire/frame.ts`.) Each frame has a length (4 bytes, big-endian) and one CBOR item of that length. An
- * empty frame terminates the sequence; any bytes after it belong to another format.
+ * empty frame terminates the sequence; any bytes after it are not frames, and are left to the caller.
  *
  * @module
  */
@@ -20,7 +20,7 @@ const maxFrameBytes = 16 * 1024 * 1024;
 /** The empty frame that terminates a sequence. */
 export const endFrame: Uint8Array = new Uint8Array(headBytes);
 
-/** Returns a frame with the item that `write` writes. */
+/** Builds a frame. The callback `write` must write one CBOR item to `writer`. */
 export function frameOf(writer: CborWriter, write: () => void): Uint8Array {
   writer.reset();
   writer.raw(endFrame); // Placeholder for the length.
@@ -34,7 +34,7 @@ export function frameOf(writer: CborWriter, write: () => void): Uint8Array {
 export class FrameReader {
   readonly #onFrame: (item: CborValue) => void;
   readonly #onRest: (bytes: Uint8Array) => void;
-  /** The bytes of an incomplete frame that have been received so far, including the frame's length prefix. */
+  /** The received part of an incomplete frame, including the frame's length prefix. */
   #rest = new Uint8Array(0);
   #hasEnded = false;
   /**
@@ -66,7 +66,7 @@ export class FrameReader {
    * propagate.
    */
   push(chunk: Uint8Array): void {
-    // The last chunk of a snapshot may be empty, which does not count as trailing bytes.
+    // The last chunk of a snapshot may be empty. Do not pass it to `onRest`, which by default rejects trailing bytes.
     if (chunk.length === 0) return;
     if (this.#hasEnded) return this.#onRest(chunk);
     let bytes = chunk;

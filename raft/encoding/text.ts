@@ -18,7 +18,10 @@ export const maxTextBytes: number = 512 * 1024 * 1024 - 24;
 export interface TextOptions {
   /** Maximum size of a line in bytes; {@link maxTextBytes} by default. */
   readonly maxLineBytes?: number;
-  /** Whether a line that ends in CRLF keeps its CR, for formats in which a line break can be data. Defaults to false. */
+  /**
+   * Whether to keep the CR of a line that ends in CRLF. Set it for formats in which a line break can be part of the
+   * data. Defaults to false.
+   */
   readonly keepsCr?: boolean;
   /**
    * Called for each chunk that contains invalid bytes. Those bytes are then decoded as U+FFFD. Without this callback,
@@ -52,10 +55,11 @@ export async function* readLines(
   const take = (length: number, isEnd = false): string[] => {
     const text = decodeUtf8(pending.take(length), onInvalid, count);
     const lines = text.split(isEnd && count === 0 ? "\r" : keepsCr || !text.includes("\r") ? "\n" : /\r?\n/);
-    // Drop the remainder after the last line ending, unless it is an unterminated last line.
+    // `split` leaves an empty string after the last line ending: drop it. If the input ends without a line ending, the
+    // last element is a real line and is kept.
     if (!isEnd || lines.at(-1) === "") lines.pop();
-    // The `for await` loop below checks only the first line of each block. The other lines can be too long only if the
-    // bytes taken here exceed the limit in total.
+    // The `for await` loop below checks the length of only the first line of each block, so check the other lines here.
+    // If all lines together are within the limit, no single line can exceed it.
     if (maxLineBytes < length) { for (const [at, line] of lines.entries()) checkLength(line.length, count + at); }
     count += lines.length;
     return lines;
@@ -120,8 +124,8 @@ function encodingOf([a, b, c, d]: Uint8Array): Encoding {
 const headBytes = 4;
 
 /**
- * Whether more bytes are needed to detect the encoding. A complete line is never held back, because it may be a command
- * whose sender is waiting for the reply.
+ * Whether more bytes are needed to detect the encoding. A complete line of UTF-8 is enough even if it is shorter than
+ * `headBytes`: the line may be a command, and its sender may wait for the reply before sending more.
  */
 function isTooShort(head: Uint8Array): boolean {
   return head.length < headBytes && (!head.includes(lineFeed) || (head[0] ?? 0) >= 0xef || head.includes(0));

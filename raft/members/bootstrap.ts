@@ -6,28 +6,30 @@
  * ```text
  * a  The founder is the node whose name sorts first. It persists a new round number, then asks all other nodes to
  *    promise that they will reject earlier rounds.
- * b  A node promises if it is in no cluster, its own --peers list the same names, it reaches the same founder at the
- *    address in its --peers, and it has not promised a later round. It persists the round, then replies with the draft
- *    that it has stored, if any.
- * c  Once all nodes have promised, the founder adopts the draft of the latest round. If no node has a draft, the
- *    founder creates a draft with a new cluster id and all member ids.
- * d  Each other node persists the draft, unless it has promised a later round. The founder persists the draft last.
+ * b  A node promises only if four conditions hold: (1) it is in no cluster yet; (2) its own --peers has the same names
+ *    as the founder's; (3) the founder's address in its --peers leads to the sender of the request; (4) it has not
+ *    promised a later round. The node then persists the round, and replies with its stored draft, if any.
+ * c  Once all nodes have promised, the founder compares the stored drafts and adopts the one from the latest round. If
+ *    no node has a draft, the founder creates a draft with a new cluster id and all member ids.
+ * d  The founder sends the draft to the other nodes. Each of them persists the draft, unless it has promised a later
+ *    round. The founder persists the draft last.
  * e  The cluster exists. Every member's log starts with the same entry 1 of term 1, which holds the draft's
  *    configuration.
  * ```
  *
- * All nodes must answer, and promises must be durable. Otherwise two processes that were both started with the
- * founder's name could each create a cluster. The draft makes all nodes voters from the start, because a cluster that
- * started with the founder alone would acknowledge writes that are stored on a single disk.
+ * All nodes must answer, and promises must be durable. Otherwise, if an operator started two processes with the
+ * founder's name, each process could create a cluster. In the draft, all nodes are voters from the start. If the
+ * founder started as the only voter, the cluster would acknowledge writes that are stored on a single disk.
  *
  * Rounds let a new attempt supersede an unfinished one. Without them, losing a disk between steps c and e would block
- * the bootstrap forever. A founder that has lost its disk gets a new member id. It still completes the bootstrap with
- * the draft that it finds on the other nodes, although that draft lists its old member id. The founder then joins the
- * cluster in place of that old member, as any node with an empty data directory would.
+ * the bootstrap forever. For example, suppose that the founder loses its disk and so gets a new member id. In its next
+ * round, it finds the draft on the other nodes. The draft lists the founder's old member id, but the founder still
+ * completes the bootstrap with this draft. The founder then joins the cluster and replaces the old member, as any node
+ * with an empty data directory would.
  *
- * A crash leaves a promise or a draft behind, and the next round continues from there. If half or more of a draft's
- * members have lost their disks, the others cannot form a quorum. The bootstrap then fails with a message for the
- * operator: see {@link Bootstrap.attempt}.
+ * If a node crashes, its promise or draft stays on disk, and the next round takes it into account. If half or more of a
+ * draft's members have lost their disks, the others cannot form a quorum. The bootstrap then fails with a message for
+ * the operator: see {@link Bootstrap.attempt}.
  *
  * @module
  */
@@ -42,14 +44,16 @@ import type { Draft, Meta, MetaFile, Round } from "../storage/meta.ts";
 export class Bootstrap {
   readonly #cluster: KnownCluster;
 
-  /** The node may already be in a cluster, in which case it refuses all bootstrap requests. */
+  /**
+   * `cluster` is this node's view of its cluster. If the node is already a member, it refuses all bootstrap requests.
+   */
   constructor(cluster: KnownCluster) {
     this.#cluster = cluster;
   }
 
   /**
-   * Runs step b. `leadsToFounder` is true if this node has dialed the founder's address from its own `--peers`, and the
-   * node that answered there is the sender of the request.
+   * Runs step b. Beforehand, the caller dials the address that this node's `--peers` has for the founder.
+   * `leadsToFounder` is true if the sender of the request answered at that address.
    */
   async promise({ round, names }: MemberRequest & { kind: "promise" }, leadsToFounder: boolean): Promise<MemberReply> {
     const { names: expected, address, options: { meta: file } } = this.#cluster;
@@ -151,8 +155,9 @@ export class Bootstrap {
 }
 
 /**
- * Runs step e. The node enters the cluster if its stored draft lists it as a voter, regardless of the command-line
- * flags with which the node now runs. Returns whether the node is now in that cluster.
+ * Runs step e. The node enters the cluster `clusterId` if it has stored that cluster's draft, and the draft lists the
+ * node as a voter. The node's current command-line flags do not matter. Returns whether the node is now in that
+ * cluster.
  */
 export async function enterBootstrapped(file: MetaFile, clusterId: string): Promise<boolean> {
   await file.update(({ memberId, clusterId: current, draft }) => {
