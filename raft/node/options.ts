@@ -48,7 +48,7 @@ export interface LogQuota {
    * write has not started yet.
    */
   bytes(unwrittenBytes: number): number;
-  /** Charges `bytes` of commands that a leader has appended to the quota. */
+  /** Deducts `bytes` from the quota. Called when a leader has appended commands of that size. */
   fill(bytes: number): void;
   /** Whether a follower must reject entries for now. */
   readonly isExceeded: boolean;
@@ -127,11 +127,12 @@ export interface MachineOptions<Command, Result, Query = never, Answer = never> 
    */
   readonly machine: StateMachine<Command, Result, Query, Answer>;
   /**
-   * Snapshot threshold, in bytes. A snapshot is taken when the log on disk exceeds this size, counting only entries
-   * after the newest snapshot. The default is 32 MiB, and -1 disables snapshots. The leader throttles commands to keep
-   * these entries below a bound: four times the threshold or the size of the state, whichever is larger (see
-   * `snapshots.ts`). Besides these entries, the data directory holds the two newest snapshots, the log entries between
-   * them, and a fixed overhead of 20 to 28 KiB.
+   * Snapshot threshold, in bytes. A snapshot is taken when the *log tail* (the entries on disk after the newest
+   * snapshot) exceeds this size. The default is 32 MiB, and -1 disables snapshots.
+   *
+   * The leader throttles commands to bound the log tail. The bound is the size of the state, but at least four times
+   * this threshold (see `snapshots.ts`). Besides the log tail, the data directory holds the two newest snapshots, the
+   * log entries between them, and a fixed overhead of 20 to 28 KiB.
    */
   readonly maxRaftState?: number | undefined;
   /**

@@ -1,13 +1,13 @@
 /**
  * Batches and retries linearizable reads, which need no log entry (ReadIndex, thesis section 6.4). A *round* is one
- * request to the Raft core for a read index. Reads share a round if they arrive before the same *turn*, which is the
- * microtask in which the node passes its queued work to the core. An unanswered round is retried. A read is served once
+ * request to the Raft core for a read index. A *turn* is the microtask in which the node passes its queued work to the
+ * core. All reads that arrive between two turns share one round. An unanswered round is retried. A read is served once
  * the state machine has applied the entry at the read index.
  *
- * Each round is identified by a number, its *context*, which the reply repeats. A retry gets a new context, because
- * newer reads may join the retried round. The reply to the old round may have been in transit while this process was
- * paused and other clients wrote. If that reply were accepted for the new round, the newer reads would miss those
- * writes.
+ * Each round is identified by a number, its *context*, which the reply repeats. A retry gets a new context, so that a
+ * late reply to the old round is ignored. Suppose that this process is paused while the reply is in transit, and that
+ * other clients write during the pause. After the pause, new reads join the retry. If they used the read index from the
+ * late reply, they would miss those writes.
  *
  * @module
  */
@@ -60,8 +60,8 @@ export class Reads {
 
   /**
    * `retryMs` is how long to wait for a reply. `onServed` receives the times at which the served reads were requested.
-   * Contexts start at a random number, so that a restarted node does not accept a reply to a round from before the
-   * restart.
+   * Contexts start at a random number, so that a restarted node does not mistake a reply to one of its earlier rounds
+   * for a reply to a new round.
    */
   constructor(random: Random, retryMs: number, onServed: (requestedMs: readonly number[]) => void = () => {}) {
     this.#retryMs = retryMs;
@@ -108,8 +108,8 @@ export class Reads {
   }
 
   /**
-   * Times out expired reads, and retries each round that has been unanswered for `retryMs` by moving its reads to the
-   * next round.
+   * Times out expired reads. Also retries each round that has been unanswered for `retryMs`: its reads move to the next
+   * round.
    */
   expire(nowMs: number): void {
     const late: Reader[] = [];

@@ -2,21 +2,23 @@
  * Compares the replicas' state digests at the same log index, to find out whether a replica has diverged.
  *
  * A *checkpoint* is a log index at which the replicas compare their states, normally every {@link checkpointEntries}
- * entries. At each checkpoint a node sends the digest of its state to all other members. Each node compares the digests
- * that it has received for an index with its own, and counts majorities in the Raft configuration active at that index:
+ * entries. At each checkpoint a node sends the digest of its state to all other members. Each node compares the
+ * received digests with its own digest for the same index. Majorities are counted in the Raft configuration that was
+ * active at that index:
  *
  * - If a majority has a different digest, this node has diverged and stops.
  * - If a majority agrees with this node, any member with a different digest has diverged and will detect that itself.
  * - If all voters have sent a digest and no digest has a majority, every node stops. This happens when the two nodes of
  *   a two-node cluster differ, or when all nodes of a three-node cluster differ from each other.
- * - If the digests differ and the result depends on digests that are still missing, this node requests the missing
- *   digests at each election timeout. It stops if the result is still undecided after {@link maxUndecidedTimeouts}
- *   timeouts. Agreeing with the majority at a later index also decides the result: this node was then correct at the
- *   earlier index too, because a diverged digest never matches again.
+ * - If the digests differ, none has a majority, and some are still missing, the comparison is *undecided*. This node
+ *   then requests the missing digests at each election timeout, and stops after {@link maxUndecidedTimeouts} timeouts
+ *   without a decision. The wait also ends if this node agrees with the majority at a later index. A diverged digest
+ *   never matches again, so this node must have been correct at the earlier index too.
  *
- * A node that receives a digest that differs from its own replies once with its own digest. In this way, a node that
- * was offline during the comparison learns the result later. Lost messages are harmless, because the next checkpoint
- * repeats the comparison. Learners send and receive digests, but do not count towards a majority.
+ * When a received digest differs from a node's own, the node replies once with its own digest. So a member that was
+ * offline during the comparison still learns the result when it reaches the checkpoint and sends its digest. Lost
+ * messages are harmless, because the next checkpoint repeats the comparison. Learners send and receive digests, but do
+ * not count towards a majority.
  *
  * @module
  */
@@ -45,11 +47,11 @@ const kindWords: Readonly<Record<Entry["kind"], number>> = { command: 1, noop: 2
  *
  * The following faults are detected:
  *
- * - A command that had a different result on one node, or was repeated or skipped there, is always detected.
+ * - If one node gets a different result for a command, or repeats or skips a command, that is always detected.
  * - A diverged state is detected at the next checkpoint if the machine's `digest()` covers the difference. Otherwise it
  *   is detected as soon as it affects a result.
  * - If replicas apply different commands at the same index, that is detected once their results or states differ. If
- *   the machine has no `digest()`, the commands' bytes are also hashed.
+ *   the machine has no `digest()`, the commands' bytes are also hashed, so the next comparison detects the difference.
  * - If the machine has `digest()`, a node immediately detects a snapshot that does not restore to the original state.
  *
  * A comparison does not detect a bug that affects all replicas equally, or wrong answers to queries. It also misses
@@ -66,7 +68,7 @@ export class ReplicaDigest {
   #state: number;
   readonly #hashesCommands: boolean;
 
-  /** Creates a digest with the initial value `word`. Set `hashesCommands` if the machine has no digest of its state. */
+  /** Creates a digest with the initial value `word`. Set `hashesCommands` if the machine has no `digest()` method. */
   constructor(hashesCommands: boolean, word: number = emptyDigest) {
     this.#hashesCommands = hashesCommands;
     this.#state = word | 0;
@@ -153,7 +155,7 @@ export class ReplicaCheck {
   readonly #received = new Map<LogIndex, Map<NodeId, number>>();
   /**
    * The indexes at which digests differ and no digest has a majority yet. The value is the number of election timeouts
-   * for which that has lasted.
+   * for which the index has been undecided.
    */
   readonly #undecided = new Map<LogIndex, number>();
   /** Members for which a `stateDiffers` event has already been emitted. */
@@ -201,8 +203,8 @@ export class ReplicaCheck {
   }
 
   /**
-   * Requests the other members' digests at `index`. A member whose digest matches this node's sends it only once unless
-   * it is asked, and this node may have missed that message.
+   * Requests the other members' digests at `index`. This node may have missed them when they were broadcast, and a
+   * member that agrees with this node resends its digest only on request.
    */
   ask(index: LogIndex): void {
     const own = this.#ownDigests.get(index);
@@ -249,7 +251,7 @@ export class ReplicaCheck {
     this.#broadcast(index, own, true);
   }
 
-  /** Called when a majority has this node's digest. */
+  /** Called when a majority has the same digest as this node. */
   #agree(index: LogIndex, wrong: readonly NodeId[]): void {
     for (const earlier of this.#undecided.keys()) if (earlier <= index) this.#undecided.delete(earlier);
     if (index > this.#agreedIndex) this.#agreedIndex = index;

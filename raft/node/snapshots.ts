@@ -29,7 +29,7 @@ interface SnapshottedState {
   view(): SnapshotView;
   /**
    * Index of the last entry that must not be replayed after a restart, or 0 if there is no such entry. A snapshot is
-   * due until one covers this entry.
+   * due as long as no saved snapshot covers this entry.
    */
   readonly snapshotDue: LogIndex;
   /** Index of the last entry that shrank the state substantially, or 0 if there is no such entry. */
@@ -39,13 +39,13 @@ interface SnapshottedState {
 /** Minimum expected duration of a snapshot, in milliseconds. */
 const minExpectedMs = 100;
 /**
- * Delay, in milliseconds, before a snapshot that failed on a full disk is retried. The delay doubles with each retry.
- * It does not double while the log is long enough to make a snapshot due, because commands may then be waiting for the
- * snapshot.
+ * Delay, in milliseconds, before a snapshot that failed on a full disk is retried. The delay normally doubles with each
+ * retry. While the log exceeds the snapshot threshold, the delay stays at this value, because throttled commands may be
+ * waiting for the snapshot.
  */
 const retryMs = 1000;
 const maxRetryMs = 10 * 60 * 1000;
-/** After a snapshot, the next one waits this many times as long as the finished one took. */
+/** The pause after a snapshot is the snapshot's duration multiplied by this factor. */
 const pauseFactor = 2;
 /** Maximum time, in milliseconds, for which streaming may block the event loop. */
 const sliceMs = 5;
@@ -59,12 +59,12 @@ const sliceMs = 5;
  * snapshot that becomes due during the pause is taken when the pause ends.
  *
  * The pause is skipped once the log has reached half the *log bound*, the maximum log size that {@link LogPace} allows.
- * That bound is at least the size of the state, so such a snapshot replaces a log of at least half the state's size.
- * Even without pauses, at most two bytes of snapshot are therefore written for each byte of log.
+ * Skipping the pause cannot cause excessive writes. The log bound is at least the size of the state, so the log is by
+ * then at least half as large as the state. At most two bytes of snapshot are therefore written for each byte of log.
  *
- * When the state has shrunk substantially, two snapshots are taken, because storage keeps the newest two and both still
- * have the old size. The first is taken immediately, and the second when the log reaches an eighth of
- * `maxRaftStateBytes`.
+ * Storage keeps the two newest snapshots. When the state has shrunk substantially, both are still as large as the old
+ * state, so two new snapshots are taken to free the disk space. The first is taken immediately, and the second when the
+ * log reaches an eighth of `maxRaftStateBytes`.
  */
 export class Snapshotter {
   readonly #machine: MachineContext;
@@ -218,8 +218,8 @@ interface Stream {
   /** The chunk that the core last requested. */
   readonly requested: SnapshotSend | null;
   /**
-   * Null unless a chunk was sent before the core requested it. `sent` is that chunk, and `next` is the chunk after it
-   * (null at the end of the snapshot).
+   * The chunk that was sent before the core requested it (`sent`), and the chunk after it (`next`, null at the end of
+   * the snapshot). The whole field is null if no chunk was sent early.
    */
   readonly pipelined: { readonly sent: SnapshotSend; readonly next: SnapshotSend | null } | null;
 }
@@ -284,9 +284,9 @@ export class SnapshotExchange {
   }
 
   /**
-   * Pauses or resumes the storing of chunks. The node pauses it while restoring a snapshot, because that snapshot must
-   * remain the newest stored one until the restore has finished. Storing also pauses automatically after the last chunk
-   * of a snapshot, until the node has processed that snapshot.
+   * Pauses or resumes the storing of chunks. The node pauses storing while it restores a snapshot, because a newer
+   * snapshot must not arrive on disk before the restore has finished. Storing also pauses automatically after the last
+   * chunk of a snapshot, until the node has processed that snapshot.
    */
   setPaused(paused: boolean): void {
     this.#paused = paused;
@@ -389,7 +389,7 @@ function isSameChunk(one: SnapshotSend | null | undefined, other: SnapshotSend):
   return one?.term === other.term && one.offset === other.offset && isSameEntry(one.snapshot.last, other.snapshot.last);
 }
 
-/** The log bound is at least this many times `maxRaftState`, however small the state is. */
+/** The *log bound* (the maximum size of a leader's log) is at least this many times `maxRaftState`. */
 const boundFactor = 4;
 /** Minimum log bound. It exceeds the space that the log needs for the hard state and any Raft configuration. */
 const minBoundBytes = 4096;
@@ -407,7 +407,7 @@ export function urgentLogBytes(maxRaftStateBytes: number, snapshotBytes: number)
 }
 
 /**
- * The maximum fraction of the headroom (the log bound minus the log size) that a burst of commands may use, however
+ * A burst of commands may use at most this fraction of the headroom (the log bound minus the log size), no matter how
  * long the leader was idle.
  */
 const burstShare = 1 / 8;
@@ -425,7 +425,8 @@ interface SnapshotPace {
  *
  * A snapshot of a large state takes a long time, during which the log grows on disk and in memory. For a large state,
  * the log may grow to the size of the state. A larger state is thus snapshotted less often, which amortizes the cost
- * (thesis section 5.1.2). Let L be `maxRaftState`, and S the size of the newest snapshot:
+ * (thesis section 5.1.2). Let L be `maxRaftState`, and S the size of the newest snapshot. The sizes of the log and of
+ * the data directory are then bounded as follows:
  *
  *     bound  = max(4 L, S, 4 KiB)         urgent = bound / 2
  *
@@ -438,19 +439,19 @@ interface SnapshotPace {
  *
  *     d log / dt = (bound - log) / duration of the snapshot
  *
- * The headroom (bound - log) thus shrinks exponentially. The duration is estimated from the previous snapshot. If the
- * estimate is right, about a third of the headroom is still unused when the snapshot ends. If the snapshot takes
- * longer, commands are throttled progressively, but never stopped abruptly. Excess commands are queued in order.
- * Accepted commands are still replicated, written and applied, and reads and heartbeats continue. Throttling also gives
- * the snapshot time to finish.
+ * The headroom (bound - log) thus shrinks exponentially. The snapshot's duration is estimated from the previous
+ * snapshot. If the estimate is right, about a third (1/e) of the headroom is still unused when the snapshot ends. If
+ * the snapshot takes longer, commands are throttled progressively, but never stopped abruptly. Excess commands are
+ * queued in order. Accepted commands are still replicated, written and applied, and reads and heartbeats continue.
+ * Throttling also gives the snapshot time to finish.
  *
  * A follower normally accepts all entries that its leader has accepted. If the follower's snapshots take far longer
  * than the leader's, the follower's log reaches twice the bound. The follower then drops entries as if they were lost
  * in transit. It later receives either those entries again or a snapshot.
  *
  * Throttling cannot deadlock, because a log beyond `urgent` shrinks without further commands. Each of its entries is
- * either applied already, or will be once a quorum has stored it. The applied entries then exceed half of L, which
- * makes a snapshot due (see {@link Snapshotter}).
+ * either applied already, or will be applied once a quorum has stored it. The size of the applied entries then exceeds
+ * L / 2, which makes a snapshot due (see {@link Snapshotter}).
  */
 export class LogPace implements LogQuota {
   readonly #machine: MachineContext;

@@ -12,7 +12,8 @@
  *           34         the machine's bytes
  *
  * The machine's digest covers its current state. The replica's digest covers all entries applied so far and their
- * results.
+ * results. The machine's digest is absent if the machine has no `digest()` method. The replica's digest is absent if
+ * the state descends from a snapshot in format version 1.
  *
  * Format version 1 can still be read. It has no digests, so the machine's bytes begin at offset 25.
  *
@@ -25,7 +26,7 @@ import type { EntryId, LogIndex, Term } from "../core/types.ts";
 import { type CborValue, decodeCbor, encodeCbor } from "../encoding/cbor.ts";
 import type { StateFigures } from "../monitoring/state_metrics.ts";
 
-// Re-exported for the code that uses a node, which compares these constants with the node's cluster version.
+// Re-exported so that users of a node can compare these constants with the node's cluster version.
 export { currentVersion, timeStepsVersion } from "../core/version.ts";
 
 /** The log position and cluster time of a command. They are the same on every node. */
@@ -89,26 +90,28 @@ export interface StateMachine<Command, Result, Query = never, Answer = never> {
    */
   apply(command: Command, context: ApplyContext): Result;
   /**
-   * Called on every node at the point in the log from which a disaster recovery created this cluster. Commands that the
-   * old cluster executed after this point are lost. Clients may have seen their results, so do not reuse the ids or
-   * versions that those commands issued. `recoveredAtMs` is the wall-clock time of the recovery, so it differs between
-   * recoveries. It is undefined before cluster version 7.
+   * Called on every node when it applies the entry that marks a disaster recovery. A recovery creates a new cluster
+   * from a surviving log. Commands that the old cluster executed beyond the end of that log are lost. Clients may have
+   * seen their results, so do not reuse the ids or versions that those commands issued. `recoveredAtMs` is the
+   * wall-clock time of the recovery, so it differs between recoveries. It is undefined before cluster version 7.
    */
   recovered?(clusterTimeMs: number, recoveredAtMs?: number): void;
   /**
-   * Called on every node before the first command of a new cluster with cluster version 7 or later. Clients may still
-   * hold ids or versions from an earlier cluster at the same addresses, so avoid issuing the same ones.
+   * Called on every node before the first command of a new cluster with cluster version 7 or later. An earlier cluster
+   * may have run at the same addresses, and clients may still hold ids or versions that it issued. Avoid issuing those
+   * values again.
    */
   bootstrapped?(clusterTimeMs: number): void;
   /**
-   * Called on every node before an entry at which cluster time jumps from `fromMs` to `toMs`, although less real time
-   * may have passed: a clock was set, the leader changed, or the cluster was down. A machine that measures durations in
-   * cluster time should postpone its deadlines by the difference. Never called before cluster version 7.
+   * Called on every node when cluster time jumps from `fromMs` to `toMs`, before the entry with the new time is
+   * applied. A jump occurs when a clock was set, the leader changed, or the cluster was down, so it may not correspond
+   * to real time. If the machine measures durations in cluster time, it should postpone its deadlines by
+   * `toMs - fromMs`. Never called before cluster version 7.
    */
   timeStepped?(fromMs: number, toMs: number): void;
   /**
-   * Called after each configuration entry and each restore, with the cluster version that applies to the commands that
-   * follow.
+   * Called after each configuration entry and each restore, with the cluster version under which the following commands
+   * run.
    *
    * @internal
    */
@@ -124,10 +127,10 @@ export interface StateMachine<Command, Result, Query = never, Answer = never> {
    */
   digest?(): number;
   /**
-   * Returns a digest of the parts of the state that earlier releases of the machine do not have, or 0 while those parts
-   * are empty. Replicas compare it along with {@link digest}. It is separate because `digest` is stored in snapshots
-   * and checked after a restore. If `digest` covered the new parts, an earlier release would fail that check and could
-   * not open new backups.
+   * Returns a digest of the new parts of the state, meaning those that earlier releases of the machine do not have.
+   * Returns 0 while those parts are empty. Replicas compare this value along with {@link digest}. The two are separate
+   * because `digest` is stored in snapshots and checked after a restore. If `digest` covered the new parts, an earlier
+   * release would fail that check and could not open new backups.
    */
   newerDigest?(): number;
   /**
@@ -136,13 +139,13 @@ export interface StateMachine<Command, Result, Query = never, Answer = never> {
    */
   readonly snapshotDue?: LogIndex;
   /**
-   * Index of the last entry that shrank the state substantially, or 0 if there is no such entry. The node keeps two
-   * snapshots on disk, which are still as large as the old state, so it replaces both soon.
+   * Index of the last entry that shrank the state substantially, or 0 if there is no such entry. The two snapshots on
+   * disk are then still as large as the old state, so the node soon replaces both to free the space.
    */
   readonly shrunkAt?: LogIndex;
   /**
-   * Set this to the index of the entry being applied to make the replicas compare their digests right after that entry,
-   * in addition to the regular comparisons. It is 0 until then.
+   * Requests an extra comparison of the replicas' digests. While applying an entry, set this property to the entry's
+   * index. The replicas then compare their digests right after that entry. The initial value is 0.
    */
   readonly compareAt?: LogIndex;
   /** Returns the size of the state, for metrics. */
@@ -161,8 +164,8 @@ export interface StateMachine<Command, Result, Query = never, Answer = never> {
    */
   discard?(): void;
   /**
-   * Replaces the whole state with that of a snapshot. The bytes may be split into chunks differently than when they
-   * were written.
+   * Replaces the whole state with the state in a snapshot. The bytes may be split into chunks differently than when
+   * they were written.
    */
   restore(chunks: AsyncIterable<Uint8Array>): Promise<void>;
 }

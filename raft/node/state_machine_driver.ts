@@ -69,8 +69,8 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
   }
 
   /**
-   * Whether this replica's state can be compared with that of other replicas. It is false after restoring an old-format
-   * snapshot that has no digest.
+   * Whether this replica has a digest to compare with the other replicas' digests. It is false after restoring an
+   * old-format snapshot that has no digest.
    */
   get isComparable(): boolean {
     return this.#digest !== null;
@@ -177,8 +177,8 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
   }
 
   #advanceTime({ clusterTimeMs, elapsedMs = Infinity }: Entry): void {
-    // The bootstrap configuration entry has no timestamp, but every command has one. So the first timestamp marks a new
-    // cluster, and `bootstrapped` is called before the first command.
+    // The bootstrap configuration entry has no timestamp, but every command has one. So the first timestamp in the log
+    // comes no later than the first command, which makes it the right moment to call `bootstrapped`.
     const isFirst = this.#clusterTimeMs === 0;
     const measuredMs = this.#clusterTimeMs + elapsedMs;
     if (!isFirst && measuredMs < clusterTimeMs) this.#options.machine.timeStepped?.(measuredMs, clusterTimeMs);

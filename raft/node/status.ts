@@ -14,7 +14,7 @@ import type { StorageStatus } from "../storage/storage.ts";
  */
 export type NodeState = "running" | "stopped" | "failed" | "diverged";
 
-/** The status of a node: that of its Raft core, plus its lifecycle state and the status of its storage. */
+/** The status of a node: its Raft status, its lifecycle state and its storage status. */
 export interface NodeStatus extends RaftStatus {
   /** The node's lifecycle state. */
   readonly state: NodeState;

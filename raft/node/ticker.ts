@@ -55,8 +55,8 @@ export class Ticker {
   }
 
   /**
-   * Runs the ticks that are due. If the timer is late, runs at most one tick more than the timer was set for, and skips
-   * the rest.
+   * Runs the ticks that are due. If the timer is late, runs the ticks up to the timer's scheduled time, plus at most
+   * one more. The remaining ticks are skipped.
    */
   catchUp(): void {
     // A timer may fire slightly early. Count its tick anyway.

@@ -5,19 +5,19 @@
  * can jump: when a clock is set, or when a node with a different clock becomes the leader. Such a jump must not shorten
  * a lease.
  *
- * So whenever a jump may lie between two consecutive timestamps, the leader adds the field `elapsedMs` to the new
- * entry. It is the time since the leader received or appended the previous timestamp, measured with its monotonic
- * clock. The rest of the difference between the timestamps is a *step*. For example, if they are 60 s apart and
- * `elapsedMs` is 1 s, the step is 59 s. Every replica reports the step to its state machine
- * (`StateMachine.timeStepped`), which postpones the expiry of its leases by the length of the step.
+ * So whenever the time may have jumped since the previous timestamp, the leader adds the field `elapsedMs` to the new
+ * entry. The field holds the time since the leader received or appended the previous timestamp, measured with its
+ * monotonic clock. If the two timestamps differ by more than `elapsedMs`, the excess is a *step*. For example, if the
+ * timestamps are 60 s apart and `elapsedMs` is 1 s, the step is 59 s. Every replica reports the step to its state
+ * machine (`StateMachine.timeStepped`), which postpones the expiry of its leases by the length of the step.
  *
  * Invariants, from cluster version 7 on:
  *
- * 1. **No lease ends early.** Between any two entries, cluster time minus the steps advances by no more than the real
- *    time that has passed, apart from {@link roundingMs} and the rate error of monotonic clocks.
- * 2. **Leases end.** A change of leader extends them only by the time that the last entry took to reach the new leader.
- *    If that leader has restarted since, they are extended by the time from the last entry to the restart, because
- *    downtime cannot be distinguished from a step.
+ * 1. **No lease ends early.** Excluding steps, cluster time advances between any two entries by at most the real time
+ *    that has passed. This holds to within {@link roundingMs} and the rate error of monotonic clocks.
+ * 2. **Every lease ends eventually.** A change of leader extends leases only by the time that the last entry took to
+ *    reach the new leader. If the new leader has restarted since it received that entry, it cannot measure the time
+ *    from the entry to its restart. That time counts as a step, so it extends leases too.
  * 3. **Replicas agree.** Cluster time and its steps are functions of the log. Entries without `elapsedMs` have no step.
  * 4. **Cluster time stays a wall-clock time.** It still jumps with the clocks; `elapsedMs` only marks the jump as a
  *    step.
@@ -31,7 +31,7 @@ import type { Clock } from "../ports/clock.ts";
 
 /**
  * Tolerance for rounding, in milliseconds. The wall clock counts whole milliseconds, so its offset from the monotonic
- * clock varies even without a step, but by less than this.
+ * clock varies even without a step. The variation is below this tolerance.
  */
 const roundingMs = 2;
 
@@ -45,15 +45,16 @@ export interface Timestamp {
 export class Timestamps {
   readonly #clock: Clock;
   /**
-   * The monotonic time from which `elapsedMs` is measured: when this node last received or appended a timestamp, or
-   * else when it started. No timestamp in its log was created later.
+   * The monotonic time from which `elapsedMs` is measured: when this node last received or appended a timestamp.
+   * Initially, it is the node's start time. All timestamps in the node's log were created at or before this moment.
    */
   #previousMs: number;
   /** The term in which this node appended its last timestamp; 0 if it has appended none. */
   #term = 0;
   /**
-   * The baseline for detecting a forward step: the smallest offset (wall time minus monotonic time) at which this node
-   * has appended an entry, counting from its last entry with `elapsedMs`.
+   * The baseline for detecting a forward step. Whenever this node appends an entry, it computes the offset of its
+   * clocks: wall time minus monotonic time. The baseline is the smallest offset since the node last appended an entry
+   * with `elapsedMs`.
    */
   #offsetMs = 0;
   /** The clock readings of the last {@link next}. */

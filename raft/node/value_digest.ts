@@ -1,12 +1,13 @@
 /**
- * Computes a digest of an arbitrary state machine result. Equal values have equal digests on every node. Values that
- * differ in a part that the digest covers have different digests, except with a probability of about 2^-32.
+ * Computes a digest of an arbitrary state machine result. Equal values have equal digests on every node. Different
+ * values have different digests, provided that the digest covers the difference. The probability of a collision is
+ * about 2^-32.
  *
  * The digest covers numbers, strings, booleans, bigints, null and undefined, bytes, dates, arrays, maps, sets and the
  * enumerable properties of other objects. It ignores the order of properties and of the items in maps and sets. It does
- * not cover functions, symbols or private fields. The digest must be cheaper to compute than the result, so it covers
- * only part of a large result: {@link maxItems} items, {@link maxDepth} levels, and the length, start and end of a long
- * string or byte array.
+ * not cover functions, symbols or private fields. Computing the digest must be cheaper than producing the result, so
+ * the digest covers only part of a large result: {@link maxItems} items, {@link maxDepth} levels, and the length, start
+ * and end of a long string or byte array.
  *
  * @module
  */

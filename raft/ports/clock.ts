@@ -21,8 +21,8 @@ export interface Clock {
   /** Wall-clock time in whole milliseconds since the Unix epoch. It may jump forwards or backwards. */
   wallMs(): number;
   /**
-   * Called with the cluster time, which is the latest timestamp of any applied entry. A clock that implements this
-   * method advances its wall-clock time if it has fallen behind that value (see `members/clocks.ts`).
+   * Called with the cluster time, which is the latest timestamp of any applied entry. If the clock's wall-clock time is
+   * behind the cluster time, this method advances the wall-clock time (see `members/clocks.ts`).
    */
   follow?(wallMs: number): void;
   /** Calls `callback` once, `delayMs` from now or later. */

@@ -10,7 +10,9 @@
 import { closeSync, openSync, readdirSync, readFileSync } from "node:fs";
 import process from "node:process";
 
-/** Maximum number of descriptors that are opened to count them. A process that can open more counts as unlimited. */
+/**
+ * Counting opens at most this many descriptors. If all of them can be opened, the process is assumed to have no limit.
+ */
 const maxProbed = 131_072;
 
 /** The result of the last count. `isAll` is false if counting stopped before the descriptors ran out. */
@@ -41,8 +43,8 @@ function reportedByLinux(): number | null {
 }
 
 /**
- * Counts free descriptors by opening up to `enough` of them. It is synchronous, because other code that ran meanwhile
- * might find no free descriptor.
+ * Counts free descriptors by opening up to `enough` of them. Counting may briefly use up all descriptors, so it is
+ * synchronous: no other code can run and fail for lack of a descriptor.
  */
 function probe(directory: string, enough: number): typeof probed {
   const opened: number[] = [];

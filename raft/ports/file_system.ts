@@ -24,8 +24,9 @@ export interface StorageFile {
   identity(): Promise<string>;
   /**
    * Returns the identity based on the inode number. {@link identity} normally uses the file's creation time, and falls
-   * back to the inode number if that time is unavailable. A node may have recorded the fallback before an upgrade made
-   * the creation time available. Accepting both identities keeps the file from being mistaken for a copy.
+   * back to the inode number if that time is unavailable. An upgrade can make the creation time available after a node
+   * has already recorded the inode number. The node therefore accepts either identity. Otherwise it would mistake its
+   * own file for a copy.
    */
   formerIdentity?(): Promise<string>;
   /** Releases the file. */
@@ -78,8 +79,8 @@ export interface FileSystem {
   /** Returns the size and free space of the directory's disk; null if they are unknown. */
   room?(): Promise<DiskRoom | null>;
   /**
-   * Returns whether the directory was deleted after it was locked. Writes to open files then still succeed, but the
-   * data is lost.
+   * Returns whether the directory was deleted after it was locked. After such a deletion, writes to open files still
+   * succeed, but the data is lost.
    */
   isDeleted?(): boolean;
 }
@@ -93,7 +94,7 @@ export type StorageErrorCode =
   /** Durable data is damaged or missing. */
   | "corrupt"
   /**
-   * The last write to the log is torn, and the node may have acknowledged its entries, so dropping it may be unsafe.
+   * The last write to the log is torn. Dropping it may be unsafe, because the node may have acknowledged its entries.
    */
   | "uncertain"
   /** The directory is a copy, so it may lack votes and acknowledged entries that were later written to the original. */

@@ -3,10 +3,11 @@
  *
  * With `--allow-net=NAME`, Deno permits a connection to the name but not to its IP addresses. The connection must then
  * be opened by name, so the runtime makes its own DNS lookup each time. That lookup occupies a thread, and aborting the
- * connection attempt does not end it. If DNS is slow, repeated dials would use up the thread pool.
+ * connection attempt does not end it. If DNS is slow, repeated dials (calls of `connect`) would use up the thread pool.
  *
- * So unless DNS has just answered promptly, all dials by name to one `HOST:PORT` wait for a single *shared attempt*.
- * That attempt continues when a dial times out, so a later dial can still get its socket.
+ * To prevent that, all dials by name to one `HOST:PORT` wait for a single *shared attempt* to connect. The shared
+ * attempt continues when a dial times out, so a later dial can still receive the resulting socket. A dial makes its own
+ * attempt only if DNS has just answered promptly.
  *
  * @module
  */
@@ -25,8 +26,8 @@ import { addressStaggerMs, discardSocket, race, socketOrError } from "./race.ts"
 import { describeLookupError, type Resolver } from "./resolver.ts";
 
 /**
- * Timeout of a shared attempt, in milliseconds. It lets a lookup time out on two dead name servers and still get an
- * answer from a third.
+ * Timeout of a shared attempt, in milliseconds. It is long enough for a lookup to wait for two dead name servers and
+ * then get an answer from a third.
  */
 const sharedTimeoutMs = 15_000;
 
@@ -65,8 +66,8 @@ export class HostConnector {
       throw connectError(address, error);
     });
     const permitted = ips.filter((ip) => isPermitted(formatAddress({ hostname: ip, port })));
-    // If only some IP addresses are permitted, the host may be listening on one of the others. So if DNS works, return
-    // no addresses, which makes the caller connect by name.
+    // Deno may permit only some of the IP addresses, and the host may be listening on a forbidden one. Connecting by
+    // name can reach all of them. So in that case, if DNS works, return no addresses. The caller then connects by name.
     const isComplete = permitted.length === ips.length;
     if (problem === "") return { ips: isComplete ? ips : [], problem };
     const remedy = permitted.length > 0
@@ -136,7 +137,10 @@ export class HostConnector {
     });
   }
 
-  /** Makes one attempt. Gives the socket to the oldest dial that still waits, or the error to all of them. */
+  /**
+   * Makes one attempt. On success, the oldest waiting dial gets the socket. On failure, all waiting dials get the
+   * error.
+   */
   async #serve(address: string, waiters: ReadonlySet<(result: Socket | Error) => void>): Promise<void> {
     const { clock, resolver } = this.#options;
     if (waiters.size > 0) {

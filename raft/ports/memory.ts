@@ -192,7 +192,7 @@ export class MemoryFileSystem implements FileSystem {
 /** The first port assigned to a listener that asks for port 0. */
 const firstPort = 49_152;
 
-/** An event from the other end. */
+/** An event that waits for delivery to a socket's handler. */
 type Arrival =
   | { readonly kind: "data"; readonly bytes: Uint8Array }
   | { readonly kind: "closed"; readonly reason: string; readonly isFinished: boolean };

@@ -9,8 +9,8 @@
  */
 
 /**
- * The callbacks of a {@link Socket}'s owner. They are never called in the event loop turn in which the owner gets the
- * socket.
+ * The callbacks of a {@link Socket}'s owner. The owner gets the socket in one turn of the event loop, and the callbacks
+ * run only in later turns.
  */
 export interface SocketHandler {
   /** Called with received bytes. The array is valid only during the call. */
@@ -68,8 +68,8 @@ export interface ListenLimits {
   /** Maximum number of accepted sockets that are open. Further connections are closed at once. */
   readonly maxSockets: number;
   /**
-   * Maximum number of sockets that have not been passed to `accept` yet. With TLS, the limit applies separately to
-   * sockets that have sent nothing and to sockets that are in the handshake.
+   * Maximum number of sockets that have not been passed to `accept` yet. With TLS, two groups are counted separately,
+   * each against this limit: sockets that have sent nothing, and sockets in the handshake.
    */
   readonly maxPending: number;
   /** Called when a connection is rejected because of a limit. `problem` is a sentence that names the limit. */
@@ -239,8 +239,8 @@ export class WriteQueue {
   }
 
   /**
-   * Dequeues as many buffers as fit into one chunk, and returns that chunk; null if the queue is empty. The previously
-   * returned chunk counts as written, and its memory is reused.
+   * Dequeues as many buffers as fit into one chunk, and returns that chunk; null if the queue is empty. Call this
+   * method only after the previous chunk has been written, because the new chunk may reuse its memory.
    */
   next(): Uint8Array | null {
     this.#bytes -= this.#writingBytes;

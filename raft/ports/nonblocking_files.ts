@@ -1,9 +1,9 @@
 /**
- * File operations for a directory that may hang, such as a network mount with backups. The operations run in the thread
- * pool, so a hang does not block the event loop.
+ * File operations for a directory that may hang, such as a network mount that stores backups. The operations run in the
+ * thread pool, so a hang does not block the event loop.
  *
- * Their counterparts in Deno 2.9's `node:fs/promises` look asynchronous, but `write` and a recursive `mkdir` make system
- * calls on the main thread, so a hung mount would freeze the whole node.
+ * On Deno, this module avoids `node:fs/promises`. In Deno 2.9, its `write` and its recursive `mkdir` look asynchronous,
+ * but make system calls on the main thread. A hung mount would then freeze the whole node.
  *
  * @module
  */

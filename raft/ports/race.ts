@@ -7,7 +7,7 @@
 import type { Clock, Timer } from "./clock.ts";
 import type { Socket } from "./network.ts";
 
-/** Delay between the attempts at two addresses of one name, in milliseconds, as RFC 8305 recommends. */
+/** Delay before the next IP address of a host is tried, in milliseconds. RFC 8305 recommends this value. */
 export const addressStaggerMs = 250;
 
 /** Options of {@link race}. */
@@ -72,7 +72,7 @@ export function race<Result>(
   return promise;
 }
 
-/** Returns a promise for the socket or the error, for use in a {@link race}. */
+/** Resolves to the socket, or to the error if connecting fails. An attempt in a {@link race} must not reject. */
 export function socketOrError(connecting: Promise<Socket>): Promise<Socket | Error> {
   return connecting.catch((error) => error instanceof Error ? error : new Error(String(error)));
 }

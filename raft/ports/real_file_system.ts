@@ -34,8 +34,8 @@ export const lockFileName = "lock";
  */
 const blockingTransferBytes = 32 * 1024;
 /**
- * Maximum size of a blocking read or write of a latency-critical file. Copying this many bytes takes 0.1 ms, which is
- * less than a round trip to the thread pool.
+ * Maximum size of a blocking read or write of a latency-critical file (see `FileOptions.isUrgent`). Copying this many
+ * bytes takes 0.1 ms, which is less than a round trip to the thread pool.
  */
 const blockingUrgentBytes = 512 * 1024;
 /** An fsync may block only if it has at most this many bytes to write. */
@@ -273,7 +273,7 @@ export class RealFileSystem implements FileSystem {
     return { freeBytes: bavail * unit, totalBytes: blocks * unit };
   }
 
-  /** Returns whether the directory was deleted, which is detected by its missing lock file. */
+  /** Returns whether the directory was deleted. The directory counts as deleted if its lock file is missing. */
   isDeleted(): boolean {
     return !fs.existsSync(this.#path(lockFileName));
   }
@@ -319,16 +319,16 @@ async function mayRead(path: string): Promise<boolean> {
 }
 
 /**
- * Returns why this process may not write to a path, as a sentence fragment. Returns null if it may write there, or if
- * only an actual write would show whether it may. `existing` is the path itself if that exists, and otherwise its
- * nearest existing ancestor.
+ * Returns why this process may not write to a path, as a sentence fragment. Returns null if writing is allowed, or if
+ * the answer cannot be found without an actual write. `existing` must be `path` itself or, if `path` does not exist,
+ * its nearest existing ancestor.
  */
 export async function whyNotWritable(path: string, existing: string): Promise<string | null> {
   if (typeof Deno !== "undefined") {
     const write = await Deno.permissions.query({ name: "write", path });
     if (write.state !== "granted") return `Deno lacks the permission; start it with --allow-write=${path}`;
     // Deno implements `access` by comparing the file's mode with the user and group ids. Reading those ids needs the
-    // sys permission.
+    // sys permission, so without it the check is skipped.
     if ((await Deno.permissions.query({ name: "sys" })).state !== "granted") return null;
   }
   const { W_OK, X_OK } = fs.constants;
@@ -381,7 +381,7 @@ function reasonOf(error: unknown): string {
 
 /** Flags of `open` on macOS: O_EXLOCK and O_NONBLOCK. */
 const macExclusive = 0x20 | 0x4;
-/** The flag of `open` on Windows that keeps other processes from opening the file (libuv's UV_FS_O_EXLOCK). */
+/** Flag of `open` on Windows (libuv's UV_FS_O_EXLOCK). It keeps other processes from opening the file. */
 const windowsExclusive = 0x1000_0000;
 /** Errors of `open` when another process has the lock. */
 const heldCodes: ReadonlySet<unknown> = new Set(["EAGAIN", "EWOULDBLOCK", "EBUSY"]);
@@ -400,7 +400,8 @@ export function isHeld(error: unknown): boolean {
  * - Deno has an API for file locks.
  * - Node and Bun have no such API. On macOS and Windows they can lock a file when they open it.
  * - On Linux, Node and Bun run the `flock` command with the open file as its standard input. The lock belongs to the
- *   open file, so this process still holds it after the command has exited.
+ *   open file, which the command shares with this process. So this process still holds the lock after the command has
+ *   exited.
  */
 export async function lockFile(path: string, text: string): Promise<DirectoryLock | null> {
   return typeof Deno === "undefined" ? await lockByOpening(path, text) : await lockOnDeno(path, text);

@@ -3,8 +3,8 @@
  * and Bun.
  *
  * Two optimizations make small messages cheap. First, a socket in Deno reuses one read buffer. Second, a socket
- * coalesces into one system call all bytes that are written during one turn of the event loop, or while another write
- * is in progress.
+ * coalesces writes: bytes written during one turn of the event loop are sent with one system call. Bytes written while
+ * a system call is in progress are coalesced in the same way.
  *
  * Code that also runs in the simulator takes its timers from a `Clock`. This file is never simulated, so it uses the
  * runtime's timers directly.
@@ -71,7 +71,7 @@ function isPermitted(host: string): boolean {
   try {
     return typeof Deno === "undefined" || Deno.permissions.querySync({ name: "net", host }).state === "granted";
   } catch {
-    // The host is malformed. Connecting reports that.
+    // The host is malformed. The connection attempt will report the error.
     return false;
   }
 }
@@ -114,8 +114,8 @@ export class DenoNetwork implements Network {
 }
 
 async function openDenoSocket(hostname: string, port: number, signal?: AbortSignal): Promise<Socket> {
-  // Aborting the signal of Deno.connect would also close the established connection; the caller's signal must abort
-  // only the attempt.
+  // Deno.connect gets its own signal, because aborting that signal closes even an established connection. The caller's
+  // signal must abort only the attempt, so it is forwarded only until the attempt ends.
   const attempt = new AbortController();
   const onAbort = (): void => attempt.abort(signal?.reason);
   signal?.addEventListener("abort", onAbort, { once: true });
@@ -256,9 +256,7 @@ abstract class RuntimeSocket implements Socket {
     if (this.state === "ending") this.#linger();
   }
 
-  /**
-   * Calls the handler. An error from the handler is a bug, so it is rethrown instead of reported as a network error.
-   */
+  /** Calls the handler. An error from the handler is a bug, so it is rethrown and not reported as a network error. */
   protected deliver(handler: SocketHandler, bytes: Uint8Array): void {
     if (this.state !== "open") return;
     try {
@@ -280,8 +278,8 @@ abstract class RuntimeSocket implements Socket {
   }
 
   /**
-   * Discards input until the other side closes, too. Closing with unread input would make the kernel send a reset,
-   * which can destroy the last bytes that this side sent before the other side has read them.
+   * Discards input until the other side closes, too. If this side closed with unread input, its kernel would send a TCP
+   * reset. The other side could then lose bytes that it has received but not yet read.
    */
   #linger(): void {
     clearTimeout(this.#endTimer);
@@ -299,8 +297,8 @@ class DenoSocket extends RuntimeSocket {
   /** Whether the other side has closed the connection without an error. */
   #isFinished = false;
   /**
-   * Reference count of the file descriptor: one for the open connection, and one each for a running read loop and write
-   * loop. Deno releases the descriptor only when all of them have ended.
+   * Reference count of the file descriptor: one for the open connection, one while the read loop runs, and one while
+   * the write loop runs. Deno releases the descriptor only when the connection is closed and both loops have ended.
    */
   #descriptorUsers = 1;
 

@@ -1,10 +1,10 @@
 /**
  * Resolves host names for all connections of a process.
  *
- * A DNS lookup cannot be cancelled, and occupies a thread of the pool that also runs fsync. If every dial started its
- * own lookup, an unresponsive name server would fill that pool and stall the log. So the resolver runs one lookup at a
- * time for each name, and only a few in total. It caches the last successful answer for each name, even one that
- * arrives after the dial has timed out. The cached answer is used whenever a new lookup is slow or fails.
+ * A DNS lookup cannot be cancelled, and occupies a thread of the pool that also runs fsync. If every dial (connection
+ * attempt) started its own lookup, an unresponsive name server would fill that pool and stall the log. So the resolver
+ * runs one lookup at a time for each name, and only a few in total. It caches the last successful answer for each name,
+ * even one that arrives after the dial has timed out. The cached answer is used whenever a new lookup is slow or fails.
  *
  * Cached answers have no time to live (TTL), because the operating system does not report one. Instead, each dial
  * requests a new lookup.
@@ -15,8 +15,8 @@ import type { Clock } from "./clock.ts";
 import { describeSocketError, type Resolution } from "./network.ts";
 
 /**
- * A lookup timeout, in milliseconds, for callers that do not retry. It lets a lookup time out on two dead name servers,
- * at 5 s each, and still get an answer from a third.
+ * A lookup timeout, in milliseconds, for callers that do not retry. It is long enough for a lookup to wait 5 s for each
+ * of two dead name servers and then get an answer from a third.
  */
 export const slowLookupMs = 12_000;
 
@@ -24,8 +24,8 @@ export const slowLookupMs = 12_000;
 const graceMs = 200;
 
 /**
- * A queued lookup is dropped if no dial has been waiting for it for this many milliseconds. Nobody needs its answer,
- * and a running lookup would delay the exit of the process.
+ * A queued lookup is dropped if the last dial stopped waiting for it more than this many milliseconds ago. Nobody needs
+ * its answer, and a running lookup would delay the exit of the process.
  */
 const abandonedMs = 10_000;
 
@@ -50,7 +50,7 @@ interface Name {
   pendingSinceMs: number | null;
   /** When a dial last stopped waiting, in monotonic milliseconds. */
   wantedMs: number;
-  /** Called when the pending lookup ends, with the reason for its failure or with "". */
+  /** Called when the pending lookup ends. The argument is the reason for the failure, or "" on success. */
   readonly waiters: Set<(problem: string) => void>;
 }
 
@@ -108,7 +108,10 @@ export class Resolver {
     });
   }
 
-  /** Runs a task that makes a lookup of its own, within the limit on lookups in flight. The task must not reject. */
+  /**
+   * Queues a task that makes its own DNS lookup. While the task runs, it counts towards `maxLookups`. The task must not
+   * reject.
+   */
   schedule(task: () => Promise<void>): void {
     this.#urgent.push(task);
     this.#startNext();

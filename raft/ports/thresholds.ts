@@ -3,9 +3,8 @@
  * exceeded, and tests rarely generate enough load for that. The simulator therefore shrinks thresholds at random, as
  * FoundationDB does with its knobs.
  *
- * The values are global to the process, so all simulated nodes agree on them. Limits that users can observe, such as
- * the maximum size of a value, are not thresholds. The simulator leaves such limits unchanged, and reaches them by
- * passing large arguments.
+ * The values are global to the process, so all simulated nodes agree on them. User-visible limits, such as the maximum
+ * size of a value, are not thresholds. The simulator leaves such limits unchanged, and tests them with large inputs.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
  * The TLS files of a node or client: its certificate, its key, and the certificates of the certificate authorities
- * (CAs) that it trusts. They are validated on load, so that a wrong file is reported at startup and not during a
+ * (CAs) that it trusts. The files are validated on load, so that a wrong file is reported at startup and not during a
  * handshake. They are reloaded when they change, so that certificates can be renewed without a restart.
  *
  * @module
@@ -35,8 +35,8 @@ export interface Authority {
   /** The key that verifies its signatures. */
   readonly publicKey: KeyObject;
   /**
-   * Fingerprints of the certificates that are already known to be signed by this CA. They are cached because
-   * verification costs half as much as a handshake.
+   * Fingerprints of the certificates whose signature by this CA has already been verified. This cache saves time,
+   * because verifying a signature costs half as much as a whole handshake.
    */
   readonly signed: Set<string>;
 }
@@ -127,7 +127,7 @@ function read(paths: TlsOptions): TlsContents {
 
 /** The expiry of a certificate. Both times are in milliseconds since the Unix epoch. */
 export interface CertificateExpiry {
-  /** The time from which other nodes refuse the certificate, because it or its CA has expired. */
+  /** When the certificate or its CA expires. From then on, other nodes refuse the certificate. */
   readonly expiresMs: number;
   /** The time from which operators should be warned. */
   readonly warnMs: number;
@@ -147,7 +147,7 @@ export function certificateExpiryOf({ cert, ca }: TlsOptions): CertificateExpiry
       Math.max(...authorities),
     );
     // Warn during the last quarter of the lifetime, but for at least 2 and at most 30 days. With a fixed 30 days, a
-    // certificate that is renewed every few weeks would cause a warning each time.
+    // certificate that is valid for only a few weeks would cause a warning even if it is always renewed in time.
     const lifetimeMs = endMs - own.validFromDate.getTime();
     return { expiresMs: endMs, warnMs: endMs - Math.max(2 * dayMs, Math.min(30 * dayMs, lifetimeMs / 4)) };
   } catch {

@@ -259,9 +259,9 @@ class Handshakes {
 /**
  * A stream that the TLS library reads from and writes to, on top of a socket.
  *
- * The library could use the operating system's connection directly. But in Deno 2.9 the library never pauses reading
- * from that connection. A receiver that paused for backpressure would then buffer all incoming bytes in memory, and
- * would miss the end of the stream.
+ * The library could use the operating system's connection directly, but in Deno 2.9 it never pauses reading from such a
+ * connection. If the receiver then paused for backpressure, all incoming bytes would pile up in memory, and the
+ * receiver would miss the end of the stream.
  */
 export class EncryptedStream extends Duplex {
   /** The socket. Its handler must call {@link receive} and {@link socketClosed}. */
@@ -397,8 +397,8 @@ export class TlsSocket implements Socket {
 
 /**
  * The reason reported when a certificate passes the checks in `verifyPeer`, but the TLS library has rejected it. The
- * cause is then taken to be a wrong key usage, which only the library checks. The library does so only in the first
- * handshake of a session, not when the session is resumed.
+ * cause is then assumed to be a wrong `extendedKeyUsage`, because only the library checks that field. The library
+ * checks it in the first handshake of a TLS session, but not when the session is resumed.
  */
 const wrongPurpose =
   "is for another purpose; extendedKeyUsage must be serverAuth and clientAuth for a node, and clientAuth for a client";
@@ -407,13 +407,13 @@ const wrongPurpose =
 const maxIntermediates = 8;
 
 /**
- * Returns the peer's certificate if a trusted CA has signed it; otherwise the reason why it is invalid, as a sentence
- * fragment.
+ * Returns the peer's certificate if a trusted CA has signed it. Otherwise returns why the certificate is invalid, as a
+ * sentence fragment.
  *
  * `node:tls` verifies the certificate too, but its checks have two gaps in Deno 2.9. First, if a certificate in the
- * chain has X.509 version 1, the library accepts a server by name alone, without checking signatures. Second, it
- * authorizes a previously refused client if that client resumes its session. So signatures and dates are checked again
- * here, and version 1 is refused.
+ * chain has X.509 version 1, the library accepts a server by name alone, without checking signatures. Second, the
+ * library accepts a client that it has refused before, if the client resumes its TLS session. So signatures and dates
+ * are checked again here, and version 1 is refused.
  */
 export function verifyPeer(socket: TLSSocket, authorities: readonly Authority[]): X509Certificate | string {
   try {
@@ -450,7 +450,8 @@ function isSignedBy(certificate: X509Certificate, { certificate: issuer, publicK
 
 /** Returns why a certificate is not valid for a host, as a sentence fragment; null if it is valid. */
 export function problemOfHost(certificate: X509Certificate, hostname: string): string | null {
-  // Connecting to the unspecified address (0.0.0.0 or ::) reaches this machine, whose certificate may name any host.
+  // Connecting to the unspecified address (0.0.0.0 or ::) reaches this machine. This machine's certificate is not
+  // expected to name that address, so skip the check of the host name.
   if (isUnspecified(hostname)) return null;
   if (namesHosts(certificate) && checkServerIdentity(hostname, certificate.toLegacyObject()) === undefined) return null;
   const names = (certificate.subjectAltName ?? "").replaceAll(/(DNS|IP Address):/g, "");
