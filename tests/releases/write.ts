@@ -1,12 +1,16 @@
 /**
  * Uses the release in CHECKOUT to write a data directory of each kind, for later releases to open:
- * `deno run -A tests/releases/write.ts CHECKOUT OUT`. This script needs the local ports 24901 to 24912. See
+ * `deno run -A tests/releases/write.ts CHECKOUT OUT`. This script needs the local ports 24901 to 24920. See
  * `releases.ts` for what to do with the result.
  *
  * @module
  */
 import { writeTtls } from "./expiring_keys.ts";
+import { writeLockQueues } from "./lock_queues.ts";
+import { writeMemoryQuotas } from "./memory_quota.ts";
 import { program } from "./program.ts";
+import { writeSchedulingProgram } from "./scheduling_program.ts";
+import { address, soleNode } from "./stages.ts";
 
 const [checkout, out] = Deno.args;
 if (checkout === undefined || out === undefined) {
@@ -15,7 +19,8 @@ if (checkout === undefined || out === undefined) {
 }
 const root = `file://${await Deno.realPath(checkout)}`;
 const balsa: typeof import("../../mod.ts") = await import(`${root}/mod.ts`);
-const { saveBackup }: typeof import("../../raft/mod.ts") = await import(`${root}/raft/mod.ts`);
+const raft: typeof import("../../raft/mod.ts") = await import(`${root}/raft/mod.ts`);
+const { saveBackup } = raft;
 const { ConnectDoor, saveShardsBackup }: typeof import("../../kv/mod.ts") = await import(`${root}/kv/mod.ts`);
 const {
   Clerk,
@@ -29,8 +34,6 @@ const {
   TokensClient,
 } = balsa;
 
-/** These addresses are stored in the data as the members' addresses. */
-const address = (n: number): string => `127.0.0.1:${24900 + n}`;
 /**
  * The log size that triggers a snapshot, in bytes. It is small, so that the data contains a snapshot followed by log
  * entries.
@@ -156,9 +159,7 @@ async function writeShards(): Promise<void> {
  * and in the log after that snapshot.
  */
 async function writeExpiringKeys(): Promise<void> {
-  const node = (id: string, n: number) => (
-    { id, listen: address(n), peers: { [id]: address(n) }, dataDir: `${out}/ttl/${id}`, maxRaftState, onEvent }
-  );
+  const node = (id: string, n: number) => ({ ...soleNode(id, n), dataDir: `${out}/ttl/${id}`, maxRaftState, onEvent });
   const controllers = [address(11)];
   await using _store = await KvServer.start(node("n1", 9));
   await using _controller = await KvServer.start({ ...node("c1", 11), clusterName: "shard-controller" });
@@ -172,11 +173,31 @@ async function writeExpiringKeys(): Promise<void> {
   await saveShardsBackup(`${out}/ttl/shards.backup`, controllers);
 }
 
+/** Writes a store whose log has the entry of a recovery, from which its later ids are derived. */
+async function writeRecoveredStore(): Promise<void> {
+  const node = { ...soleNode("n1", 20), dataDir: `${out}/recovered/n1`, onEvent };
+  const writeLeased = async (key: string): Promise<number> => {
+    await using _node = await KvServer.start(node);
+    await using clerk = new Clerk([node.listen]);
+    const lease = await clerk.grantLease(2_678_400_000);
+    await clerk.put(key, "with lease", { lease });
+    return lease;
+  };
+  const before = await writeLeased("before");
+  await raft.recoverDataDirectory(node.dataDir);
+  const after = await writeLeased("after");
+  await Deno.writeTextFile(`${out}/recovered/facts.json`, JSON.stringify({ before, after }));
+}
+
 await Deno.mkdir(out, { recursive: true });
 await writeStore();
 await writeTokens();
 await writeProgram();
 await writeShards();
-// Releases before cluster version 7 have no TTLs and no hash tags.
-if ("ttl" in Clerk.prototype) await writeExpiringKeys();
+// Only releases with cluster version 7 or later have TTLs.
+if ("ttl" in Clerk.prototype) {
+  await writeExpiringKeys();
+  await writeRecoveredStore();
+  for (const write of [writeLockQueues, writeMemoryQuotas, writeSchedulingProgram]) await write({ balsa, raft }, out);
+}
 console.log(`Wrote the data of ${checkout} to ${out}`);
