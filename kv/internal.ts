@@ -1,9 +1,9 @@
 /**
- * Internal entry point. It exports the names from `kv/` that the shell (the `balsa` command) needs but the package's
- * root module does not export.
+ * Internal entry point. The shell (the `balsa` command) needs some names from `kv/` that the package's root module does
+ * not export. This module exports them.
  *
  * This module is unstable. It is not among the package's exports and may change in any release. If the shell needs
- * another name, export that name here from the file that declares it, instead of publishing it in `mod.ts`.
+ * another name, re-export the name here, directly from its source file. Do not add it to `mod.ts`, which is public.
  *
  * @module
  */

@@ -35,7 +35,10 @@ const serverKinds: Kinds<KvServerOptions> = {
 };
 const serverCheck = new OptionsCheck<KvServerOptions>(invalidNodeOption, serverKinds);
 
-/** Besides {@link MemoryServerOptions}, an in-memory server accepts all server options that it does not set itself. */
+/**
+ * The five options removed here are set by the in-memory server itself. The server accepts all other server options,
+ * even those that {@link MemoryServerOptions} does not list.
+ */
 const { id: _id, listen: _listen, peers: _peers, dataDir: _dataDir, platform: _platform, ...passedOn } = serverKinds;
 const memoryCheck = new OptionsCheck<MemoryServerOptions>(invalidNodeOption, {
   ...passedOn,
@@ -45,7 +48,7 @@ const memoryCheck = new OptionsCheck<MemoryServerOptions>(invalidNodeOption, {
 
 /**
  * The options for the single member of an in-memory cluster. The port in `peers` is 0, so that the node bootstraps at
- * once. With any other port, it would first wait in case an existing cluster dials it.
+ * once. With any other port, the node would first wait to see whether an existing cluster dials it.
  */
 const memoryServer = { id: "n1", listen: "127.0.0.1:1", peers: { n1: "127.0.0.1:0" }, dataDir: "n1" };
 
@@ -98,7 +101,7 @@ export class KvServer implements AsyncDisposable {
    */
   static async start(options: KvServerOptions): Promise<KvServer> {
     serverCheck.assert("KvServer.start()", options);
-    // A shard controller is started as an ordinary node with this cluster name; see docs/shards.md.
+    // An ordinary node acts as a shard controller if its cluster name is `controllerClusterName`; see docs/shards.md.
     const role = options.clusterName === controllerClusterName ? controllerRole : undefined;
     return new KvServer(options, await startKvService(options, role));
   }

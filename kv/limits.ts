@@ -36,13 +36,16 @@ export const binaryOverheadBytes = 320;
 export const indexOverheadBytes = 96;
 
 /**
- * The maximum quota of a store, in bytes. It is also the quota until a leader sets another value (see
- * `kv/server/quota.ts`). Writes that would exceed the quota fail; `kv/state/memory.ts` defines what the quota counts.
- * Replicated.
+ * The maximum quota of a store, in bytes. It is also the initial quota, which applies until a leader sets another value
+ * (see `kv/server/quota.ts`). Writes that would exceed the quota fail; `kv/state/memory.ts` defines what the quota
+ * counts. Replicated.
  */
 export const maxStoreBytes = 2 * 1024 * 1024 * 1024;
 
-/** Maximum absolute value of an incremented number, so that every client can represent it exactly. Replicated. */
+/**
+ * Maximum absolute value of an incremented number. The limit ensures that every client can represent the number
+ * exactly. Replicated.
+ */
 export const largestNumber = 2 ** 48;
 
 /** Maximum number of comparisons and writes in a transaction, counting both branches. Replicated. */
@@ -61,7 +64,7 @@ export const maxLeaseMs = 60 * 60 * 1000;
 /** Maximum number of locks held at a time. Replicated. */
 export const maxLocks = 100_000;
 
-/** The first cluster version with lock queues, and with transactions that compare a lock's fencing token. */
+/** The first cluster version that supports lock queues, and comparisons of fencing tokens in transactions. */
 export const lockQueuesSince = 7;
 
 /** Maximum number of waiters for all locks together. Replicated. */
@@ -91,7 +94,10 @@ export const maxWaitingWatches = 10_000;
  */
 export const clerkWatchWaitMs = 5_000;
 
-/** Maximum bytes of changes that a Clerk requests per answer. An answer with a single change may exceed this limit. */
+/**
+ * Maximum size, in bytes, that a Clerk requests for each answer to a watch. An answer with a single change may exceed
+ * this limit.
+ */
 export const clerkWatchBytes = 1024 * 1024;
 
 /** Minimum and maximum TTL of a lease, in milliseconds of cluster time: 0.1 s and 31 days. Replicated. */

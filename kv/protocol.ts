@@ -17,7 +17,7 @@
  *
  * | command | bytes | returns |
  * |---|---|---|
- * | put | `[1, key, value]` | the key's new version; a new key starts above the versions of all deleted keys, or at 1 if monotonic key versions are not enabled (see keepVersions) |
+ * | put | `[1, key, value]` | the key's new version; a new key starts at version 1, or above the versions of all deleted keys once keepVersions has enabled monotonic key versions |
  * | append | `[2, key, value]` | the key's new version |
  * | putIfVersion | `[3, key, value, version]`; version 0 expects a missing key | the key's new version |
  * | delete | `[4, key]` | 1 if the key existed, otherwise 0 |
@@ -40,7 +40,7 @@
  * | renewLockWaiter | `[22, name, ticket]` | the lock's token if the waiter holds the lock, otherwise 0 |
  * | dequeueLock | `[23, name, ticket]`; also releases the lock if the waiter holds it | 0 |
  * | grantLock | `[24, name]`; only the leader may propose it | the lock's token, or 0 if the lock was not granted |
- * | countMemory | `[25]`; makes the quota count memory use; only the leader may propose it | 0 |
+ * | countMemory | `[25]`; switches the quota from encoded size to memory use; only the leader may propose it | 0 |
  * | putWithTtl | `[26, key, value, ttlMs]`; `ttlMs` is 1 ms to 3,650 days; since cluster version 7 | the key's new version |
  * | putIfVersionWithTtl | `[27, key, value, version, ttlMs]`; since cluster version 7 | the key's new version |
  * | expireKeys | `[28, limit]`; only the leader may propose it | the number of deleted keys |
@@ -79,8 +79,8 @@
  * |---|---|---|
  * | get | `[1, key]` | `[value, version]`; `["", 0]` for a missing key |
  * | range | `[2, prefix, from, to \| null, cursor \| null, limit, reverse, keysOnly]` | `[1, [[key, version, value], …], cursor \| null, index]` |
- * | rangeWithTtls | `[12, …]`, with the fields of `range` | `[10, [[key, version, value, ttlMs], …], cursor \| null, index]`; `ttlMs` is what remains of the key's TTL, the TTL of its lease, or 0 |
- * | ttl | `[11, key]` | `[9, remainingMs]`, until the key's TTL or lease ends; 0 if the key is missing or does not expire |
+ * | rangeWithTtls | `[12, …]`, with the fields of `range` | `[10, [[key, version, value, ttlMs], …], cursor \| null, index]`; `ttlMs` is the key's remaining TTL, or the full TTL of its lease, or 0 if the key does not expire |
+ * | ttl | `[11, key]` | `[9, remainingMs]`: the time until the key's TTL or lease ends; 0 if the key is missing or does not expire |
  * | count | `[3, prefix, from, to \| null]` | `[2, count]` |
  * | sizes | `[9, prefix, separators, cursor \| null]`; since cluster version 6 | `[8, [[prefix, keys, bytes], …], cursor \| null]` |
  * | lock | `[4, name]` | `[3, token, remainingMs]`; both are 0 if the lock is free |
@@ -125,9 +125,9 @@ export const kvProtocol: Protocol<Operation, Outcome, KvQuery, KvAnswer> = {
   result: outcomeShape,
   query: queries,
   answer: answerShape,
-  // A long operation gets a log entry of its own. `deletePrefix` is long because deleting 1,000 keys takes a
-  // millisecond. An operation that returns a value counts as long because the value can fill a reply, and the client
-  // would then have to resend the rest of the batch to get the remaining results.
+  // A long-running operation gets a log entry of its own. `deletePrefix` is one, because deleting 1,000 keys takes a
+  // millisecond. An operation that returns a value also gets its own entry, because the value can fill a whole reply.
+  // If it were part of a batch, the client would have to resend the rest of the batch to get the remaining results.
   isLong: (operation) => operation.kind === "deletePrefix" || returnsValue(operation),
   scopeOf,
   sinceOf: (operation) => operations.sinceOf(operation),
@@ -159,7 +159,10 @@ export interface KvStatus extends Omit<ServiceStatus, "figures"> {
   readonly hash: string;
   /** Present if the node runs a `replicate()` program instead of a store. */
   readonly program?: {
-    /** The `version` option of the node's program. `stateVersion` is the version of the stored state. 0 means none. */
+    /**
+     * The `version` option of the node's program. `stateVersion` is the version of the stored state. Each is 0 if no
+     * version is set.
+     */
     readonly version: number;
     readonly stateVersion: number;
     /** The number of pending timers and effects. `retrying` is how many of them wait for a retry. */

@@ -25,7 +25,7 @@ export interface Call {
   readonly query: Query;
   /** The body; empty if the route takes none. */
   readonly body: Value;
-  /** The Clerk's timeout, in milliseconds. */
+  /** The timeout of the Clerk's calls, in milliseconds. */
   readonly timeoutMs: number;
 }
 
@@ -42,7 +42,7 @@ export interface Route {
   /** The request headers that the route obeys. */
   readonly headers?: readonly ("If-Match" | "If-None-Match" | "Last-Event-ID")[];
   readonly body?: "Value" | "Transaction";
-  /** The schema of a successful response. Without it, the status is 204. */
+  /** The schema of a successful response. A route without a schema responds with status 204. */
   readonly result?: string;
   /** Whether a call may take many milliseconds of CPU time. Only a few such calls run at once. */
   readonly isHeavy?: true;
@@ -109,9 +109,9 @@ async function listKeys({ clerk, query: { values = true, ...range } }: Call): Pr
 
 async function deleteKeys({ clerk, query: { prefix = "" } }: Call): Promise<Reply> {
   if (prefix === "") throw invalid("the prefix is empty, which would delete all keys; give a prefix");
-  // `deletePrefix` works in batches, so its error does not show whether earlier batches have deleted keys. A
-  // transaction without writes therefore validates the prefix and the access token first. If that fails, nothing was
-  // deleted. Any later failure is reported as an unknown outcome.
+  // `deletePrefix` works in batches, so when it fails, earlier batches may already have deleted keys. Its failure must
+  // therefore be reported as an unknown outcome. To give a definite error for an invalid prefix or access token,
+  // validate both first, using a transaction without writes.
   await clerk.transaction({ compare: [{ key: prefix, absent: true }] });
   return await clerk.deletePrefix(prefix).then(
     (deleted) => json({ deleted }),
@@ -146,7 +146,7 @@ async function acquireLock(call: Call): Promise<Reply> {
     caller.take("streams");
     try {
       const held = await clerk.lock(name, { leaseMs, timeoutMs: wait, ...options });
-      // From here on, only the HTTP client renews the lock.
+      // Stop the Clerk's background renewals. From here on, the HTTP client must renew the lock itself.
       held.stopRenewing();
       return json({ token: held.token, remainingMs: Math.floor(held.remainingMs) });
     } catch (error) {
@@ -172,7 +172,7 @@ function heldReply(isHeld: boolean, { name, query }: Call): Reply {
 function watchKeys({ caller, request, query: { key, prefix, after }, timeoutMs }: Call): Promise<Response> {
   if (key !== undefined && prefix !== undefined) throw invalid("give either key or prefix, not both");
   const target = key === undefined ? { prefix: prefix ?? "" } : { key };
-  // A browser reconnects with its original URL, so `after` may be outdated. The header takes precedence.
+  // A browser reconnects with its original URL, so `after` may be outdated. `Last-Event-ID` takes precedence.
   return watchResponse(caller, target, request.header("last-event-id") || after, timeoutMs);
 }
 

@@ -2,12 +2,12 @@
  * A watch as server-sent events.
  *
  * An event's id is a position in the history of changes. One command can change several keys. The id `INDEX` means that
- * all changes of the command with that index have been sent, and `INDEX.COUNT` that only its first COUNT changes have.
- * A stream that resumes from an id continues with exactly the next change. If it cannot, it sends a `reset` event
- * before any further change, so a gap is never silent.
+ * all changes of command number INDEX have been sent. The id `INDEX.COUNT` means that only the first COUNT changes of
+ * that command have been sent. A stream that resumes from an id continues with exactly the next change. If that change
+ * is unavailable, the stream first sends a `reset` event, so the client always learns of a gap.
  *
- * The stream asks the watch for a change only when the client has read the previous one. For a client that stops
- * reading, the server therefore buffers at most one batch of changes, and only until `stalledMs` has passed.
+ * The stream asks the watch for a change only when the client has read the previous one. So if a client stops reading,
+ * the server buffers at most one batch of changes. After `stalledMs`, the server ends the stream.
  *
  * @module
  */
@@ -60,8 +60,8 @@ async function* events(
       let position: Position = { index: await watch.started, skip: 0 };
       // Each shard has its own indexes, so a prefix of a sharded store has no position to resume from.
       if (from !== null && (clerk instanceof Clerk || "key" in target)) {
-        // If `from` is ahead of the current position, either another cluster issued it, or the node that answered is
-        // lagging. A linearizable read tells the two cases apart.
+        // If `from` is ahead of the current position, either `from` came from another cluster, or the node that
+        // answered is lagging. A linearizable read tells the two cases apart.
         const prefix = "key" in target ? target.key : target.prefix;
         const isKnown = from.index <= position.index ||
           (clerk instanceof Clerk && from.index <= (await clerk.keys({ prefix, limit: 1, signal })).index + 1);

@@ -1,6 +1,5 @@
 /**
- * Finds the keys in a snapshot that are attached to a lease, so that an export can give each of them the TTL of its
- * lease.
+ * Finds the leased keys in a snapshot, so that an export can record the lease's TTL for each of them.
  *
  * @module
  */
@@ -10,9 +9,10 @@ import { arrayFrom } from "../../raft/encoding/fields.ts";
 import { FrameReader } from "../../raft/encoding/snapshot_frames.ts";
 
 /**
- * Adds `ttlMs` to the entries that have a lease. A snapshot lists the leased keys only after all entries, so it is read
- * twice in parallel: `entries` comes from one pass, and `chunks` must be a separate pass over the same snapshot. The
- * entries and the leased keys are both sorted, so they are merged without keeping the keys in memory.
+ * Adds `ttlMs` to the entries (key/value pairs) that have a lease. A snapshot lists the leased keys only after all
+ * entries, so two passes over the snapshot run in parallel. `entries` comes from one pass, and `chunks` must come from
+ * a separate pass. The entries and the leased keys are both sorted, so they are merged without keeping the keys in
+ * memory.
  */
 export async function* withTtls(
   entries: AsyncIterable<SnapshotEntry>,

@@ -32,18 +32,18 @@ import type { OpenKvEntry } from "../state/open_kv/table.ts";
 
 /** Settings of a {@link KvMachine}; only tests change the defaults. */
 export type KvMachineOptions = StoreOptions & LockTableOptions & LeaseTableOptions & WatchHistoryOptions & {
-  /** The clock that times out watches and computes the remaining lease times that answers report. */
+  /** The clock used for watch timeouts, and for computing how much time a lease has left. */
   readonly clock?: Clock;
   /** The number of bytes of keys and values that fit into the memory of this process. */
   readonly fitBytes?: number;
-  /** Makes {@link KvMachine.discard} do nothing, so that the state stays readable during a restore. */
+  /** If true, {@link KvMachine.discard} does nothing, so that the state stays readable during a restore. */
   readonly keepsStateInRestore?: boolean;
 };
 
 const thresholds = defineThresholds("kvScrub", {
   /**
-   * The number of keys checked for memory corruption at each checkpoint, that is, each time the state's digest is
-   * computed (every 256 log entries). A store with up to 192 keys is checked completely within 1,000 log entries.
+   * The number of keys to check for memory corruption at each checkpoint. A checkpoint occurs every 256 log entries,
+   * when the state's digest is computed. A store with up to 192 keys is checked completely within 1,000 log entries.
    */
   keys: { normal: 64, tiny: 1 },
   /**
@@ -74,7 +74,8 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
   /** See {@link kvProtocol}. */
   readonly protocol: typeof kvProtocol = kvProtocol;
   /**
-   * The latest changes. They are not part of the replicated state, so other nodes may have a longer or shorter history.
+   * The latest changes to keys, for watches. They are not part of the replicated state, so other nodes may have a
+   * longer or shorter history.
    */
   readonly history: WatchHistory;
   /** The queries that are waiting for changes or for locks. */
@@ -111,7 +112,7 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
     return this.#state;
   }
 
-  /** The memory, in bytes, of the keys that the most recent restore (see {@link restoring}) has read so far. */
+  /** The memory used by the keys restored so far, in bytes. It refers to the most recent call of {@link restoring}. */
   get restoredBytes(): number {
     return this.#restoredBytes;
   }
@@ -133,7 +134,10 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
     return outcome;
   }
 
-  /** See {@link ServedMachine}. Keys of `Deno.openKv` are not postponed, because they expire at a wall-clock time. */
+  /**
+   * Postpones the expiry of locks, leases and keys, because cluster time has jumped by `byMs`. Keys of `Deno.openKv`
+   * are exempt, because they expire at a wall-clock time.
+   */
   postpone(byMs: number): void {
     const state = this.#state;
     state.clusterTimeMs += byMs;
@@ -143,8 +147,8 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
   }
 
   /**
-   * Called after a recovery that lost commands. Invalidates all watch positions, because clients may have seen the
-   * changes of those commands.
+   * Called after a disaster recovery, which may have lost commands. Clients may have seen changes that no longer exist,
+   * so this method invalidates all watch positions.
    */
   skipped(sequence: number): void {
     this.history.restart(sequence);
@@ -152,8 +156,8 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
 
   /**
    * Called before the first command of a new cluster. Invalidates watch positions that were issued by another cluster.
-   * Also makes the quota count memory use instead of encoded size, which an upgraded cluster does with the command
-   * `countMemory`.
+   * Also switches the quota from counting encoded size to counting memory use. An upgraded cluster makes this switch
+   * with the command `countMemory`.
    */
   bootstrapped(sequence: number): void {
     this.history.foreignUpTo = sequence;
@@ -166,9 +170,9 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
   }
 
   /**
-   * Returns a digest of keys, values, types and versions. Locks, leases and TTLs are omitted, because a difference
-   * in them shows up in the results of commands. Each call also checks some values for memory corruption, and throws if it
-   * finds any.
+   * Returns a digest of keys, values, types and versions. Locks, leases and TTLs are omitted, because replicas that
+   * differ in them return different command results, which reveals the divergence. Each call also checks some values
+   * for memory corruption, and throws if it finds any.
    */
   digest(): number {
     const { store, table } = this.#state;
@@ -217,8 +221,8 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
    * number of keys, because the slices are encoded lazily.
    */
   snapshot(): Iterable<Uint8Array> {
-    // After a restart, the history begins at this snapshot. Send waiting watches the current position, so that they can
-    // resume then.
+    // If this node restarts, its history will begin at this snapshot, and watches at older positions cannot resume. So
+    // send the current position to all waiting watches now.
     this.history.listener?.reportProgress();
     const { store, locks, leases, expiries, table, clusterTimeMs } = this.#state;
     const slices = snapshotSlices({
@@ -271,9 +275,9 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
         this.#connectStore();
         this.#discardedFigures = null;
         this.#state.noteApplied();
-        // If `sequence` is far ahead of the snapshot's `index`, a backup was restored. Clients may then have seen
-        // changes that the backup does not contain. Starting the history at `sequence` keeps their watches from
-        // resuming.
+        // Restoring a backup skips many sequence numbers. So if `sequence` is far ahead of the snapshot's `index`, a
+        // backup was restored. Clients may then have seen changes that the backup does not contain. Starting the
+        // history at `sequence` keeps their watches from resuming.
         this.history.restart(sequence - index < skippedNumbers ? index : sequence);
         this.waiting.restored();
         this.#notifyExpirer();
@@ -296,10 +300,10 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
   }
 
   /**
-   * Returns the operations that the leader proposes once {@link nextExpiryMs} is reached, and subtracts the number of
-   * keys that they expire from `budget`. A lock without waiters needs no operation of its own: it is free once any
-   * command advances cluster time past its expiry. `expireLeases` serves as that command, because every cluster version
-   * supports it.
+   * Returns the operations for the leader to propose once {@link nextExpiryMs} is reached. Reduces `budget` by the
+   * number of keys that these operations expire. A lock without waiters needs no operation of its own: it is free once
+   * any command advances cluster time past its expiry. `expireLeases` serves as that command, because every cluster
+   * version supports it.
    */
   expiryOperations(nowMs: number, budget: ExpiryBudget = new ExpiryBudget()): Operation[] {
     const { expiries } = this.#state;
@@ -314,7 +318,7 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
     return operations;
   }
 
-  /** Connects a new store to the history, and to the tables that share its quota. */
+  /** Connects a new store to the history, and to the tables whose memory also counts towards the quota. */
   #connectStore(): void {
     const { store, leases, expiries, table } = this.#state;
     store.changes = this.history;
@@ -334,8 +338,8 @@ function* concatenated(...parts: readonly Iterable<Uint8Array>[]): Iterable<Uint
 class State implements ReadableState {
   readonly history: WatchHistory;
   /**
-   * Undefined if the state only holds data, for example that of a backup. {@link nowMs} is then the cluster time of the
-   * last command.
+   * Undefined if the state does not belong to a running node, for example when a backup is inspected. {@link nowMs} is
+   * then the cluster time of the last command.
    */
   clock: Clock | undefined;
   store: Store;
@@ -415,8 +419,8 @@ export interface BackupContents {
  * different state machine. Throws if the backup is corrupt.
  */
 export async function contentsOf({ info, chunks }: Backup): Promise<BackupContents | null> {
-  // Check first which state machine the backup belongs to. A restore would start with the client sessions, and the
-  // results cached in them cannot be decoded if they come from a different state machine.
+  // Check first which state machine the backup belongs to. A restore begins with the client sessions, which contain
+  // cached command results. It would fail to decode the results of a different state machine.
   try {
     for await (const _entry of entriesOf({ info, chunks })) break;
   } catch (error) {
@@ -430,9 +434,10 @@ export async function contentsOf({ info, chunks }: Backup): Promise<BackupConten
 }
 
 /**
- * Streams a backup's keys that start with `prefix`, in order and with their values, without keeping them in memory.
- * Afterwards, calls `onOpenKvEntry` for each key that was written through `Deno.openKv`. Throws if the backup belongs
- * to a different state machine. With `ttls`, the backup is read twice, and expiring keys have `ttlMs`.
+ * Streams the keys and values of a backup in key order, without keeping them in memory. Only keys that start with
+ * `prefix` are included. Afterwards, calls `onOpenKvEntry` for each key that was written through `Deno.openKv`. Throws
+ * if the backup belongs to a different state machine. With `ttls`, the backup is read twice, and expiring keys have
+ * `ttlMs`.
  */
 export async function* entriesOf(
   { chunks }: Backup,

@@ -8,32 +8,34 @@
  * |---|---|
  * | first, exactly one | `["balsa-kv", version]`; the format version is 4 |
  * | entries, any number | `[1, [key, version, value, key, version, value, …]]`: keys ascending over the whole snapshot |
- * | expiries, directly before a frame of entries if any of its keys has a TTL | `[8, [expiresAtMs, …], clusterTimeMs]`: one time for each of those entries, 0 for a key without a TTL |
+ * | expiries, one directly before each frame of entries that has a key with a TTL | `[8, [expiresAtMs, …], clusterTimeMs]`: one expiry time per entry of the next frame, 0 for a key without a TTL |
  * | locks, any number | `[4, [name, token, leaseMs, expiresAtMs, …], queue]`: names ascending over the whole snapshot; `queue` is optional |
  * | leases, any number | `[5, [lease, ttlMs, expiresAtMs, …]]`: ids ascending over the whole snapshot |
  * | attachments, any number | `[6, [key, lease, …]]`: the keys that are attached to leases, ascending over the whole snapshot |
  * | last, exactly one | `[3, keys, hash, locks, index, clusterTimeMs, leases, attachments, quota, deletedVersion, countsMemory]`: `keys`, `locks`, `leases` and `attachments` are counts |
  *
- * If the table of `Deno.openKv` has keys, it follows these frames (see `kv/state/open_kv/table.ts`).
+ * The keys written through `Deno.openKv` are in a separate table. Unless it is empty, that table follows these frames
+ * (see `kv/state/open_kv/table.ts`).
  *
- * A frame of locks has at most one `queue`, which belongs to its last lock. So the frame ends after any lock that has
- * waiters, or whose holder was a waiter. `queue` is `[the holder's ticket or 0, ticket, leaseMs, expiresAtMs, …]`, with
- * three fields per waiter. A ticket is the number that identifies a waiter; tickets are ascending. Releases that
- * predate cluster version 7 ignore `queue`, so they can still open backups and receive shards from newer releases.
+ * A frame of locks has at most one `queue`, which belongs to its last lock. A lock needs a `queue` if it has waiters,
+ * or if its holder acquired it by waiting in the queue. Such a lock therefore ends its frame. `queue` is
+ * `[the holder's ticket or 0, ticket, leaseMs, expiresAtMs, …]`, with three fields per waiter. A ticket is the number
+ * that identifies a waiter; tickets are ascending. Releases that predate cluster version 7 ignore `queue`, so they can
+ * still open backups and receive shards from newer releases.
  *
- * Those older releases refuse to restore a snapshot with a frame of expiries. If they ignored the frame, its keys would
- * never expire.
+ * Releases that predate cluster version 7 refuse to restore a snapshot that has a frame of expiries. This is intended:
+ * if they ignored the frame, keys with a TTL would never expire.
  *
  * A string value is a CBOR text string, and a binary value is a byte string. `hash` is `Store.hash()`. `index` and
  * `clusterTimeMs` are the sequence number and the timestamp of the last command, and are 0 if no command was executed.
  * `quota` is `Store.quotaBytes`. `deletedVersion` is the highest version of any deleted key, or null until monotonic
- * key versions are enabled. `countsMemory` is `Store.countsMemory`. Each of these last three fields is omitted if it
- * and all fields after it have their initial values. Older releases ignore the fields that they do not know, so they
- * can open new backups. Frames are about 64 KiB.
+ * key versions are enabled. `countsMemory` is `Store.countsMemory`. These last three fields are optional: trailing
+ * fields that still have their initial values are omitted. Older releases ignore the fields that they do not know, so
+ * they can open new backups. Frames are about 64 KiB.
  *
- * The reader accepts chunks of any size. It rejects anything that the writer would not have written, except that it
- * accepts frames of other sizes. The storage layer uses checksums to detect corrupt bytes. The hash detects a snapshot
- * whose bytes are intact but whose contents are wrong.
+ * The reader accepts chunks of any size. It rejects anything that the writer would not have written. The only exception
+ * is the size of frames, which may differ. The storage layer uses checksums to detect corrupt bytes. The hash detects a
+ * snapshot whose bytes are intact but whose contents are wrong.
  *
  * @module
  */
@@ -163,7 +165,10 @@ export function* excerptSlices(
   yield endFrame;
 }
 
-/** `preludeOf` returns the item of a frame that must precede a frame of entries, or null. */
+/**
+ * Yields the frames of entries. If `preludeOf` returns an item for a batch of entries, that item is written as an extra
+ * frame before the batch. Null means no extra frame.
+ */
 function* entrySlices(
   writer: CborWriter,
   entries: SinglePass<StoreEntry>,
@@ -260,8 +265,8 @@ export class ForeignStateError extends ShapeError {
 /**
  * Streams the entries of a snapshot in key order, without building a store. Afterwards, calls `onOpenKvEntry` for each
  * entry of the `Deno.openKv` table. Throws a {@link ForeignStateError} for a snapshot of a different state machine.
- * With `hasTtls`, keys that expire get a `ttlMs`. The exception is a key with a lease in a full snapshot, which lists
- * its leases after the entries; `leased_keys.ts` adds those TTLs.
+ * With `hasTtls`, keys that expire get a `ttlMs`. In a full snapshot, however, keys with a lease get no `ttlMs`,
+ * because the leases come only after the entries. `leased_keys.ts` adds the TTLs of those keys.
  */
 export async function* entriesIn(
   chunks: AsyncIterable<Uint8Array>,
@@ -329,7 +334,7 @@ export class SnapshotReader {
   readonly #locks: LockTable;
   readonly #leases: LeaseTable;
   readonly #expiries = new ExpiryTable();
-  /** The expiry times for the next frame, which must hold entries. */
+  /** The expiry times of the keys in the next frame. If not null, the next frame must be a frame of entries. */
   #pendingExpiries: readonly number[] | null = null;
   readonly #frames: FrameReader;
   /** The kind of the previous frame. The kinds must appear in a fixed order. */

@@ -1,6 +1,6 @@
 /**
- * Holds the long-poll queries of lock waiters on a server, until they are granted their lock. A waiter is identified by
- * its *ticket*, the number that it got when it joined the lock's queue.
+ * A client that waits for a lock sends a long-poll query. The server keeps that query here until the waiter is granted
+ * the lock. A waiter is identified by its *ticket*, the number that it got when it joined the lock's queue.
  *
  * @module
  */
@@ -17,8 +17,8 @@ interface HeldQuery {
 }
 
 /**
- * Holds `lockGrant` queries, and delegates all other queries to `others`. A grant wakes only the waiter that it
- * concerns.
+ * Holds `lockGrant` queries, and delegates all other queries to `others`. When a lock is granted, only the new holder's
+ * queries are woken.
  */
 export class WaitingGrants implements Waiting<KvQuery, KvAnswer> {
   readonly #state: ReadableState;
@@ -41,7 +41,10 @@ export class WaitingGrants implements Waiting<KvQuery, KvAnswer> {
     for (const ticket of this.#byTicket.keys()) this.#wake(ticket);
   }
 
-  /** See {@link Waiting}. A replica applies only committed grants, so even a lagging replica may report one. */
+  /**
+   * See {@link Waiting}. A replica applies only committed grants, so it is safe even for a lagging replica to report a
+   * grant.
+   */
   look(query: KvQuery): KvAnswer | null {
     if (query.kind !== "lockGrant") return this.#others.look(query);
     const answer = answerOf(this.#state, query);

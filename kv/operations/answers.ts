@@ -21,8 +21,8 @@ export interface RangeEntry extends ReadResult {
 /** A key of a snapshot or a backup. */
 export interface SnapshotEntry extends RangeEntry {
   /**
-   * The time that remains of the key's TTL, or the TTL of its lease, in milliseconds. Present only if the key expires and
-   * `ttls` was requested.
+   * The key's remaining TTL, in milliseconds. For a key with a lease, this is the lease's full TTL. Present only if the
+   * key expires and the option `ttls` was set.
    */
   readonly ttlMs?: number;
 }
@@ -114,7 +114,7 @@ interface LeasesAnswer {
 /** Changes of keys, in order. */
 interface ChangesAnswer extends WatchPosition {
   readonly kind: "changes";
-  /** The changes. This answer and the earlier answers together contain all changes made by commands before `index`. */
+  /** The changes. After this answer, the client has received the changes of all commands before `index`. */
   readonly changes: readonly KeyChange[];
   /** Whether the client has caught up with the server. */
   readonly isAll: boolean;
@@ -312,13 +312,17 @@ export function mergedSizes(lists: Iterable<readonly PrefixSize[]>): PrefixSize[
 const numbersBytes = 32;
 
 /**
- * The minimum size, in bytes, that is counted for a CBOR item. A reply can hold several answers, and is limited in
- * bytes. With this minimum, that limit also keeps the reply below 65,536 items, the most that one CBOR value may have.
- * A client relies on this when it skips the reply to a cancelled call, because it reads that reply as one value.
+ * The minimum size, in bytes, that is counted for a CBOR item. A reply can hold several answers, up to a byte limit.
+ * Because each item counts as at least this many bytes, a reply also stays below 65,536 items, the maximum for one CBOR
+ * value. Clients depend on that bound: to skip the reply to a cancelled call, a client decodes the whole reply as one
+ * value.
  */
 const itemBytes = 64;
 
-/** Estimates the size of a list whose elements have `itemsEach` CBOR items each. A character counts as one byte. */
+/**
+ * Estimates the size of a list in bytes. `itemsEach` is the number of CBOR items per element. A character counts as one
+ * byte.
+ */
 function sizeOf<Element>(list: readonly Element[], itemsEach: number, lengthOf: (element: Element) => number): number {
   let bytes = numbersBytes;
   for (const element of list) bytes += lengthOf(element) + numbersBytes;

@@ -36,7 +36,7 @@ export function withLifetime(state: KvState, key: string, lifetime: Lifetime, ou
   return outcome;
 }
 
-/** Returns how many more bytes the lease and expiry tables would use if the key got this lifetime; may be negative. */
+/** Returns the extra bytes that the lease and expiry tables need to give the key this lifetime; may be negative. */
 export function bytesToSet(state: KvState, key: string, lifetime: Lifetime): number {
   return memoryOf(key, lifetime) - memoryOf(key, lifetimeOf(state, key));
 }

@@ -89,8 +89,8 @@ interface EnqueueLock {
   readonly kind: "enqueueLock";
   readonly name: string;
   /**
-   * The waiter's lease duration, in milliseconds of cluster time. Without a renewal in this time, the waiter loses its
-   * place in the queue, or the lock if it holds the lock by then.
+   * The waiter's lease duration, in milliseconds of cluster time. A waiter that does not renew within this time loses
+   * its place in the queue. If it has already been granted the lock, it loses the lock.
    */
   readonly leaseMs: number;
 }

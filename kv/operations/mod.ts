@@ -1,8 +1,9 @@
 /**
  * The table of all operations. `CONTRIBUTING.md` explains how to add one.
  *
- * An operation's code identifies it in the encoding. It may equal the code of a shard group's command
- * (`kv/shards/commands.ts`): an operation is always nested inside such a command, so the two cannot be confused.
+ * An operation's code identifies it in the encoding. The commands of a shard group (`kv/shards/commands.ts`) have codes
+ * too, and may use the same numbers. That is unambiguous, because in a shard group an operation is always nested inside
+ * a command.
  *
  * @module
  */
@@ -67,8 +68,8 @@ export function execute(state: KvState, operation: Operation, context: CommandCo
 }
 
 /**
- * Returns the keys and prefixes that an access token must cover to allow the operation. An empty list means that the
- * operation requires an unrestricted token.
+ * Returns the keys and prefixes that the operation uses. The caller's access token must cover all of them. An empty
+ * list means that the operation requires an unrestricted token.
  */
 export function scopeOfOperation(operation: Operation): readonly string[] {
   const scope = byKind.get(operation.kind)?.scope;
@@ -83,7 +84,10 @@ export function returnsValue({ kind }: Operation): boolean {
   return returningValues.has(kind);
 }
 
-/** Returns whether clients can do without the operation in an older cluster version; see `Protocol.hasFallback`. */
+/**
+ * Returns whether clients have a fallback for clusters whose version is too old for the operation; see
+ * `Protocol.hasFallback`.
+ */
 export function hasFallback({ kind }: Operation): boolean {
   return byKind.get(kind)?.hasFallback === true;
 }

@@ -62,7 +62,7 @@ export interface OperationDefinition<Item extends { readonly kind: string }, Res
   /**
    * The data that the operation reads or writes. This decides which access tokens allow the operation, and how a
    * sharded store routes it.
-   * - "keys": only the keys and locks that it names. These are the fields declared with the limits {@link key} or
+   * - "keys": only the keys and locks in its arguments. These are the fields whose limits are {@link key} or
    *   {@link lockName}, and they select the shard.
    * - "prefix": the keys that begin with its `prefix`. These keys can be in any shard.
    * - "store": anything else. Tokens that are restricted to a prefix do not allow such an operation.
@@ -79,8 +79,9 @@ export interface OperationDefinition<Item extends { readonly kind: string }, Res
    */
   readonly leaderOnly?: true;
   /**
-   * If true, clients can do without the operation. While the cluster version is below {@link since}, the leader then
-   * refuses the operation instead of raising the cluster version for it; see `Protocol.hasFallback`. False by default.
+   * If true, clients have a fallback for the operation. Normally, the leader raises the cluster version to
+   * {@link since} when an operation needs it. An operation with a fallback is refused instead, so that a downgrade
+   * stays possible; see `Protocol.hasFallback`. False by default.
    */
   readonly hasFallback?: true;
   /**

@@ -43,9 +43,10 @@ export interface ReadableState extends KvState {
   /** Cluster time of the last command, that is, the timestamp of its log entry, in milliseconds. */
   readonly clusterTimeMs: number;
   /**
-   * A lower bound on the current cluster time, in milliseconds. The time since the last command is measured with the
-   * monotonic clock, so a jump of the wall clock does not advance it. If a lease has expired by this time, its holder
-   * also considers it expired. But the expiry is not final: a new leader may still accept a renewal of the lease.
+   * A lower bound on the current cluster time, in milliseconds. It is at most `clusterTimeMs` plus the time since the
+   * last command. That interval is measured with the monotonic clock, so it does not grow when the wall clock jumps. If
+   * a lease has expired according to `nowMs`, its holder also considers it expired. But the expiry is not final: a new
+   * leader may still accept a renewal of the lease.
    */
   readonly nowMs: number;
 }
@@ -98,7 +99,7 @@ export interface KeySelection {
 const from = { ...prefix, name: "from" };
 const to = { ...prefix, name: "to" };
 
-/** Reads a page of a range from a single state of the store. */
+/** Reads a page of a range. The whole page shows the store at one point in time. */
 export interface RangeQuery extends KeySelection {
   /** The kind of query. */
   readonly kind: "range";
@@ -177,7 +178,10 @@ const count: QueryDefinition<CountQuery> = {
   answer: ({ store }, it) => ({ kind: "count", count: store.entries.count(...boundsOf(it)) }),
 };
 
-/** Sums the sizes of keys, grouped by the part of the key up to the first separator after `prefix`. */
+/**
+ * Sums the sizes of keys by group. A key's group is the key up to the first separator after `prefix`. For example, with
+ * prefix "a/" and separator "/", the key "a/b/c" is in the group "a/b/".
+ */
 interface SizesQuery {
   readonly kind: "sizes";
   /** Only keys with this prefix are counted. */
@@ -218,8 +222,9 @@ const lock: QueryDefinition<LockQuery> = {
 };
 
 /**
- * Reads the state of a lock if the waiter identified by `ticket` holds it, and otherwise reports the lock as free. As a
- * long-poll query, it waits until that waiter is granted the lock.
+ * Checks whether a waiter has been granted a lock. `ticket` identifies the waiter. If the waiter holds the lock, the
+ * answer is the lock's state; otherwise the answer describes a free lock. If the query is sent as a long poll, the
+ * server delays the answer until the lock is granted.
  */
 interface LockGrantQuery {
   readonly kind: "lockGrant";
@@ -252,8 +257,8 @@ const lease: QueryDefinition<LeaseQuery> = {
   names: "lease",
   fields: (io, it) => ({ kind: "lease", lease: io.integer(it.lease, leaseId) }),
   answer({ leases, clusterTimeMs, nowMs }, it) {
-    // Use the time of the last command, not `nowMs`. Otherwise a lease that was reported as expired could still be
-    // renewed under a new leader.
+    // Use the time of the last command, not `nowMs`. An expiry according to `nowMs` is not final: this node could
+    // report the lease as expired, and a new leader could then still accept a renewal.
     const found = leases.alive(it.lease, clusterTimeMs);
     return { kind: "leases", leases: found === null ? [] : [stateOf(found, nowMs)] };
   },

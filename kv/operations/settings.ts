@@ -35,7 +35,8 @@ export const setQuota: OperationDefinition<SetQuota> = {
 };
 
 /**
- * Makes the quota count the data's memory use instead of its encoded size; see `kv/state/memory.ts`. Returns 0.
+ * Switches the quota from counting the data's encoded size to counting its memory use; see `kv/state/memory.ts`.
+ * Returns 0.
  */
 interface CountMemory {
   readonly kind: "countMemory";

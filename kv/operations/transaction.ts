@@ -154,8 +154,8 @@ function transact(state: KvState, it: Transaction, context: CommandContext): Num
 }
 
 /**
- * Rewrites the changes that watches will see. A key that the transaction wrote several times gets only one change, or
- * none if its entry ends up unchanged.
+ * Rewrites the changes that watches will see. If the transaction wrote a key several times, watches see only one change
+ * to that key. They see none if the key's entry ends up unchanged.
  */
 function mergeChanges(
   store: Store,

@@ -1,5 +1,5 @@
 /**
- * Operations on keys that have a TTL. `kv/state/expiries.ts` has the invariants.
+ * Operations on keys that have a TTL. The invariants of TTLs are listed in `kv/state/expiries.ts`.
  *
  * @module
  */
@@ -71,9 +71,9 @@ export const putIfVersionWithTtl: OperationDefinition<PutIfVersionWithTtl> = {
 };
 
 /**
- * Deletes the first `limit` keys whose TTL has ended, and returns their number. The keys are chosen when the command is
- * applied, not when it is proposed. So the command is harmless if it is early or duplicated, or if a key was written
- * again after the leader proposed it.
+ * Deletes the first `limit` keys whose TTL has ended, and returns how many were deleted. The keys are chosen when the
+ * command is applied, not when it is proposed. So the command is harmless if it is early or duplicated, or if a key was
+ * written again after the leader proposed the command.
  */
 interface ExpireKeys {
   readonly kind: "expireKeys";

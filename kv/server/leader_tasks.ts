@@ -10,12 +10,13 @@ import type { Clock, Timer } from "../../raft/ports/clock.ts";
 const maxCheckIntervalMs = 1000;
 /** Interval between two checks, in milliseconds, while an expired lease has not been removed yet. */
 const overdueIntervalMs = 50;
-/** Pause between two batches of proposals, in milliseconds, when more has expired than one batch can remove. */
+/** Pause between two batches of proposals, in milliseconds, when one batch cannot remove all expired items. */
 const backlogIntervalMs = 1;
 /**
- * Maximum time between two log entries while anything can expire, in milliseconds. After a restart, a node cannot tell
- * how much time has passed since the last entry, so that time does not count against leases. An idle leader therefore
- * writes an entry at this interval, and a restart extends a lease by at most this much plus the downtime.
+ * Maximum time between two log entries, in milliseconds, while any lease, lock or TTL exists. After a restart, a node
+ * cannot tell how much time has passed since the last entry, so leases are in effect extended by that time. To limit
+ * the extension, an idle leader writes an entry at this interval. A restart then extends a lease by at most this
+ * interval plus the downtime.
  */
 const checkpointMs = 60_000;
 
@@ -36,11 +37,11 @@ interface LeaseExpirerOptions {
 }
 
 /**
- * Ends leases, locks and keys with a TTL promptly, even if no client writes: when the earliest one expires, the leader
- * proposes `expireLeases` or `expireKeys`, and `grantLock` for each expired lock that has waiters. The cluster time at
- * execution determines what has expired, so a proposal is harmless even if it is early, is duplicated or comes from a
- * former leader. Only one batch of these proposals is in flight at a time, so a client's write waits behind at most one
- * batch.
+ * Removes expired leases, locks and keys promptly, even if no client writes. At the earliest expiry time, the leader
+ * proposes `expireLeases` or `expireKeys`. It also proposes `grantLock` for each expired lock that has waiters. The
+ * cluster time at execution determines what has expired, so a proposal is harmless even if it is early, is duplicated
+ * or comes from a former leader. Only one batch of these proposals is in flight at a time, so a client's write waits
+ * behind at most one batch.
  *
  * The timer runs on every member, since any member may be the leader when the timer fires. The timer is stopped while
  * nothing can expire.
@@ -92,8 +93,9 @@ export class LeaseExpirer {
 
   #schedule(expiryMs: number, nowMs: number): void {
     const delayMs = nowMs >= expiryMs ? overdueIntervalMs : Math.min(expiryMs - nowMs, maxCheckIntervalMs);
-    // Once the expiry time has passed, every applied command would restart the timer, so it might never fire. -Infinity
-    // prevents that.
+    // After each command, `onLeases` restarts the timer if the expiry time is before `#checkAtMs`. An expiry time in
+    // the past would restart the timer every time, so that it might never fire. Setting `#checkAtMs` to -Infinity
+    // prevents these restarts.
     this.#checkAtMs = nowMs >= expiryMs ? -Infinity : nowMs + delayMs;
     this.#timer?.cancel();
     this.#timer = this.#options.clock.after(delayMs, () => this.#check());
@@ -108,7 +110,7 @@ export class LeaseExpirer {
     });
   }
 
-  /** Schedules the next batch if the batch proposed at `proposedAtMs` did not remove all that had expired by then. */
+  /** Schedules another batch if some items had expired by `proposedAtMs` and the last batch did not remove them. */
   #continueBacklog(proposedAtMs: number): void {
     const { machine, service, clock } = this.#options;
     // If the log has not advanced, the proposal has failed. Leave the retry to the regular, slower timer.

@@ -1,6 +1,7 @@
 /**
- * The store's quota. It is part of the replicated state, so that the same writes fail on all replicas. The leader
- * derives it from its own memory limit, so all nodes should have the same amount of memory.
+ * The store's quota: the maximum amount of data that it may hold. The quota is part of the replicated state, so that
+ * the same writes fail on all replicas. The leader derives the quota from its own memory limit. All nodes should
+ * therefore have the same amount of memory, or a smaller node may run out.
  *
  * @module
  */
@@ -25,7 +26,8 @@ const youngGenerationBytes = 96 * mebibyte;
 const programBytes = 16 * mebibyte;
 /**
  * The fraction of memory that is used for keys. The rest is reserved for overwritten values, which stay in memory until
- * they are garbage collected. A snapshot that is being written can keep them from being collected.
+ * they are garbage collected. While a snapshot is being written, it can hold references to overwritten values and delay
+ * their collection.
  */
 const keysShare = 0.6;
 
@@ -48,12 +50,15 @@ export function quotaFor({ heapLimitBytes }: HeapLimit = {}): number {
   return quotaWithin(getHeapStatistics().heap_size_limit, processMemoryLimit());
 }
 
-/** Returns the quota that fits into a heap (`--max-old-space-size`) and into the resident memory of a process. */
+/**
+ * Returns the largest quota that both limits allow: the heap limit (see `--max-old-space-size`), and the limit on the
+ * resident memory of the process.
+ */
 export function quotaWithin(heapLimitBytes: number, processLimitBytes: number): number {
   const oldGenerationBytes = Math.max(heapLimitBytes - youngGenerationBytes, heapLimitBytes / 3);
   const inHeap = keysShare * (oldGenerationBytes - programBytes);
   // A process limit below `processReserveBytes` is not enough for heavy load, but a small store under light load still
-  // works. So allow at least 1/32 of the limit.
+  // works. So allow a quota of at least 1/32 of the process limit.
   const inProcess = Math.max((processLimitBytes - processReserveBytes) / residentFactor, processLimitBytes / 32);
   return Math.floor(Math.max(mebibyte, Math.min(maxStoreBytes, inHeap, inProcess)));
 }
@@ -107,9 +112,9 @@ interface AccountingUpgraderOptions {
 }
 
 /**
- * Switches the quota of an upgraded cluster from counting the encoded size of the data to counting its memory use, once
- * the `VersionUpgrader` has raised the cluster version. A new cluster needs no command for that: it switches when it
- * applies its first entry.
+ * Changes how an upgraded cluster measures its data against the quota: by memory use instead of encoded size. The
+ * leader proposes this switch once the `VersionUpgrader` has raised the cluster version. A new cluster needs no
+ * proposal: it switches when it applies its first entry.
  */
 export class AccountingUpgrader {
   readonly #options: AccountingUpgraderOptions;

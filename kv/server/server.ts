@@ -76,7 +76,8 @@ export async function startKvService(
   const machine = new KvMachine({
     clock: (options.platform ?? realPlatform).clock,
     fitBytes,
-    // A role may read the store even during a restore. Its store is small, so holding two copies is affordable.
+    // A role may read the store even during a restore, so keep the old state until the new state is complete. The store
+    // of a server with a role is small, so holding both states is affordable.
     keepsStateInRestore: createRole !== undefined,
   });
   let onLeader = (): void => {};

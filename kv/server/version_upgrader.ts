@@ -1,6 +1,6 @@
 /**
- * Completes an upgrade: raises the cluster version, and enables monotonic key versions. With those, a key that is
- * deleted and created again never repeats a version.
+ * Completes an upgrade: raises the cluster version, and enables monotonic key versions. With monotonic key versions, a
+ * key that is deleted and created again never repeats a version.
  *
  * @module
  */
@@ -16,7 +16,10 @@ const upgradeCheckMs = 5_000;
 interface VersionUpgraderOptions {
   /** The highest cluster version that this node supports, and the version that the cluster uses. */
   readonly node: { readonly version: number; readonly clusterVersion: number };
-  /** Returns the argument for {@link propose}; null if no proposal is needed. See `Store.versionToKeep`. */
+  /**
+   * Returns the value to pass to {@link propose}: the highest version of any deleted key. Returns null if no proposal
+   * is needed. See `Store.versionToKeep`.
+   */
   readonly due: () => number | null;
   readonly isLeader: () => boolean;
   /** See `ReplicatedStateMachine.raiseVersion`. */
@@ -33,7 +36,7 @@ interface VersionUpgraderOptions {
 
 /**
  * Enables monotonic key versions and raises the cluster version while this node is the leader. A new cluster already
- * has the newest cluster version, so the entry that enables monotonic key versions precedes all client writes.
+ * has the newest cluster version, so its leader enables monotonic key versions at once, before any client write.
  */
 export class VersionUpgrader {
   readonly #options: VersionUpgraderOptions;
@@ -60,8 +63,8 @@ export class VersionUpgrader {
         this.check();
       });
     };
-    // Even if some members do not support the newest cluster version, all may support `keepVersionsSince`. That is
-    // enough to enable monotonic key versions, so try that cluster version too.
+    // Even if some members do not support the newest cluster version, all may support `keepVersionsSince`. That cluster
+    // version is enough for monotonic key versions, so also try to raise the cluster to it.
     const raise = async (): Promise<VersionObstacle | null> => {
       const failure = await raiseVersion(node.version, upgradeAfterMs);
       return due() === null ? failure : await raiseVersion(keepVersionsSince, upgradeAfterMs);
@@ -74,8 +77,8 @@ export class VersionUpgrader {
       else if (due() === null) retryAfter(retryMs);
       else {
         const above = due() ?? 0;
-        // Retry later in case the entry is lost. If keys were deleted just before the entry was applied, `above` may
-        // have been too low. Then propose the higher value immediately.
+        // Retry later in case the log entry is lost. A key with a version greater than `above` may also be deleted
+        // before the entry is applied. `due()` then returns a higher value, which is proposed immediately.
         propose(above, () => retryAfter(due() === above ? retryMs : 0));
       }
     });

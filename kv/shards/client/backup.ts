@@ -1,22 +1,24 @@
 /**
  * Backups of a sharded store. A backup saves the shards of all groups to one file. That file can be restored into a new
- * store, whose groups need not match the original ones.
+ * store, whose groups need not match the original ones. A *group* is a Raft cluster, and a *configuration* is a
+ * numbered assignment of shards to groups.
  *
  * **The file** has the same format as a cluster's backup (`raft/admin/backup.ts`). It contains the snapshot of an
  * imaginary group that serves all shards (`shards/machine/snapshot.ts`), so each shard is complete: keys, versions,
  * leases, locks and client sessions. The snapshot's configuration holds the number of shards and the access tokens.
  *
  * **Consistency.** Each group's shards are saved as of one point in time after the backup started. That point differs
- * between groups, and shards may move during the backup. Only the group that currently serves a shard is sure to have
- * all of the shard's acknowledged writes, and no two groups serve a shard at the same time. So the backup polls the
- * groups of the newest configuration, and copies each shard from the first group that it sees serving that shard. It
- * repeats this until no shard is missing.
+ * between groups, and shards may move during the backup. At most one group serves a shard at a time, and only that
+ * group is sure to have all of the shard's acknowledged writes. So the backup polls the groups of the newest
+ * configuration. When a group reports that it serves a shard that has not been saved yet, the backup copies the shard
+ * from that group. Polling continues until all shards are saved.
  *
  * **Restore.** The restoring program poses as the first group of the new store, with the id {@link backupGroup}. This
- * *backup group* serves no clients. The real groups join, and the backup group leaves and hands its shards over like
- * any group that leaves. The joining groups therefore need no special code: a shard is served only once it is complete,
- * and calls for incomplete shards wait. The controller's configurations record which of these steps are done. If the
- * restore is interrupted, the groups wait until the same backup is served again, at the same address or at another one.
+ * *backup group* serves no clients. Next, the real groups join. Then the backup group leaves, and hands its shards over
+ * as any departing group does. The joining groups therefore need no special code: a shard is served only once it is
+ * complete, and calls for incomplete shards wait. The controller's configurations record which of these steps are done.
+ * If the restore is interrupted, the groups wait until the restore is started again with the same backup. The restoring
+ * program may then use a different address.
  *
  * @module
  */
@@ -255,13 +257,13 @@ export interface RestoreShardsOptions
   /** The groups of the new store. Their servers must be running with empty data directories. */
   readonly groups: Groups;
   /**
-   * The address, `HOST:PORT`, on which this program listens for the groups that fetch the shards. Either this or
-   * `advertise` is required, unless all groups run on this machine.
+   * The address, `HOST:PORT`, on which this program listens. The groups connect to it to fetch the shards. Either this
+   * option or `advertise` is required, unless all groups run on this machine.
    */
   readonly listen?: string | undefined;
   /**
-   * The address, `HOST:PORT`, at which the groups and this program itself connect to the listening port. Defaults to
-   * `listen`. Port 0 stands for the port on which the program listens.
+   * The address, `HOST:PORT`, that the groups dial to reach this program. This program must also be able to reach
+   * itself at that address. Defaults to `listen`. Port 0 stands for the port on which the program listens.
    */
   readonly advertise?: string | undefined;
   /** Called about once a second with the groups that are waiting, and what they are waiting for. */
@@ -308,7 +310,7 @@ export async function restoreShardsBackup(
     await controller.settled(0, { timeoutMs: Infinity, signal, onWaiting });
     await released(controller, options);
   }
-  // The backup group is gone for good, so give it up: mark it as permanently lost, so that no group ever waits for it.
+  // The backup group will never return. Declare it permanently lost, so that no group ever waits for it.
   return changed(await controller.giveUp(backupGroup, limits));
 }
 
@@ -326,8 +328,8 @@ function changed(change: ShardChange): ShardConfiguration {
 }
 
 /**
- * Returns the address to listen on; throws if the groups would have no address to dial. `stored` is the address at which
- * an interrupted restore offered the shards.
+ * Returns the address to listen on; throws if the groups would have no address to dial. `stored` is the address that an
+ * earlier, interrupted restore recorded for the backup group.
  */
 function listenFor({ listen, advertise, groups }: RestoreShardsOptions, stored: string | undefined): string {
   const areAllLocal = Object.values(groups).flat().every((server) => isLoopback(parseAddress(server).hostname));
@@ -396,7 +398,7 @@ const thresholds = defineThresholds("shardsRestore", {
   maxCopies: { normal: 32, tiny: 1 },
 });
 
-/** Serves a backup as if it were a group that is leaving. */
+/** Poses as a group that is leaving, so that the real groups can fetch their shards from a backup. */
 class BackupSource {
   /** The number of the newest configuration. */
   number: number;
@@ -460,8 +462,9 @@ class BackupSource {
 
   async #read(shard: number, frozenAt: number, begin: number): Promise<LostShard> {
     const hosted = await shardFromSnapshot(this.#backup.chunks(begin));
-    // Clients may still hold sequence numbers that were issued after the backup was taken, either by the original store
-    // or by a store that was restored from this backup earlier. Skip ahead, so that those numbers are not issued again.
+    // Fencing tokens, lease ids and watch positions are sequence numbers. Clients may still hold numbers that were
+    // issued after the backup was taken. Such numbers come from the original store, or from an earlier restore of this
+    // backup. Advance the shard's sequence number, so that they are not issued again.
     const { configuration, info } = this.#backup;
     hosted.resumeAt(restoredSequence(this.#store, configuration.shards.length, hosted.sequence, info.clusterTimeMs));
     return { shard, frozenAt, to: noGroup, hosted };

@@ -1,8 +1,9 @@
 /**
- * The client of a sharded store: a `Clerk` for all groups.
+ * The client of a sharded store. It works like a `Clerk`, but routes each call to the group (the Raft cluster) that
+ * owns the key's shard.
  *
- * It keeps a separate client, with a separate session, for each shard that it uses. The session moves with the shard,
- * so a write during a move is executed exactly once, by either the old or the new owner.
+ * Internally it keeps a separate client, with a separate session, for each shard that it uses. The session moves with
+ * the shard, so a write during a move is executed exactly once, by either the old or the new owner.
  *
  * @module
  */
@@ -73,11 +74,12 @@ const replacedText = "the sharded store was replaced by another one";
  * one point in time during the call, but not all shards at the same point. The `index` of a page is the sum of the
  * sequence numbers of all shards: if two consecutive pages have equal indexes, nothing has changed in between. All keys
  * of a transaction must belong to one shard; otherwise it fails with "crossShard". In a store with hash tags, keys that
- * contain the same `{tag}` belong to the same shard, and a call whose prefix contains a tag uses only that shard.
+ * contain the same `{tag}` belong to the same shard, and a call whose prefix contains a tag queries only that tag's
+ * shard.
  *
- * A different store may later appear at the controller's addresses. Unless it was restored from a backup of this
- * Clerk's store, the Clerk then discards its state: writes in flight fail with "unknown", leases and locks are lost,
- * and watches report that their history was compacted.
+ * The store may be replaced: a different store then answers at the addresses of the shard controller. If the new store
+ * was restored from a backup of the old store, the Clerk keeps its state. Otherwise the Clerk discards its state:
+ * writes in flight fail with "unknown", leases and locks are lost, and watches report that their history was compacted.
  */
 export class ShardClerk extends KeyCalls implements AsyncDisposable {
   /** This Clerk's clock. */
@@ -87,7 +89,10 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
   readonly #options: StoreCallsOptions;
   readonly #configurations: ConfigurationReader;
   readonly #connections: Connections;
-  /** Connections for renewals that are stuck behind other calls; see `kv/client/renewals.ts`. */
+  /**
+   * Spare connections for lease and lock renewals, used when a renewal is stuck behind other calls; see
+   * `kv/client/renewals.ts`.
+   */
   readonly #spareConnections: Connections;
   readonly #router: ShardRouter;
   readonly #controllerClerk: Clerk;
@@ -134,7 +139,7 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
     signal?.addEventListener("abort", this.#onSignal, { once: true });
   }
 
-  /** Returns the newest configuration. */
+  /** Returns the newest configuration, that is, the current assignment of shards to groups. */
   async configuration(options: CallOptions = {}): Promise<ShardConfiguration> {
     checks.call.assert("configuration()", options);
     return await this.#router.latest(sharedDeadline(options, this.clock, this.#options.timeoutMs));
@@ -192,9 +197,9 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
   /**
    * See {@link KeyCalls.watch}. The changes of one shard arrive in order, exactly once; changes of different shards are
    * unordered. The watch continues when a shard moves, but the new owner does not have the changes from before the
-   * move. If the watch has not read those changes soon after the move, or if the shard's data was lost because its
-   * group failed permanently, the watch fails with a `CompactedError`. If the options request a snapshot, the watch
-   * yields a snapshot instead of failing.
+   * move. The watch must read those changes from the old owner soon after the move, or it fails with a
+   * `CompactedError`. It also fails with that error if a group fails permanently and the shard's data is lost. If the
+   * options request a snapshot, the watch yields a snapshot instead of failing.
    *
    * A watch on one key uses the indexes of that key's shard. For a prefix, each shard has its own indexes, so
    * `fromIndex` is invalid, and a snapshot may show each shard at a different point in time.
@@ -298,7 +303,8 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
   }
 
   /**
-   * Maps this Clerk's lease ids to the lease ids in a shard. Grants any lease that does not exist in that shard yet.
+   * Translates the lease ids that callers use into the ids of the corresponding leases in one shard; see
+   * {@link ShardsLease}. If the shard has no corresponding lease yet, one is granted.
    */
   async #leasesAt(
     shard: number,
@@ -495,8 +501,8 @@ class SingleShardClient extends StoreCalls {
   }
 
   /**
-   * Returns whether the error means that {@link retire} cancelled a call before it could be executed. Such a call can
-   * be retried at the new store.
+   * Returns whether the error means that {@link retire} cancelled the call before the call could take effect. Such a
+   * call can be retried at the new store.
    */
   wasNotSent(error: unknown): boolean {
     return this.isRetired && error instanceof ClerkError && error.code === "closed";
@@ -520,8 +526,8 @@ export interface ShardsLeaseOptions {
  *
  * It consists of a separate lease in each shard that has attached keys. A shard's lease is granted when the first key
  * in that shard is attached. These per-shard leases are all renewed, are released together, and move with their shards.
- * If a shard loses data because its group was declared permanently lost (`ShardController.giveUp`), the lease in that
- * shard may be lost too. The leases in all other shards are then released.
+ * If a group is declared permanently failed (`ShardController.giveUp`), its shards may lose data, including their
+ * leases. When one per-shard lease is lost, the client releases all the others.
  */
 export class ShardsLease implements AsyncDisposable {
   /**

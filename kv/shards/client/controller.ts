@@ -3,10 +3,11 @@
  * assignment of the shards to groups, and each *group* is a Raft cluster.
  *
  * The controller is a key/value cluster called {@link controllerClusterName} that stores only configurations (see
- * `shards/controller/state.ts`). A change is a compare-and-swap transaction: it writes the next configuration only if
- * the configuration that it was computed from is still the newest. If that check fails, the client recomputes the
- * change. So any number of clients may make changes concurrently, even after a long pause, and the Clerk's session
- * deduplicates a call that is sent twice.
+ * `shards/controller/state.ts`). To make a change, the client reads the newest configuration and computes the next one.
+ * It writes the result with a compare-and-swap transaction, which fails if another configuration was written in the
+ * meantime. In that case the client starts over. So any number of clients may make changes concurrently, and a client
+ * may pause for any time between its read and its write. If a transaction is sent twice, the client's session
+ * deduplicates it.
  *
  * The controller is not involved in reads and writes of keys. Groups and clients fetch a configuration from it only
  * when the configuration changes.
@@ -71,11 +72,14 @@ import { platformNames } from "../../../raft/encoding/arguments.ts";
 
 /** Settings of a {@link ShardController}. */
 export interface ShardControllerOptions extends ClerkOptions {
-  /** Number of shards, from 1 to 4096. It only takes effect when the first group joins. The default is 256. */
+  /**
+   * Number of shards, from 1 to 4096. The number is fixed when the first group joins; after that, this option is
+   * ignored. The default is 256.
+   */
   readonly shardCount?: number;
   /**
-   * Whether keys with the same `{tag}` share a shard, so that a transaction can use them together; false by default. It is
-   * fixed when the first group joins. Clients and servers of release 0.1 cannot use such a store.
+   * Whether keys with the same `{tag}` share a shard, so that a transaction can use them together; false by default.
+   * The setting is fixed when the first group joins. Clients and servers of release 0.1 cannot use such a store.
    */
   readonly hashTags?: boolean;
 }
@@ -83,9 +87,9 @@ export interface ShardControllerOptions extends ClerkOptions {
 /** Settings of a join. */
 export interface JoinOptions extends CallOptions {
   /**
-   * Whether to check first that a majority of each group's servers respond, and that they belong to that group and to
-   * this sharded store. The default is true. Without the check, a group with wrong addresses can join, and the shards
-   * assigned to it become unavailable.
+   * Whether to check each group's servers before the group joins. A majority of them must respond, and must belong to
+   * that group and to this sharded store. The default is true. Without the check, a group with wrong addresses can
+   * join, and the shards assigned to it become unavailable.
    */
   readonly asksServers?: boolean;
   /** Called about once a second with the reasons why a group cannot join yet. */
@@ -95,8 +99,9 @@ export interface JoinOptions extends CallOptions {
 /** Settings of a leave. */
 export interface LeaveOptions extends CallOptions {
   /**
-   * Whether to refuse with "noGroups" if no other group remains to take the shards; false by default. Without a
-   * remaining group no key can be read until a group joins, and only the servers of the departed groups have the data.
+   * Whether to refuse with "noGroups" if no other group remains to take the shards; false by default. If the last group
+   * leaves, no key can be read until another group joins. Until then, only the servers of the departed groups have the
+   * data.
    */
   readonly needsSuccessor?: boolean;
 }
@@ -229,7 +234,8 @@ export class ShardController implements AsyncDisposable {
   }
 
   /**
-   * Changes a group's addresses from `before` to `servers`, once its servers answer there. Used to resume a restore.
+   * Changes a group's addresses from `before` to `servers`, once the group answers at the new addresses. Used to resume
+   * a restore.
    *
    * @internal
    */
@@ -272,9 +278,10 @@ export class ShardController implements AsyncDisposable {
       );
       if (2 * living.length > servers.length) return { kind: "livingGroup", group };
     }
-    // A controller that was restored or recovered accepts no change until every group has reported its configuration.
-    // The lost group cannot report, so this client writes an empty answer for it. That needs a second Clerk: a Clerk
-    // sends its calls in order, so the answer would wait behind the blocked change.
+    // After a restore or recovery, the controller asks every group for its configuration. It blocks all changes,
+    // including this one, until every group has answered. The lost group cannot answer, so this client writes an empty
+    // answer on its behalf. That write needs a second Clerk: a Clerk sends its calls in order, so the write would wait
+    // behind the blocked change.
     await using clerk = this.#newClerk();
     let isDone = false;
     const change = this.#change((configuration) => giveUp(configuration, group), limits).finally(() => isDone = true);
@@ -284,7 +291,7 @@ export class ShardController implements AsyncDisposable {
     return await change;
   }
 
-  /** Returns the shards that would lose data if the group were given up now. */
+  /** Returns the shards that would lose data if {@link giveUp} were called for the group now. */
   async lossOf(group: GroupId, options: CallOptions = {}): Promise<readonly ShardLoss[]> {
     callCheck.assert("lossOf()", options, { group: [group, "number"] });
     const limits = this.#shared(options);
@@ -305,8 +312,9 @@ export class ShardController implements AsyncDisposable {
       try {
         return await lossOf(shard, group, context);
       } catch (error) {
-        // A restored controller fills in its missing configurations only once all groups have answered, and this group
-        // may be unreachable. Without those configurations the loss cannot be computed, so report the worst case.
+        // A controller that was restored from a backup may lack some configurations. It recovers them only once all
+        // groups have answered it, which cannot happen while this group is unreachable. Without those configurations
+        // the loss cannot be computed, so report the worst case.
         if (!(error instanceof ClerkError && error.code === "invalid")) throw error;
         return { shard, from: null, isUncertain: false };
       }
@@ -324,16 +332,16 @@ export class ShardController implements AsyncDisposable {
   }
 
   /**
-   * Returns the stores whose controllers respond at the given addresses. Finding more than one store indicates a
-   * misconfiguration, such as an old store that is still running alongside the restored one.
+   * Returns the stores whose controllers respond at the addresses that were passed to the constructor. Finding more
+   * than one store indicates a misconfiguration, such as an old store that is still running alongside the restored one.
    */
   stores(options: Pick<CallOptions, "signal"> = {}): Promise<readonly FoundStore[]> {
     return checks.signal.rejection("stores()", options) ?? this.#choice.stores(options.signal);
   }
 
   /**
-   * Returns the status reports of all groups in a configuration (the newest by default), and of any other groups that
-   * those groups are waiting for.
+   * Returns the status reports of all groups in a configuration (the newest by default). A group that has left is
+   * included too if another group is waiting for it.
    */
   async statuses(configuration?: ShardConfiguration, options: CallOptions = {}): Promise<readonly GroupReport[]> {
     callCheck.assert("statuses()", options, { configuration: [configuration ?? {}, "object"] });
@@ -372,10 +380,10 @@ export class ShardController implements AsyncDisposable {
   }
 
   /**
-   * Waits until all reachable groups have a configuration with at least this number, so that the access tokens of that
-   * configuration are in effect. Returns the groups that have not confirmed the configuration. If such a group has no
-   * leader, it serves nothing, and will resume with the newest configuration. But if it is merely partitioned, it may
-   * still be serving with the access tokens of an old configuration.
+   * Waits until all reachable groups have configuration `number` or a later one. Use it to confirm that a change to the
+   * access tokens, which are part of the configuration, is in effect. Returns the groups that have not confirmed the
+   * configuration. If such a group has no leader, it serves nothing, and will resume with the newest configuration. But
+   * if the group is merely cut off by a network partition, it may still accept the old access tokens.
    */
   async known(number: number, options: CallOptions = {}): Promise<readonly GroupId[]> {
     callCheck.assert("known()", options, { number: [number, "number"] });
@@ -395,8 +403,8 @@ export class ShardController implements AsyncDisposable {
 
   /**
    * Waits until no other group needs shard data from `group`, which has left. This includes shards that were reassigned
-   * before it left. Fails with "timeout" if another group still needs data from `group`, or if this cannot be
-   * determined.
+   * to other groups before `group` left. Fails with "timeout" if another group still needs data from `group`, or if
+   * this cannot be determined.
    */
   async passedOn(group: GroupId, options: SettleOptions = {}): Promise<void> {
     settleCheck.assert("passedOn()", options, { group: [group, "number"] });
@@ -435,17 +443,17 @@ export class ShardController implements AsyncDisposable {
   }
 
   /**
-   * Makes an empty controller recover the configurations from the store's groups. Use this when the controller has lost
-   * its disks and there is no backup. Returns false if the controller already has a configuration.
+   * Tells an empty controller to recover the configurations from the store's groups. Use this when the controller has
+   * lost its disks and there is no backup. Returns false if the controller already has a configuration.
    */
   recover(options: CallOptions = {}): Promise<boolean> {
     return callCheck.rejection("recover()", options) ?? this.#clerk.transaction(recoveryOf(), this.#shared(options));
   }
 
   /**
-   * Waits until a departed group has finished two tasks. It must have handed over its own shards. For each shard that
-   * it fetched earlier, it must also have made the previous owner drop the old copy. Resolves to true when the group's
-   * servers are no longer needed or are unreachable, and to false on timeout.
+   * Waits until a departed group has finished two tasks. First, it must hand over its own shards. Second, if it fetched
+   * shards from other groups earlier, it must get those groups to drop their old copies. Resolves to true when the
+   * group's servers are no longer needed or are unreachable, and to false on timeout.
    */
   async released(group: GroupId, options: CallOptions = {}): Promise<boolean> {
     callCheck.assert("released()", options, { group: [group, "number"] });
@@ -471,8 +479,8 @@ export class ShardController implements AsyncDisposable {
       const found = await newestConfiguration(this.#clerk, limits);
       const outcome = change(found ?? this.#first());
       if (outcome.kind !== "changed") return outcome;
-      // If the controller is empty, the change was computed from a configuration 0 that is not stored yet. Store one,
-      // and compute the change again.
+      // If the controller is empty, the change was computed from a temporary configuration 0. Store a real
+      // configuration 0, and compute the change again.
       if (found === null) await this.#latest(limits);
       else if (await this.#write(outcome.configuration, limits)) return outcome;
     }
@@ -574,7 +582,7 @@ async function answerFor(group: GroupId, clerk: Clerk, limits: CallOptions): Pro
   if (typeof before === "string" || answerFrom(before).clusterId !== clusterId) await clerk.put(key, value, limits);
 }
 
-/** Returns whether a group's wait affects one of the shards in `meant`, which defaults to all shards. */
+/** Returns whether a `GroupWait` delays any of the shards listed in `meant`, which defaults to all shards. */
 function concerns(
   { group, for: other, shards }: GroupWait,
   { shards: owners, abandoned }: ShardConfiguration,
