@@ -1,8 +1,9 @@
 /**
  * Low-level entry point: the Raft layer. Most programs need only the stable API, `@balsa/balsa`.
  *
- * To replicate a custom state machine, implement {@link StateMachine} and start a {@link ReplicatedStateMachine} with it on each
- * node. Submit commands to the leader. Once a majority has a command on disk, all nodes apply it in log order.
+ * To replicate a custom state machine, implement {@link StateMachine} and pass it to
+ * {@link ReplicatedStateMachine.start} on each node. Submit commands to the leader. Once a majority has a command on
+ * disk, all nodes apply it in log order.
  *
  * @example Replicate a counter. This cluster has one node; a cluster that survives failures needs more peers.
  * ```ts
@@ -37,8 +38,9 @@
  * console.log(await counter.read("total")); // 7
  * ```
  *
- * A call fails in one of two ways. After a {@link NotDoneError} the command was not executed: retry at `error.leader`. After an
- * {@link UnknownOutcomeError} it may have been executed, so retry only commands that are idempotent or deduplicated.
+ * A call fails in one of two ways. After a {@link NotDoneError} the command was not executed: retry at `error.leader`.
+ * After an {@link UnknownOutcomeError} the command may have been executed, so retry only commands that are idempotent
+ * or deduplicated.
  *
  * @module
  */

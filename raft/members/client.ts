@@ -192,8 +192,8 @@ export class MembersClient {
       const answer = await node.request({ kind: "change", change });
       if (answer.kind === "done") return null;
       mayHaveStarted = mayHaveStartedBefore;
-      // The leader may have refused this request because an earlier attempt has taken effect since the progress check
-      // above.
+      // An earlier attempt may have taken effect since the progress check above. That would explain the refusal, so
+      // check the progress again.
       if (mayHaveStarted && (await progressAt(node, change)).step !== steps.none) return null;
       // An earlier leader may have appended the change, and a later leader may still commit that entry.
       throw errorOf(attempt, answer, mayHaveStarted ? "unknown" : "notDone");
@@ -206,7 +206,7 @@ export class MembersClient {
    */
   #progressReporter(): (progress: Progress) => void {
     const { clock, onProgress } = this.#options;
-    // Treat the step "started" as already reported, so that it is only reported if the change stalls there.
+    // Treat the step "started" as already reported. The caller then hears of this step only if the change stalls in it.
     let reported: Progress = { step: steps.started, text: "" };
     let reportedMs = clock.monotonicMs();
     return (progress) => {
@@ -263,8 +263,8 @@ export class MembersClient {
       }
       const about = await node.about().catch(() => null);
       if (about !== null && about.leader === node.hello.nodeId) {
-        // Remember the members' current addresses for later calls, because the nodes that the caller named may move or
-        // be removed.
+        // Remember the members' current addresses for later calls. The nodes passed to the constructor may move or be
+        // removed.
         const known = about.configuration?.addresses.values() ?? [];
         this.#addresses = [...new Set([address, ...known, ...this.#addresses])];
         return node;
@@ -311,8 +311,8 @@ function listOf(node: NodeClient, about: About): MemberList {
 }
 
 /**
- * Returns the error for a change that was not started. It is a {@link MembersError}, which ends the retries, if
- * retrying cannot help.
+ * Returns the error for a change that was not started. If retrying cannot help, the error is a {@link MembersError},
+ * which ends the retries.
  */
 function errorOf(attempt: string, answer: MemberReply, outcome: MembersError["outcome"] = "notDone"): Error {
   if (answer.kind === "refused" && answer.leader === "") {

@@ -1,15 +1,16 @@
 /**
  * The wall clock that a leader uses to timestamp new entries. These timestamps define *cluster time*, which never goes
- * backwards and determines when leases and locks expire. So a single clock that is briefly wrong must not move cluster
- * time far ahead. If that happens anyway, cluster time must not stand still while the clocks catch up.
+ * backwards and determines when leases and locks expire. One briefly wrong clock must not move cluster time far ahead,
+ * because leases would expire early. If cluster time does get ahead, it must keep advancing while the wall clocks catch
+ * up. Otherwise no lease would expire in the meantime.
  *
  * The members regularly query each other's wall clocks and use the median, called the *majority's time*. This lets a
  * node detect that its own clock is wrong.
  *
  * - If this node's clock differs from the majority's time by more than {@link toleranceMs}, its readings are clamped to
  *   the majority's time plus or minus that tolerance.
- * - If cluster time is nevertheless ahead of the wall clocks, it advances at {@link pace} times the speed of the
- *   monotonic clock until the clocks have caught up.
+ * - If cluster time is nevertheless ahead of the wall clocks, it advances slightly slower than real time ({@link pace})
+ *   until the wall clocks have caught up.
  *
  * @module
  */
@@ -31,7 +32,7 @@ const pace = 0.9;
 export class ClusterClock implements Clock {
   readonly #clock: Clock;
   readonly #majorityMs: () => number | null;
-  /** The latest time that this clock has returned, or has seen in an applied entry. */
+  /** The latest time that this clock has returned or has received through {@link follow}. */
   #latestMs = 0;
   /**
    * An earlier value of `#latestMs`, and the monotonic time at which it was recorded. While cluster time is ahead of
@@ -40,7 +41,7 @@ export class ClusterClock implements Clock {
   #anchor = { latestMs: 0, atMs: 0 };
   /** Wall-clock readings below this value are used without comparing them to the majority's time. */
   #trustedUntilMs = 0;
-  /** How far the last returned time was ahead of the clocks. */
+  /** How far the last returned time was ahead of the clamped wall clock. */
   #aheadMs = 0;
 
   /** `majorityMs` returns the majority's time, or null while that time is unknown. */
@@ -70,8 +71,8 @@ export class ClusterClock implements Clock {
 
   /** See {@link Clock.follow}. */
   follow(clusterTimeMs: number): void {
-    // This method is called every few entries. To keep it cheap, ignore a cluster time that is ahead by less than the
-    // tolerance.
+    // This method is called every few entries. To keep it cheap, ignore `clusterTimeMs` unless it exceeds `#latestMs`
+    // by at least the tolerance.
     if (clusterTimeMs < this.#latestMs + toleranceMs) return;
     this.#advanceTo(clusterTimeMs, this.#clock.monotonicMs());
     this.#trustedUntilMs = 0;

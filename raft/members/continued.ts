@@ -1,16 +1,17 @@
 /**
- * Successor clusters. A *successor* is a new cluster that was recovered from a former cluster's data directory
- * (`raft/admin/disk.ts`) or restored from a former cluster's backup (`raft/admin/backup.ts`). The code says that the
- * successor *continues* the former cluster, its *predecessor*. The nodes of the former cluster may come back with their
- * old data, at the addresses that clients use. Only one of the two clusters may serve clients at those addresses.
+ * Successor clusters. A *successor* is a new cluster that starts with the data of a *former* cluster, its
+ * *predecessor*. It is either recovered from a data directory (`raft/admin/disk.ts`) or restored from a backup
+ * (`raft/admin/backup.ts`). In the code, a successor *continues* its predecessor. The nodes of the former cluster may
+ * come back with their old data, at the addresses that clients use. Only one of the two clusters may serve clients at
+ * those addresses.
  *
  * **Persistent state.** Each node of a successor cluster stores the ids of all former clusters (`ClusterOrigin`).
- * Joining members copy these ids, and every node sends them in its helloReply. A newly bootstrapped cluster has no
- * former clusters. A successor is *active* (`isBegun`) once it has passed the checks below; only then does it serve
- * clients. A node makes these checks by dialling its *contacts*: the nodes that its operator named, and the members in
- * its configuration.
+ * Joining members copy these ids, and every node sends them in its handshake reply (helloReply). A newly bootstrapped
+ * cluster has no former clusters. A successor is *active* (`isBegun`) once it has passed the checks below; only then
+ * does it serve clients. A node makes these checks by dialling its *contacts*: the nodes that its operator named, and
+ * the members in its configuration.
  *
- * Until its cluster is active, a node of a successor acts on what it finds at its contacts:
+ * While a successor is not active, each of its nodes dials its contacts and acts as follows:
  *
  * | the node finds | what the node does |
  * |---|---|
@@ -19,15 +20,15 @@
  * | another successor of the same former cluster, not active | waits if the other node's name sorts before its own |
  * | anything else, such as a former cluster without a leader, or no answer | activates its cluster |
  *
- * A node of a former cluster may dial a member's address and find a node of an active successor there. It then persists
- * the successor's id, disconnects and waits.
+ * A node of a former cluster may dial one of its fellow members, and reach a node of an active successor at that
+ * address. The dialling node then persists the successor's id, disconnects from its peers and waits.
  *
  * **Edge cases:**
  * - *A test cluster restored from a backup runs next to the live original.* The two clusters have different addresses,
- *   so neither finds the other at a member's address. A node only acts on what it finds by dialling. It ignores what
- *   other nodes claim when they connect to it.
- * - *The former nodes start while the successor is down.* They still wait, because they have persisted the successor's
- *   id. However, a node that has never reached the successor cannot know about it.
+ *   so a node that dials its fellow members never reaches the other cluster. A node only acts on what it finds by
+ *   dialling. It ignores what other nodes claim when they connect to it.
+ * - *The former nodes start while the successor is down.* A node that has reached the successor before still waits,
+ *   because it has persisted the successor's id. Any other node cannot know that a successor exists.
  * - *A cluster is recovered twice.* Each cluster stores the ids of all its predecessors, and the id of its successor if
  *   it knows of one.
  * - *Nodes run the first release (commit 88bbc65).* Such nodes store none of these ids and ignore them in a helloReply,
@@ -73,8 +74,8 @@ export function continues({ clusterId, origin }: Pick<ForeignNode, "clusterId" |
 }
 
 /**
- * Checks whether a successor that is not active yet must wait because of one of `foreignNodes`. Returns a message with
- * the reason and the operator's next step, or an empty string if the successor may start.
+ * Checks whether one of `foreignNodes` prevents this node from activating its cluster. Returns a message with the
+ * reason and the operator's next step, or an empty string if the successor may start.
  */
 export function reasonNotToStart(
   { memberId, clusterId, origin }: Pick<Meta, "memberId" | "clusterId" | "origin">,
@@ -105,8 +106,8 @@ export function reasonNotToStart(
 }
 
 /**
- * Returns the message for a member whose cluster has a successor. `leads` describes the successor's leader, if known.
- * `own` is this member's address.
+ * Returns the message for a member whose cluster has a successor. `next` is a node of the successor. `leads` describes
+ * the successor's leader, if known. `own` is this member's address.
  */
 export function continuedText({ memberId, clusterId }: Meta, next: ForeignNode, leads: string, own: string): string {
   const name = nameOf(memberId);

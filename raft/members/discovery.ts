@@ -2,13 +2,14 @@
  * Finds the cluster of a node that has no leader. The node queries its contacts: the nodes that its operator named, and
  * the members in its own latest configuration.
  *
- * - A new node enters a cluster when one of its contacts is in that cluster and lists the node as a learner. So the
- *   operator must have pointed the node at the cluster, and the cluster must have added the node.
+ * - A new node enters a cluster when a contact from that cluster lists the node as a learner. Joining thus takes two
+ *   steps: the operator gives the node a contact in the cluster, and the cluster adds the node.
  * - New nodes that were started with the same `--peers` bootstrap a cluster together. See `bootstrap.ts`.
- * - In every other case the node waits. It reports why it waits and which command resolves the problem. Replies from
- *   contacts may make the node wait or stop, but the members and addresses that they report are never written to disk.
- *   The node does persist the id of a *successor*: a cluster that was recovered or restored from this node's cluster
- *   and replaces it (`continued.ts`).
+ * - In every other case the node waits. It reports why it waits and which command resolves the problem.
+ *
+ * A contact's reply may cause the node to wait or stop, but the node never writes the reported members and addresses to
+ * disk. It does persist the id of a *successor* (`continued.ts`). A successor is a new cluster that was recovered or
+ * restored from the data of this node's cluster, in order to replace that cluster.
  *
  * @module
  */
@@ -75,8 +76,8 @@ export class Discovery {
   /** Whether a node of the successor has responded. */
   #hasFoundSuccessor = false;
   /**
-   * The latest hello that a member of some cluster has sent to this new node and addressed to this node's name. A
-   * member sends such a hello if its log lists that name at this node's address.
+   * The latest hello (handshake message) that this new node has received from a member of any cluster. Only a hello
+   * that is addressed to this node's name counts. A member sends one if its log lists that name at this node's address.
    */
   #caller: Hello | null = null;
 
@@ -120,8 +121,8 @@ export class Discovery {
   }
 
   /**
-   * Records a request from another node. A request from an unknown node triggers a new round of polling, because this
-   * node may be waiting for the sender to start.
+   * Records a request from another node. If the sender did not reply in the last round, a new round starts at once:
+   * this node may have been waiting for the sender to start.
    */
   met(id: NodeId): void {
     if (id !== "" && !this.#known.has(id)) this.pollNow();
@@ -166,7 +167,7 @@ export class Discovery {
     this.#waiting = waiting;
     const { clock, tell } = this.#cluster.options;
     if (waiting === "") this.#lastLogged = "";
-    // Do not log when the nodes merely start shortly after one another.
+    // Log nothing during the first `noticeMs`. A short wait is normal, because nodes never start at the same instant.
     if (waiting === "" || waiting === this.#lastLogged || clock.monotonicMs() - this.#sinceMs < noticeMs) return;
     this.#lastLogged = waiting;
     tell?.("waiting", waiting);
@@ -238,8 +239,8 @@ export class Discovery {
   }
 
   /**
-   * Decides whether this member's cluster may serve, given the successors or predecessors among the contacts (see
-   * `continued.ts`). Returns why the node must wait, or an empty string.
+   * Decides whether this member's cluster may serve clients. It may have to wait if a contact belongs to a successor or
+   * a predecessor of the cluster (see `continued.ts`). Returns why the node must wait, or an empty string.
    */
   async #compareClusters(contacts: readonly Contact[]): Promise<string> {
     const { meta } = this.#cluster.options;
@@ -301,7 +302,8 @@ export class Discovery {
   }
 
   /**
-   * Bootstraps a cluster if all nodes have replied and this node's name sorts first. Returns why the node must wait.
+   * Bootstraps a cluster if all nodes in `--peers` have replied and this node's name sorts first. Returns why the node
+   * must wait.
    */
   async #tryBootstrap(found: readonly Contact[], silent: readonly string[]): Promise<string> {
     const { names } = this.#cluster;
@@ -345,10 +347,12 @@ export class Discovery {
   }
 
   /**
-   * Returns whether an existing cluster may still dial this node. A node that is alone in its `--peers` consults no
-   * other node before it bootstraps. But this may not be its first start: its single-node cluster may have gained
-   * members, and the node may then have lost its disk. So that it does not create a second cluster, the node first
-   * gives those members time to dial it. A node on port 0 does not wait, because no cluster can know its address.
+   * Returns whether an existing cluster may still dial this node.
+   *
+   * A node that is alone in its `--peers` consults no other node before it bootstraps. But suppose that it has
+   * bootstrapped a cluster before, other members have joined, and the node has then lost its disk. Bootstrapping again
+   * would create a second cluster. The node therefore waits first, so that any such members have time to dial it. A
+   * node on port 0 does not wait, because no cluster can know its address.
    */
   #mayBeDialled(): boolean {
     const { names, options: { peers, clock, electionTimeoutMs } } = this.#cluster;
@@ -357,10 +361,10 @@ export class Discovery {
   }
 
   /**
-   * Handles the case that a member of some cluster has dialled this node, but none of this node's contacts is in that
-   * cluster. If that cluster's log lists this node's name at this node's address, returns advice on how to join.
-   * Otherwise returns an empty string. The log is checked because the caller may merely have a wrong address in its
-   * `--peers`.
+   * Returns advice on how to join the cluster of the *caller*, a member that has dialled this node. Used when none of
+   * this node's contacts is in a cluster. Returns an empty string unless the caller's configuration lists this node's
+   * name at this node's address. Without that check, a mere wrong address in the caller's `--peers` would trigger the
+   * advice.
    */
   async #describeCaller(): Promise<string> {
     if (this.#caller === null) return "";
@@ -383,7 +387,10 @@ export class Discovery {
       `If ${name} has lost its disk and belongs there, start it with: --join ${address}`;
   }
 
-  /** Describes why a new node must wait when its contacts are in a cluster that does not list the node as a member. */
+  /**
+   * Describes why this node must wait. Used when its contacts are in a cluster that does not list this node as a
+   * member.
+   */
   #describeJoining(contacts: readonly Contact[]): string {
     const contact = contacts.find(({ about }) => about.leader !== "") ?? contacts[0];
     const configuration = contact?.about.configuration ?? null;
@@ -407,7 +414,9 @@ export class Discovery {
       : `${name} waits: ${cluster} has ${name} at ${formerAddress}; if this is its new address, run: balsa member move ${name} ${address}`;
   }
 
-  /** Returns a message that explains that the cluster has removed this node, or "" if the node is still a member. */
+  /**
+   * If the cluster has removed this node, returns a message for the operator. Returns "" if the node is still a member.
+   */
   #describeRemoved(contacts: readonly Contact[]): string {
     const { id } = this.#cluster;
     const contact = contacts.find(({ about }) => about.leader !== "");

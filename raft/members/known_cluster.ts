@@ -16,9 +16,9 @@ import { anonymousHello, type Caller, type ConnectionRole, type Hello } from "..
 import type { TcpTransport } from "../wire/tcp_transport.ts";
 
 /**
- * A member may have a connection open to this node while this node's dials to its address in `--peers` fail. After this
- * many milliseconds, the member is assumed to have moved. A two-way partition is not mistaken for a move, because it
- * closes the member's connection sooner (see `peerKeepaliveMs`).
+ * Time, in milliseconds, after which a member is assumed to have moved. It applies while the member is connected to
+ * this node, but this node cannot reach the member at its address in `--peers`. A two-way partition is not mistaken for
+ * a move: the member's connection then times out before this time has passed (see `peerKeepaliveMs`).
  */
 const maxUnreachableMs = 5_000;
 
@@ -39,7 +39,7 @@ export interface MembersOptions
   readonly version: number;
   /** Addresses in `--peers` by name, including this node's; null for a node started with `--join`. */
   readonly peers: Readonly<Record<string, string>> | null;
-  /** Returns what the options and the open port say about this node's address. */
+  /** Returns the inputs from which this node derives its own address: its options and its bound port. */
   readonly addressSources: () => AddressSources;
   /** The source of randomness for new ids. */
   readonly random: Random;
@@ -63,9 +63,9 @@ export class KnownCluster {
   protected view: ClusterView = { leader: null, configuration: emptyConfiguration };
   /** Distinguishes this process from any other process with the same member id. */
   readonly #run: number;
-  /** Addresses of members, as reported by contacts. Used while this node has no configuration. */
+  /** Addresses of members, as reported by the nodes in {@link contacts}. Used while this node has no configuration. */
   readonly #reported = new Map<NodeId, string>();
-  /** The address in each member's last request. */
+  /** The address that each member announced with its last request. */
   readonly #requestAddresses = new Map<NodeId, string>();
   /** Addresses in `--peers` at which a member did not answer although it was connected to this node. */
   readonly #unreachableAddresses = new Set<string>();
@@ -87,9 +87,7 @@ export class KnownCluster {
     return this.options.meta.meta.clusterId;
   }
 
-  /**
-   * Whether this node's cluster is a successor, that is, was restored from a backup or recovered from a former cluster.
-   */
+  /** Whether this node's cluster was restored from a backup or recovered from a former cluster's data directory. */
   get isContinuation(): boolean {
     return (this.options.meta.meta.origin?.formerIds.length ?? 0) > 0;
   }
@@ -113,7 +111,7 @@ export class KnownCluster {
     return advertisedAddress(this.options.addressSources(), logged);
   }
 
-  /** Returns this node's hello. */
+  /** Returns this node's hello, the first message of a handshake. */
   hello(role: ConnectionRole, targetNodeId: NodeId): Hello {
     const { meta: { meta: { memberId: nodeId, clusterName, clusterId } }, version } = this.options;
     const { address } = this;
@@ -158,8 +156,8 @@ export class KnownCluster {
   protected askedFrom({ nodeId, address }: Hello): void {
     const members = membersOf(this.configuration);
     if (!members.includes(nodeId)) {
-      // The sender may be a new node that has taken over a member's name and address. Normally `checkAddress` runs for
-      // connected members, but that member is gone and will never connect, so call it here.
+      // The sender may be a new node that has taken over a member's name and address. Check the old member's address
+      // here. `checkAddress` otherwise runs only for members that connect, and the old member never will.
       const isInPlace = (id: NodeId): boolean =>
         nameOf(id) === nameOf(nodeId) && this.configuration.addresses.get(id) === address;
       return members.filter(isInPlace).forEach((id) => this.checkAddress(id));
@@ -183,16 +181,19 @@ export class KnownCluster {
   }
 
   /**
-   * Returns the addresses to dial in turn for a member. `announced` is the address in the member's hello. If the
-   * member's address in `--peers` has never been in the configuration, the operator chose it for this node alone (a
-   * proxy, for example), so only that address is dialled. All known addresses are dialled if the address in `--peers`
-   * may be outdated. It may be outdated if it is or was in the configuration, or if {@link checkAddress} has marked it
-   * as unreachable.
+   * Returns the addresses to dial in turn for a member. `announced` is the address in the member's hello. The result
+   * depends on the member's address in `--peers`:
+   *
+   * - If no configuration has ever listed that address, it is the only one dialled. The operator must have chosen it
+   *   for this node alone; it may be a proxy, for example.
+   * - If a configuration lists it or once listed it, the member may have moved since, so all known addresses are
+   *   dialled.
+   * - All known addresses are also dialled once {@link checkAddress} has marked the address as unreachable.
    */
   addressesOf(id: NodeId, announced: string): readonly string[] {
     const { addresses, formerAddresses, voters } = this.configuration;
-    // A member that replaces this node has the same name. The `--peers` address for that name leads to this node, so it
-    // must not be used for that member.
+    // If `id` is this node's replacement, it has this node's name. Ignore the `--peers` address for that name, because
+    // this node would dial itself.
     const configured = nameOf(id) === nameOf(this.id) ? "" : this.options.peers?.[nameOf(id)] ?? "";
     // A node without a log knows only the addresses that its contacts have reported.
     if (voters.length === 0) {
@@ -225,8 +226,8 @@ export class KnownCluster {
   }
 
   /**
-   * Returns the addresses of nodes that may know the cluster: the operator's contacts and all members. Each key is the
-   * node's name or its address.
+   * Returns the addresses of nodes that may know the cluster: the nodes in `--peers` or `--join`, and all members. Each
+   * key is the node's name or its address.
    */
   contacts(): Readonly<Record<string, string>> {
     const contacts: Record<string, string> = { ...this.options.contacts };

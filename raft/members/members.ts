@@ -2,8 +2,9 @@
  * The members of a cluster, and how they change.
  *
  * **The log is the only record of membership.** It records each member's id and address, and whether the member votes.
- * A node's flags only name its initial contacts. What other nodes report about the members may make a node wait or stop
- * with an error. But outside the log, such reports are only written to disk during the bootstrap.
+ * A node's flags only name its initial contacts. A node also asks other nodes who the members are. Their replies may
+ * cause it to wait, or to stop with an error. But it never writes those member lists to disk, except during the
+ * bootstrap.
  *
  * | term | meaning |
  * |---|---|
@@ -16,7 +17,7 @@
  * | joining | a new node polls its contacts until the cluster has added it as a learner |
  * | replacing | a node with an empty data directory answers at a member's address and takes that member's place |
  * | contacts | the nodes that an operator names with `--peers` or `--join` |
- * | repair | a node fills holes in its log from other members' copies |
+ * | repair | a node restores unreadable parts of its log from other members' copies |
  *
  * - `known_cluster.ts`: the node's view of its cluster, shared by the other modules.
  * - `own_address.ts`: the address that the node advertises.
@@ -24,7 +25,7 @@
  * - `continued.ts`: how a recovered or restored cluster and the nodes of the former cluster treat each other.
  * - `next_membership.ts`, `membership_manager.ts`: changes made by a leader, automatically or at an operator's request.
  * - `open_storage.ts`, `repair.ts`: opening and repairing a damaged data directory.
- * - `clocks.ts`: cluster time.
+ * - `clocks.ts`: the clock with which a leader timestamps entries.
  * - `protocol.ts`: requests between nodes.
  * - `client.ts`: the operators' client.
  *
@@ -65,7 +66,7 @@ const checkAfterTimeouts = 4;
 /** Time after startup, in milliseconds, by which a node that follows a leader should know the latest configuration. */
 const settledMs = 1_000;
 
-/** Interval, in milliseconds, between two requests to record the address in the option `advertise`. */
+/** Retry interval, in milliseconds, for asking the leader to record this node's `advertise` address. */
 const advertiseRetryMs = 5_000;
 
 /** Manages the membership of one node. */
@@ -225,7 +226,9 @@ export class Members extends KnownCluster implements MembersPort {
     };
   }
 
-  /** Records the reply of a dialled node that refused the connection or is not the intended member. */
+  /**
+   * Records the reply to a failed dial: the node at `address` refused the connection, or is not the intended member.
+   */
   answeredAt(address: string, reply: HelloReply): void {
     if (continues(reply, this.clusterId)) void this.#discovery.check();
     this.#manager?.answeredAt(address, reply);
@@ -280,7 +283,9 @@ export class Members extends KnownCluster implements MembersPort {
     };
   }
 
-  /** Returns whether the node that answers at the `--peers` address for `id` has exactly that member id. */
+  /**
+   * Dials the address that `--peers` gives for the name of `id`. Returns whether the node there has the member id `id`.
+   */
   async #leadsTo(id: NodeId): Promise<boolean> {
     const address = this.options.peers?.[nameOf(id)];
     if (address === undefined) return false;
@@ -293,9 +298,9 @@ export class Members extends KnownCluster implements MembersPort {
   }
 
   /**
-   * After a restart, asks the leader to record the address in the option `advertise`. Without this request, the leader
-   * would not notice a new address as long as the former address works. Warns if neither the log nor the options
-   * provide an address for this node.
+   * After a restart, asks the leader to record this node's `advertise` address in the configuration. Without this
+   * request, the leader would not notice a new address as long as the former address works. Warns if neither the log
+   * nor the options provide an address for this node.
    */
   async #recordAddress(): Promise<void> {
     const { view: { leader, configuration }, options: { clock, tell, addressSources } } = this;
@@ -323,9 +328,9 @@ export class Members extends KnownCluster implements MembersPort {
   }
 
   /**
-   * If the leader announces an address that differs from the one in the configuration, and this node has reached it
-   * there, asks the leader to record the new address. A follower must do this, because the leader cannot test its own
-   * address.
+   * Asks a leader that has moved to record its own new address. The leader has moved if it announces an address other
+   * than the one in the configuration, and this node has reached it at the announced address. The request must come
+   * from a follower, because the leader cannot test its own address.
    */
   async #sendLeaderItsAddress(): Promise<void> {
     const { leader, configuration } = this.view;

@@ -23,7 +23,7 @@ export class MembershipManager {
   readonly #node: ManagedNode;
   /** Tracks which members are connected, and at which addresses. */
   readonly #transport: TcpTransport;
-  /** Replies from nodes that answered at a member's address but are not that member, keyed by address. */
+  /** Handshake replies, keyed by address. Each came from an unexpected node when this node dialled a member. */
   readonly #found = new Map<string, { readonly reply: HelloReply; readonly atMs: number }>();
   /**
    * The last log index at the previous {@link tick}, or Infinity if this node was not the leader then. A learner that
@@ -35,8 +35,8 @@ export class MembershipManager {
 
   #versionProblem = "";
   /**
-   * Maps each cluster version requested through {@link raiseVersion} to the time since which all members have supported
-   * it.
+   * For each cluster version requested through {@link raiseVersion}: since when all members have supported that
+   * version, in monotonic milliseconds.
    */
   readonly #supportedSinceMs = new Map<number, number>();
 
@@ -173,9 +173,9 @@ export class MembershipManager {
   }
 
   /**
-   * Checks whether the cluster has a quorum without the requesting node. The requesting node follows no leader, so it
-   * confirms no ReadIndex. A successful ReadIndex therefore proves that the other members alone form a majority for
-   * this leader.
+   * Checks whether the cluster has a quorum without the requesting node. The check is a ReadIndex, in which a majority
+   * must confirm this leader. The requesting node follows no leader, so it cannot be part of that majority. Success
+   * therefore proves that the other members form a majority on their own.
    */
   async spare(): Promise<MemberReply> {
     const status = this.#node.status();
@@ -205,8 +205,8 @@ export class MembershipManager {
   }
 
   /**
-   * Returns the member id of the node at the change's address, or a reply that says why that node cannot become a
-   * member.
+   * Dials `address` and returns the member id of the node there. If that node cannot become a member, returns a
+   * refusal.
    */
   async #probe({ name, address }: MemberChange): Promise<NodeId | MemberReply> {
     const cluster = this.#cluster;
@@ -259,8 +259,8 @@ export class MembershipManager {
   }
 
   /**
-   * Returns whether the term has just started. If so, a silent member is not necessarily down: unless it voted for the
-   * new leader, it may not have had time to reply.
+   * Returns whether the term has just started. If so, a silent member is not necessarily down. The new leader has heard
+   * from the members that voted for it, but the others may not have had time to reply.
    */
   #isNewTerm({ currentTerm: term }: NodeStatus): boolean {
     const { clock, electionTimeoutMs } = this.#cluster.options;

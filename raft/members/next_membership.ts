@@ -4,9 +4,9 @@
  *
  * Automatic changes:
  * - A learner that has caught up becomes a voter, and replaces any voter with the same name.
- * - If a member has been silent for an election timeout and a node with an empty data directory answers at the member's
- *   address, that node is added as a learner to replace the member. If the member returns before the learner becomes a
- *   voter, the learner is removed.
+ * - A node with an empty data directory may answer at a member's address. Once the member has been silent for an
+ *   election timeout, the new node is added as a learner to replace the member. If the member returns before the
+ *   learner becomes a voter, the learner is removed.
  * - If a member announces a new address and the leader reaches it there, the member's address is updated.
  *
  * A change starts only if the reachable members can commit it. An uncommitted change would block all later changes.
@@ -25,9 +25,12 @@ export interface LeaderView {
   readonly configuration: Configuration;
   /** Returns whether a member was heard from within the last election timeout; true for the leader itself. */
   readonly isHeard: (id: NodeId) => boolean;
-  /** Returns the highest cluster version that a member supports according to its hello, or 0 if it is not connected. */
+  /**
+   * Returns the highest cluster version that a member supports, as stated in its handshake. Returns 0 if the member is
+   * not connected.
+   */
   readonly versionOf: (id: NodeId) => number;
-  /** Returns whether a learner has all entries that the leader's log had one election timeout ago. */
+  /** Returns whether a learner has caught up to where the leader's log ended one election timeout ago. */
   readonly hasCaughtUp: (id: NodeId) => boolean;
   /** Returns the id of a new node that answers at a member's address and could replace the member, or null. */
   readonly newcomerInPlaceOf: (id: NodeId) => NodeId | null;
@@ -169,8 +172,8 @@ export function changedMembership(
   const invalid = validateChange(configuration, { action, name, address });
   if (invalid !== null) return invalid;
   const own = membersOf(configuration).filter((id) => nameOf(id) === name);
-  // The member's address in `--peers` is now outdated and must be recorded as a former address. A node assumes that a
-  // `--peers` address that the configuration has never listed is a proxy, and dials only that address
+  // The member's address in `--peers` is now outdated and must be recorded as a former address. Otherwise nodes could
+  // keep dialling only that address: if no configuration has ever listed a `--peers` address, they take it for a proxy
   // (`KnownCluster.addressesOf`).
   const outdated = [view.configuredAddress(name)];
   let next: NextMembership;
@@ -228,7 +231,7 @@ export function withVersion(
   };
 }
 
-/** Returns the message that explains why a node waits when it does not support the cluster version. */
+/** Returns the message for a node that waits because it does not support the cluster version. */
 export function olderText(id: NodeId, version: number, configuration: Configuration): string {
   return `${nameOf(id)} waits: the cluster uses version ${configuration.version}, ` +
     `and this Balsa only supports version ${version}. ` +

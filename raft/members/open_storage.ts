@@ -7,8 +7,8 @@
  *
  * The directory is not modified until the outcome is decided.
  *
- * During a repair the node listens on its usual address. It provides its entries to other damaged nodes, and refuses
- * clients and peers with a message that it is repairing.
+ * During a repair the node listens on its usual address. It provides its entries to other damaged nodes. It refuses
+ * client and Raft connections with a message that it is repairing.
  *
  * @module
  */
@@ -183,8 +183,8 @@ async function repair(options: OpenStorageOptions, error: StorageError, damaged:
     const waitedMs = clock.monotonicMs() - startedMs;
     for (const name of round.sources) sources.add(name);
     for (const name of round.answered) answered.add(name);
-    // Accept a quorum already if `quorumAfterMs` would expire during the next pause. Another round would take at least
-    // that pause, or a whole second if a member is down.
+    // If `quorumAfterMs` would expire during the next pause, settle for a quorum now. Waiting for another round would
+    // cost at least the pause, and a whole second if a member is down.
     const isLate = waitedMs + roundPauseMs >= quorumAfterMs;
     if (known.isTailUncertain && isEnough(round, names.length, isLate)) {
       known = settleUncertainTail(known, round.reports);
@@ -201,8 +201,9 @@ async function repair(options: OpenStorageOptions, error: StorageError, damaged:
     }
     if (waitedMs >= repairTimeoutMs) {
       if (round.missing.length > 0) {
-        // `settleUncertainTail` may have extended the log past the node's own last entry. The node may start without
-        // those extra entries if another member has compacted them, but never without its own entries.
+        // `settleUncertainTail` may have moved the end of the log past the node's own last entry. If another member has
+        // compacted the extra entries, they cannot be fetched, and the node may start without them. But the node must
+        // never start while one of its own entries is missing.
         const own = { ...known, last: damaged.last };
         if (missingEntries(own).length > 0 || !isMissingCompacted(round)) {
           throw refusal(options, error, noCopies(round.missing, [...answered].sort(), names));
@@ -212,7 +213,8 @@ async function repair(options: OpenStorageOptions, error: StorageError, damaged:
         return await patch(options, error, own, how);
       }
       // The tail is still uncertain, because too few members replied. Drop it: most likely it was never acknowledged.
-      // It may have held a vote, but voting again cannot elect a leader while so few members are running.
+      // If the tail held a vote, the node may now vote twice in one term. But while so few members are running, the
+      // second vote cannot elect a leader.
       const how =
         `${error.message}. Too few other members answered to determine whether the last write was acknowledged, so it is dropped`;
       return await patch(options, error, known, how);
@@ -285,7 +287,7 @@ function clientOptions(
   };
 }
 
-/** Listens on the node's address. Provides entries to other damaged nodes, and refuses clients and peers. */
+/** Listens on the node's address. Provides entries to other damaged nodes, and refuses client and Raft connections. */
 async function listenWhileRepairing(
   options: OpenStorageOptions,
   damaged: DamagedLog,
@@ -338,9 +340,9 @@ async function waitUntilReplaceable(options: OpenStorageOptions, error: StorageE
 }
 
 /**
- * Returns whether one of the other members is a leader with a quorum that excludes this node. When asked, a leader has
- * a majority confirm its leadership. This node follows no leader during the repair, so that majority consists of other
- * members only.
+ * Returns whether one of the other members is a leader with a quorum that excludes this node. A leader answers the
+ * request "spare" with "done" only after a majority has confirmed its leadership. This node follows no leader during
+ * the repair, so that majority consists of other members only.
  */
 async function hasQuorumWithoutThisNode(
   others: Readonly<Record<string, string>>,

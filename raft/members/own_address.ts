@@ -1,6 +1,6 @@
 /**
- * The address at which other machines reach a node. It may differ from the listening address, because the listening
- * address can be a wildcard, be behind NAT, or be an IP address that the node's certificate does not name.
+ * The address at which other machines reach a node. It may differ from the listening address: the node may listen on a
+ * wildcard address, behind NAT, or on an IP address that is not in its certificate.
  *
  * @module
  */
@@ -20,12 +20,12 @@ export interface AddressSources {
 
 /**
  * Returns the address that a node advertises, or "" if it knows none. `logged` is the node's address in its cluster's
- * log, or "". The first of these applies:
+ * log, or "". The result is the first of these that is available:
  *
  * 1. `advertise`.
  * 2. The node's own entry in `peers`, if it has a fixed port.
- * 3. `listen`, unless it is a wildcard. A host name is not replaced by its IP address, because certificates are issued
- *    for host names. The exception is when `logged` already equals the bound IP address and port.
+ * 3. `listen`, unless it is a wildcard. If `listen` has a host name, the name is kept, because certificates are issued
+ *    for host names. But if `logged` already equals `bound`, the result is `bound`.
  * 4. The host in the node's own entry in `peers`, with the bound port.
  * 5. `logged`.
  */
@@ -40,9 +40,11 @@ export function advertisedAddress({ advertise, peer, listen, bound }: AddressSou
 }
 
 /**
- * Returns whether `logged`, the node's address in the log, is certainly outdated. It is for a cluster with one member,
- * where no other node can test the address. If the node's options name only an IP address to listen on, and `logged` is
- * a host name with the same port, the result is false: that name may still lead to the node.
+ * Returns whether `logged`, the node's address in the log, is certainly outdated. A single-member cluster needs this
+ * check, because no other node can test the address.
+ *
+ * A mismatch alone is not always proof. Suppose that the only address option is `listen: "10.0.0.1:7000"`, and `logged`
+ * is "db1:7000". The host name may still resolve to this node, so the result is false.
  */
 export function hasLeft(logged: string, sources: AddressSources): boolean {
   const { advertise, peer, listen, bound } = sources;

@@ -17,7 +17,7 @@
  *          | [3, checksum]                             done
  *          | [4, reason, number, leader's address, checksum]   refused: number is the latest promised round, or 0
  *          | [5, reason, checksum]                     busy: retry later
- *          | [7, currentTerm, [terms, …], held, checksum]      report: the node's log, and older logs separated from it by damage
+ *          | [7, currentTerm, [terms, …], held, checksum]      report: the node's logs; see LogReport
  *          | [8, [entry, …], checksum]                 entries: the node's consecutive entries from index first, as many as fit in a frame
  *          | [9, milliseconds since the Unix epoch, checksum]
  * round    = [number, founder's member id]             draft = [round, cluster id, configuration]
@@ -121,12 +121,13 @@ export interface About {
 
 /** A node's description of its log. */
 export interface LogReport {
-  /** The node's currentTerm, which is at least as high as the term on its disk. */
+  /** The node's currentTerm in memory. It is never lower than the term on the node's disk. */
   readonly currentTerm: Term;
   /**
-   * The terms that are known for certain, in ascending order. The first list is for the node's log. A damaged node adds
-   * a list for the entries before each unreadable part of its log. They count as a separate, older log, because the
-   * unreadable part may hide a truncation.
+   * The terms of the node's entries, as far as they are known for certain. Each list describes one log, in ascending
+   * order. The first list describes the node's current log. A damaged node adds one list for each unreadable part of
+   * its log file, with the entries written before that part. Those entries count as a separate, older log, because the
+   * unreadable part may have recorded a truncation that removed them.
    */
   readonly logs: readonly (readonly TermRun[])[];
   /** The intact entries that the node has in any of these logs. */
@@ -488,7 +489,10 @@ export class NodeClient implements Disposable {
   }
 }
 
-/** The reply to a caller that has only a client certificate. Only nodes may read the log or bootstrap a cluster. */
+/**
+ * The refusal for a caller whose TLS certificate is valid only for clients. Only nodes may read the log or bootstrap a
+ * cluster.
+ */
 const onlyNodes: MemberReply = { kind: "refused", reason: "only a node may request this", round: 0, leader: "" };
 
 /** Answers the requests on a connection, one at a time. */

@@ -1,6 +1,6 @@
 /**
- * Repairs a log that has holes (unreadable parts), using other members' intact copies of the missing entries. Members
- * whose own logs are damaged provide the entries that they still have.
+ * Repairs a log that has holes (unreadable parts), using other members' intact copies of the missing entries. Even a
+ * member with a damaged log provides the entries that it still has.
  *
  * If a node still knows its term, its vote and where its log ends, then it knows exactly which entries are missing.
  * Once it has those entries again, it may vote and acknowledge as before. So the repair needs no quorum and no leader:
@@ -11,21 +11,22 @@
  * 2. During the repair it listens, reports that it is repairing, and provides its entries to other damaged nodes. It
  *    neither votes nor acknowledges.
  * 3. It asks every other member of its cluster for the terms of that member's entries. Two logs that have the same term
- *    at some index are identical up to that index. So up to there, a term that is missing in one log is copied from the
- *    other. This repeats until nothing new is learned. The entries that were written before a hole take part as a
- *    separate, *former* log, because the hole may hide a truncation.
+ *    at some index are identical up to that index. So if the term of an earlier entry is unknown in one of the two
+ *    logs, the node copies it from the other log. The node compares logs until it learns no more terms. Entries written
+ *    before a hole are compared as a separate, *former* log, because the hole may have recorded a truncation that
+ *    removed them.
  * 4. For each missing entry whose term is known, it requests a copy from a member that has the entry. This is safe
  *    because index and term identify an entry uniquely.
  * 5. When no entry is missing, it rewrites the log atomically (`writePatchedLog`) and starts.
  *
- * The repair never adds an entry that the node did not have. The node accepts an entry only for an index whose term is
- * certain, either from its own log or from a log that must be identical up to that index. A conflicting uncommitted
- * entry in another log is never copied, because it comes after the last index at which the two logs agree. The repair
- * never forgets an entry either. The end of the log is known, and the node starts only when every index up to the end
- * has its original entry.
+ * These steps never add an entry that the node did not have. The node accepts an entry only if it knows for certain
+ * which term its log had at that index. It knows the term either from its own log, or from a log that must be identical
+ * up to that index. A conflicting uncommitted entry in another log is never copied, because it comes after the last
+ * index at which the two logs agree. The repair never forgets an entry either. The end of the log is known, and the
+ * node starts only when every index up to the end has its original entry.
  *
- * If the last batch written to the log may have been lost, the node must first decide where its log ends. See
- * {@link settleUncertainTail}.
+ * The log is written in *batches*, each with one fsync. If the last batch is unreadable and may have been acknowledged,
+ * the node must first decide where its log ends. See {@link settleUncertainTail}.
  *
  * @module
  */
@@ -121,8 +122,8 @@ async function take(damaged: DamagedLog, node: NodeClient, held: readonly TermRu
 }
 
 /**
- * Returns the missing entries that can be requested from a member: their term is known, and they are in `held`, the
- * member's intact entries. A run is a range of consecutive entries of one term.
+ * Returns the missing entries that can be requested from a member. An entry qualifies if its term is known and it is in
+ * `held`, the list of the member's intact entries. A run is a range of consecutive entries of one term.
  */
 function wantedRuns(damaged: DamagedLog, held: readonly TermRun[]): TermRun[] {
   const runs: TermRun[] = [];
@@ -147,32 +148,36 @@ export function isQuorum(answered: number, others: number): boolean {
 
 /**
  * Uses the other members' reports to decide where a log with an uncertain tail ends, and returns the updated log. A
- * tail is uncertain if the last batch looks incomplete, and the sync marker (which records the last durable batch) does
- * not prove that this batch was never durable. The caller must still fetch any entries that are missing from the
- * returned log.
+ * tail is uncertain if the last batch looks incomplete but may once have been durable. (The sync marker, a file that
+ * records the last durable batch, can often rule this out.) The caller must still fetch any entries that are missing
+ * from the returned log.
  *
- * Probably a power failure interrupted the write. But the batch may also have been acknowledged and damaged later. It may have
- * contained entries, and a term and a vote.
+ * Most likely a power failure interrupted the write. But it is also possible that the batch was written completely, was
+ * acknowledged, and was damaged afterwards. The batch may have contained entries, a term and a vote.
  *
  * *Entries.* If an entry in the batch was committed, a majority had it, and so another member has it. The most
  * up-to-date log among the other members (paper, section 5.4.1) contains all committed entries. If that log contains
- * this node's last entry, the node adopts the entries that follow, as if a leader had sent them. If it does not, none
- * of the entries in the batch can have been committed. Adopting entries that the node never had does no harm, because
- * the result equals a log that another member has, and the node has not acknowledged those entries.
+ * this node's last entry, the node adopts the entries that follow, as if a leader had sent them. The node may never
+ * have had some of them, but that is safe: the resulting log equals another member's log, and the node has not
+ * acknowledged the extra entries. If the most up-to-date log lacks this node's last entry, no entry of the batch can
+ * have been committed.
  *
- * If some members do not reply in time, a quorum must be enough. Otherwise, after a power failure has interrupted a
- * write on every member, the cluster could not start while one member is down. When only a quorum replies, data is lost
- * only if two faults coincide: the batch was acknowledged and then damaged just before the power failure, *and* none of
- * the other members that had the batch replies.
+ * If some members do not reply in time, the node decides with the replies of a quorum. This is necessary because a
+ * power failure can interrupt a write on every member. If each member then waited for all others, one dead member would
+ * keep the cluster from starting. Deciding with a quorum loses data only if two faults coincide:
+ *
+ * - The batch was acknowledged and then damaged, just before the power failure.
+ * - All other members that have the batch fail to reply.
  *
  * The node cannot adopt entries that the other members have compacted. If those members elect a leader, the node starts
- * with an empty directory. If they cannot elect one without this node's vote, the node drops the batch and starts. This
- * has the same risk as above: data is lost only if the batch was acknowledged and damaged, *and* a later election
- * leaves out every member that still has the batch.
+ * with an empty directory. If they cannot elect one without this node's vote, the node drops the batch and starts.
+ * Again, data is lost only if two faults coincide: the batch was acknowledged and then damaged, *and* a later election
+ * takes place without any of the members that still have the batch.
  *
- * *Term and vote.* A candidate makes its term durable before it requests votes (Figure 2, "Candidates"; thesis section 3.8). So
- * this node has not voted in a term above the highest term that any other node knows. The node continues in that term
- * as if it had voted for itself, so it cannot vote twice in that term. In later terms it has not voted yet.
+ * *Term and vote.* A candidate makes its term durable before it requests votes (Figure 2, "Candidates"; thesis section
+ * 3.8). So if this node has voted in some term, the candidate has stored that term or a later one. The node therefore
+ * continues in the highest term that any node reports. It acts as if it had voted for itself in that term, so that it
+ * cannot vote twice. It cannot have voted in any later term.
  */
 export function settleUncertainTail(damaged: DamagedLog, reports: readonly LogReport[]): DamagedLog {
   const { meta, log, hardState } = damaged;
@@ -215,11 +220,11 @@ const maxReplyEntries = 4096;
 const maxReplyBytes = 1024 * 1024;
 
 /**
- * A log from which a node provides entries to members that have lost entries. It is either a running node's log, or the
- * readable part of a log that is itself being repaired.
+ * A log from which damaged members can fetch their missing entries. It is either a running node's log, or the readable
+ * part of a log that is itself being repaired.
  *
  * Providing an entry is not an acknowledgement. The damaged node accepts only entries that it had before
- * (`storage/damaged_log.ts` determines which these are), and counts no copy towards a quorum.
+ * (`storage/damaged_log.ts` determines which these are), and the copies do not count towards any quorum.
  */
 interface LogSource {
   /** Returns what is currently known of the log. */

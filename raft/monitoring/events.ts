@@ -143,8 +143,8 @@ export class EventLog {
   };
 
   /**
-   * Reports each event that has occurred again since its last report, once that report is a minute old. Call it
-   * periodically.
+   * Reports the repetitions that have only been counted so far. An event is due when its last report is a minute old.
+   * Call this method periodically.
    */
   flush(): void {
     const nowMs = this.#options.clock.monotonicMs();
@@ -164,9 +164,8 @@ export class EventLog {
 }
 
 /**
- * Calls a listener supplied by the application. A listener must not crash the node, so if it throws, the text from
- * `describe` is written to the console, followed by the error. `name` is the name of the option that supplied the
- * listener.
+ * Calls a listener supplied by the application. A listener must not crash the node. If it throws, this function writes
+ * the result of `describe` and the error to the console. `name` is the name of the option that supplied the listener.
  */
 export function callListener(name: string, call: () => void, describe: () => string): void {
   // The listener may be async, and an unhandled rejection would terminate the process.
@@ -198,7 +197,8 @@ export interface ConsoleLogOptions {
   readonly level?: EventLevel | undefined;
 }
 
-// An unknown string causes a warning, not an error. An unknown format then means "text", and an unknown level "info".
+// An unknown format or level causes a warning, not an error. The format then falls back to "text", and the level to
+// "info".
 const isString = (value: unknown): boolean => typeof value === "string";
 const consoleLogCheck = new OptionsCheck<ConsoleLogOptions>(TypeError, {
   format: new TolerantKind(["text", "json"], isString),

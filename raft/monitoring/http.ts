@@ -85,8 +85,8 @@ export async function serveHttp(
     outgoing.end(method === "HEAD" ? undefined : await response.text());
   });
   return await new Promise((resolve, reject) => {
-    // The handler stays registered after the server is listening. Errors are then failures to accept a connection,
-    // which would crash the process without a handler.
+    // This error listener stays registered once the server is listening. A later error means that a connection could
+    // not be accepted. Without a listener, that error would crash the process.
     server.on("error", (error) => {
       reject(new Error(`Cannot serve HTTP on ${address}: ${describeListenError(error, host)}`, { cause: error }));
     });
@@ -99,7 +99,8 @@ export async function serveHttp(
         [Symbol.asyncDispose]: () =>
           new Promise((closed) => {
             server.close(() => closed());
-            // Otherwise `close` waits for keep-alive connections, and on Deno 2.9 for every HEAD request.
+            // Without this call, `close` waits for keep-alive connections. On Deno 2.9 it also waits for every HEAD
+            // request.
             server.closeAllConnections();
           }),
       });

@@ -113,7 +113,7 @@ export class NodeMetrics {
   ) as NodeInstruments;
   readonly #sources: ((instruments: NodeInstruments) => void)[] = [];
 
-  /** Registers `source`, which is called to set its gauges each time the metrics are read. */
+  /** Registers a callback that sets gauges. It runs each time the metrics are read. */
   onRead(source: (instruments: NodeInstruments) => void): void {
     this.#sources.push(source);
   }
@@ -224,8 +224,8 @@ export interface LatencyFigures {
 const slices = 6;
 const sliceMs = 10_000;
 /**
- * {@link RecentDurations} counts durations in bins. Their upper bounds grow by a factor of 2 ** binExponent, starting
- * at {@link firstBoundMs}. They cover 0.01 ms to about 19 minutes.
+ * {@link RecentDurations} counts durations in bins. The first bin ends at {@link firstBoundMs}, and each further upper
+ * bound is `2 ** binExponent` times the previous one. The bins cover 0.01 ms to about 19 minutes.
  */
 const binExponent = 1 / 4;
 const firstBoundMs = 0.01;
@@ -292,9 +292,9 @@ export class RecentDurations {
 }
 
 /**
- * Returns the midpoint of the bin in which the cumulative count reaches `wanted`. The result is rounded to
- * microseconds, because the `**` operator's last bit differs between runtimes, and a simulation must give the same
- * result on all of them.
+ * Returns the midpoint of the bin in which the cumulative count reaches `wanted`. The midpoint is rounded to
+ * microseconds, so that a simulation gives the same result on every runtime. Without rounding, the result of `**` can
+ * differ in its last bit.
  */
 function middleOf(totals: Float64Array, wanted: number): number {
   let sum = 0;
@@ -355,9 +355,9 @@ interface BatchResult {
 }
 
 /**
- * Exports metrics to OpenTelemetry until the result is disposed of, using the meter that Deno provides with
- * `OTEL_DENO=true`. The names are the same as for Prometheus, so the same dashboards and alerts work for both, provided
- * that the settings in `docs/monitoring.md` are used.
+ * Exports metrics to OpenTelemetry until the returned object is disposed of. Uses the meter that Deno provides with
+ * `OTEL_DENO=true`. The metrics keep their Prometheus names. With the settings in `docs/monitoring.md`, the same
+ * dashboards and alerts therefore work for both systems.
  */
 export function exportMetrics(metrics: NodeMetrics, node: string): Disposable {
   const meter = openMeter();

@@ -1,7 +1,7 @@
 /**
  * Applies committed entries to the state machine in order, and restores snapshots at their place in that order. Entries
- * are applied in small groups, called *slices*, with a check of the clock after each slice, so that a long backlog does
- * not delay heartbeats.
+ * are applied in small groups, called *slices*. After each slice, the queue checks the clock and pauses if its time is
+ * up. A long backlog therefore does not delay heartbeats.
  *
  * @module
  */
@@ -40,12 +40,12 @@ export class ApplyQueue {
   #last: EntryId;
   #configuration: Configuration;
   /**
-   * Whether the queue has stopped at a cluster version that this node does not support. The remaining entries stay in
-   * the log, and are applied once the node runs a newer release.
+   * Whether the queue has stopped, because an entry or a snapshot needs a newer cluster version than this node
+   * supports. The remaining entries stay in the log, and are applied once the node runs a newer release.
    */
   #isStopped: boolean;
 
-  /** Creates an empty queue. The applier must hold the state of the newest stored snapshot. */
+  /** Creates an empty queue. It assumes that the state machine starts from the newest stored snapshot. */
   constructor(node: NodeContext) {
     this.#node = node;
     const { last, configuration } = node.storage.initial.snapshot;

@@ -3,17 +3,17 @@
  *
  * | the command is | outcome if its node stops now |
  * |---|---|
- * | queued: waiting for the next batch, for an election to end, or for the log quota to admit it | certainly not done |
+ * | queued: waiting for the next batch, for an election to end, or for space in the log | certainly not done |
  * | in the log, in a slot identified by index *and* term | unknown: another node may have it and become leader |
  *
  * The entry applied at a slot's index decides the outcome. If that entry has the slot's term, the command was executed.
  * Otherwise it never will be: its slot is *lost*. A command also fails if an entry with a later term is applied at an
  * earlier index. This second rule is needed because the log may never grow as far as the slot's own index.
  *
- * Nothing else decides the outcome, because a later leader may still commit an entry of a deposed leader, even an entry
- * that was truncated on this node. So while neither rule applies, a caller waits until its timeout and gets an unknown
- * outcome. It is not notified of the real outcome later. There are two exceptions, in which a caller gets an unknown
- * outcome immediately:
+ * Nothing else decides the outcome. Even if this node is deposed and truncates the entry, a later leader may still
+ * commit that entry. So a caller keeps waiting until one of the two rules applies. If its timeout expires first, the
+ * caller gets an unknown outcome, and never learns the real one. In two cases, a caller gets an unknown outcome without
+ * waiting for its timeout:
  *
  * - This node loses its quorum, and the caller can retry on another node.
  * - This node receives a snapshot that covers the caller's slot. A snapshot contains the state but not the results.
@@ -59,8 +59,8 @@ interface Submitted<Result, Command> {
   /** The command as stored in the log. */
   readonly encoded: Uint8Array;
   /**
-   * The decoded command, if the caller has it. Passing it also marks the caller as one that serves a client, which can
-   * retry on another node; see {@link Commands.cutOff}.
+   * The decoded command, if the caller has it. If this field is set, the caller is also assumed to act for a client
+   * that can retry on another node. See {@link Commands.cutOff}.
    */
   readonly command: Command | undefined;
   /** When it was submitted, and when it times out, in monotonic milliseconds. */
@@ -178,8 +178,8 @@ export class Commands<Result, Command = never> {
   }
 
   /**
-   * Refuses, as "overloaded", the commands that have been queued since before the previous call. A leader calls this
-   * once per election timeout.
+   * Refuses the commands that were already in the queue at the previous call, with the reason "overloaded". A leader
+   * calls this method once per election timeout.
    */
   refuseOverdue(): void {
     const overdue = this.#waiting.splice(0, this.#overdue);
@@ -195,7 +195,8 @@ export class Commands<Result, Command = never> {
   }
 
   /**
-   * Called before a group of entries (a slice) is applied. Reads the clock once, for the durations of all its commands.
+   * Called before a group of entries (a slice) is applied. Reads the clock once. That reading serves as the end time of
+   * every command in the slice.
    */
   begin(): void {
     if (this.#durations !== undefined && this.#terms.size > 0) this.#executedMs = this.#clock.monotonicMs();
@@ -216,8 +217,8 @@ export class Commands<Result, Command = never> {
   }
 
   /**
-   * Records that an entry that is not a command was applied at `index` with `term`. Fails the commands whose slots are
-   * lost as a result.
+   * Records that a non-command entry of `term` was applied at `index`. Fails the commands that can no longer be
+   * committed as a result.
    */
   taken(index: LogIndex, term: Term): void {
     for (const [proposedIn, slots] of this.#terms) {
@@ -250,8 +251,8 @@ export class Commands<Result, Command = never> {
   }
 
   /**
-   * Reports an unknown outcome to callers that serve clients, because this node has lost its quorum. Another node can
-   * answer those clients sooner.
+   * Called when this node has lost its quorum. Reports an unknown outcome to each caller that acts for a client. The
+   * client can then retry on another node, which will know the outcome sooner.
    */
   cutOff(): void {
     this.#failAsUnknown("noQuorum", (_index, { command }) => command !== undefined);

@@ -35,7 +35,7 @@ export type NotDoneReason =
 
 /** Why it is unknown whether a command was executed. */
 export type UnknownReason =
-  /** The caller's timeout expired before the command's entry was known to be committed or replaced by another entry. */
+  /** The caller's timeout expired before the node learned whether the command's entry was committed. */
   | "timeout"
   /** The leader lost its quorum. It may never learn the outcome. */
   | "noQuorum"
@@ -123,9 +123,9 @@ export class UnknownOutcomeError extends Error {
 }
 
 /**
- * The node's data directory lacks entries or votes that the node has acknowledged. The directory is an older copy, or
- * the disk has lost data that it reported as durable. The node stops, because acknowledged writes could otherwise be
- * lost. It does not modify the directory.
+ * The node's data directory lacks entries or votes that the node has acknowledged. Either the directory is an older
+ * copy, or the disk has lost data that it reported as durable. The node stops, because acknowledged writes could
+ * otherwise be lost. It does not modify the directory.
  */
 export class LostDataError extends Error {
   /** The class name, for logs. */

@@ -19,7 +19,7 @@ export class LeaderContact {
   /** Ticks since this node last knew a {@link leader}, or since startup if it has never known one. */
   #ticksWithout = 0;
   #lastLeader: NodeId | null = null;
-  /** The commit index and term at the first contact with a leader since startup; null until then. */
+  /** The commit index and term of the first leader that this node heard from after startup; null until then. */
   #firstHeard: EntryId | null = null;
 
   /** Starts without a leader. */
@@ -75,8 +75,8 @@ export class LeaderContact {
 }
 
 /**
- * Whether a node was a leader or candidate of the current term and has lost contact with the quorum. Such a node learns
- * the outcome of its uncommitted entries later than the other nodes do.
+ * Whether a node has lost contact with the quorum after being the leader or a candidate in the current term. The other
+ * nodes will learn sooner than this node whether its pending entries were committed.
  */
 export function isCutOff(
   { id, role, leader, votedFor }: Pick<RaftStatus, "id" | "role" | "leader" | "votedFor">,

@@ -6,11 +6,13 @@
  * acknowledge or apply the batch's entries, grant a vote, or count its own copy towards a quorum. Heartbeats and reads
  * need no disk, so they continue.
  *
- * A leader with a full disk refuses new commands. A leader may be unable to write a batch, because its disk is full or
- * because the write takes {@link maxWriteTimeouts} election timeouts. If a quorum of other voters has stored that
- * batch, the leader transfers leadership to one of them. Otherwise it remains leader, because the other voters' disks
- * may be full too. Such voters cannot store a vote, so stepping down would leave the cluster without a leader and
- * unable to serve reads.
+ * A leader with a full disk refuses new commands.
+ *
+ * A leader tries to transfer leadership if its disk is full, or if a write has been in flight for
+ * {@link maxWriteTimeouts} election timeouts. It does so only if a quorum of other voters has stored the pending batch,
+ * and it picks one of those voters. Without such a quorum it remains leader, because the other voters' disks may be
+ * full too. A voter with a full disk cannot store a vote. If the leader stepped down, no new leader could be elected,
+ * and the cluster could not even serve reads.
  *
  * @module
  */
@@ -25,7 +27,7 @@ import { DiskFullError } from "../storage/storage.ts";
 /** How many election timeouts a write may take before the leader tries to transfer leadership. */
 const maxWriteTimeouts = 2;
 
-/** When a write in flight is first reported as stalled, and how often after that, in milliseconds. */
+/** The age at which a write is first reported as stalled, and the interval between further reports, in milliseconds. */
 const [stalledMs, stalledRepeatMs] = [5_000, 60_000];
 
 /** Writes batches, and retries a batch that failed because the disk is full. */
@@ -36,11 +38,9 @@ export class LogWriter {
   #writing: Promise<void> | null = null;
   /** Election timeouts since #batch was submitted. */
   #timeouts = 0;
-  /**
-   * When the latest write started, in monotonic milliseconds, and the age at which that write is next reported as
-   * stalled.
-   */
+  /** When the latest write started, in monotonic milliseconds. */
   #startedMs = 0;
+  /** The age, in milliseconds, at which the write in flight is next reported as stalled. */
   #reportAfterMs = stalledMs;
   #isFull = false;
   #isStopped = false;
@@ -105,8 +105,8 @@ export class LogWriter {
     const { storage, fail, clock } = this.#node;
     this.#startedMs = clock.monotonicMs();
     this.#reportAfterMs = stalledMs;
-    // Start the write one microtask later. The messages that were just sent reach their sockets in a microtask too, and
-    // must get there first, because a disk write may block the event loop.
+    // Start the write one microtask later. The node has just sent messages, and a pending microtask will write them to
+    // their sockets. That microtask must run first, because the disk write may block the event loop.
     this.#writing = Promise.resolve().then(() => storage.write(batch)).then(
       () => {
         this.#writing = null;

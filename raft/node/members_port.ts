@@ -57,9 +57,9 @@ export interface ReadableState {
 /** Decides whether a node participates in a cluster, and with which member id; see `raft/members/`. */
 export interface MembersPort {
   /**
-   * Resolves once the node belongs to a cluster. Until then the node neither sends nor receives messages. The value is
-   * entry 1 of the cluster's log, which holds the initial configuration, if the node may still have to append that
-   * entry. Otherwise it is null. A rejection stops the node.
+   * Resolves once the node belongs to a cluster. Until then the node neither sends nor receives messages. If the node
+   * may still have to append entry 1 (the initial configuration) to its log, the value is that entry. Otherwise the
+   * value is null. A rejection stops the node.
    */
   readonly entered: Promise<ConfigurationEntry | null>;
   /** A message for operators: what the node is waiting for and what to do next. Empty for an active member. */
@@ -76,9 +76,10 @@ export interface MembersPort {
   /** Called once per election timeout. */
   tick(): void;
   /**
-   * Raises the cluster version to `version` if all members support it. With `understoodForMs` (default 0), call this
-   * method repeatedly: it succeeds only once every call for that many milliseconds has found that all members support
-   * the version. Resolves to null on success, otherwise to the reason for the failure. See `core/version.ts`.
+   * Raises the cluster version to `version` if all members support it. `understoodForMs` (default 0) is how long they
+   * must have supported it without interruption. Support is checked only during a call, so a caller that sets
+   * `understoodForMs` must call repeatedly. Resolves to null on success, otherwise to the reason for the failure. See
+   * `core/version.ts`.
    */
   raiseVersion(version: number, understoodForMs?: number): Promise<VersionObstacle | null>;
 }

@@ -8,7 +8,7 @@
  *                                 └───────────── persisted, applied, chunks ┘
  *
  * The inbox queues events, and `commands.ts` queues commands. A *turn* is a microtask that passes all queued events and
- * commands to the core, so that everything that arrives together is batched into one write and one message per
+ * commands to the core. Whatever arrives together is thus batched into one disk write, and into one message per
  * follower. A turn is synchronous. Disk writes and snapshots report their completion through the inbox.
  *
  * Failures are fail-stop. When a disk write fails, an invariant is broken or the state machine throws, the node
@@ -43,7 +43,7 @@ import type { StorageStatus } from "../storage/storage.ts";
 /** Time, in milliseconds, for which the state machine may run before the node yields to the event loop. */
 const applySliceMs = 5;
 
-/** Delay, in milliseconds, before commands that exceeded the log quota (the limit on the log's growth) are retried. */
+/** Retry delay, in milliseconds, for commands that exceeded the log quota (the limit on the log's growth). */
 const paceMs = 5;
 
 /**
@@ -205,8 +205,8 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
   }
 
   /**
-   * Whether this node's state is recent enough to read without contacting a leader. The node must be a member, and must
-   * have applied everything that was committed when it first heard from a leader after startup.
+   * Whether this node's state is recent enough to read without contacting a leader. The node must be a member. It must
+   * also have applied all entries that were committed at the time of its first contact with a leader since startup.
    */
   get hasCaughtUp(): boolean {
     return this.#contact.hasCaughtUp(this.#applyQueue.readable) && (this.#options.members?.waiting ?? "") === "";
@@ -255,8 +255,7 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
     const index = this.#state === "running" && !this.isOutdated
       ? this.#raft.leaseIndex(this.#options.clock.monotonicMs())
       : null;
-    // This also covers a restore in progress: until it ends, the applied index is below the snapshot's committed
-    // entries.
+    // A snapshot restore needs no separate check. Until the restore ends, the applied index is below `index`.
     if (index === null || index > this.#applyQueue.appliedIndex) return this.readIndex(callback, timeoutMs);
     callback({ kind: "ready", index });
   }
@@ -463,9 +462,9 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
       let deadlineMs: number | null = null;
       do {
         while (this.#raft.hasReady()) this.#processReady(this.#raft.takeReady());
-        // A follower that has started a write in this turn applies nothing in this turn. Applying would delay the write
-        // and its acknowledgement, for which the leader's callers are waiting. The committed entries are applied in the
-        // next turn: usually when the write completes, or earlier if the disk is slow.
+        // If a follower has just started a write, it applies nothing in this turn. Applying would delay the write, and
+        // the leader needs the follower's acknowledgement before it can answer its callers. The committed entries are
+        // applied in the next turn: usually when the write completes, or earlier if the disk is slow.
         const { writing } = this.#writer;
         isDeferred = this.#raft.role !== "leader" && writing !== null && writing !== writingBefore;
         // Read the clock only if there is something to apply. Most turns apply nothing, and reading the clock would
@@ -498,8 +497,10 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
   }
 
   /**
-   * Whether the log may contain entries that this node does not support (`core/version.ts`), or a successor cluster has
-   * replaced this node's cluster (`members/continued.ts`). If so, the node serves no clients.
+   * Whether the node is outdated, and therefore serves no clients. There are two causes:
+   *
+   * - The cluster version is higher than this node supports (`core/version.ts`).
+   * - A recovered or restored cluster has replaced this node's cluster (`members/continued.ts`).
    */
   get isOutdated(): boolean {
     return this.clusterVersion > this.version || this.#options.members?.isContinued === true;
