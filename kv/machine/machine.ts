@@ -322,7 +322,7 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
   #connectStore(): void {
     const { store, leases, expiries, table } = this.#state;
     store.changes = this.history;
-    store.otherBytes = () => leases.memoryBytes + expiries.memoryBytes + table.memoryBytes;
+    store.otherTablesBytes = () => leases.memoryBytes + expiries.memoryBytes + table.memoryBytes;
   }
 
   #notifyExpirer(): void {

@@ -193,7 +193,7 @@ export class Store {
   countsMemory = false;
 
   /** Returns the memory of the other tables that share the quota, such as the keys' TTLs. */
-  otherBytes: () => number = () => 0;
+  otherTablesBytes: () => number = () => 0;
 
   /** Receives every change, except those made by {@link load}. */
   changes: StoreChanges | null = null;
@@ -228,7 +228,7 @@ export class Store {
 
   /** The memory of all keys and values, and of the other tables that share the quota. */
   get memoryBytes(): number {
-    return this.#memoryBytes + this.otherBytes();
+    return this.#memoryBytes + this.otherTablesBytes();
   }
 
   /** Returns whether the quota allows this much more memory. Always true while {@link countsMemory} is false. */
@@ -278,15 +278,15 @@ export class Store {
 
   /**
    * Replaces the value of a key. Returns the key's new version, as {@link putIfVersion} and {@link append} do.
-   * `otherBytes` is the memory that the caller will add to other tables if the write succeeds; it must fit, too.
+   * `extraBytes` is the memory that the caller will add to other tables if the write succeeds; it must fit, too.
    */
-  put(key: string, value: Value, otherBytes = 0): NumericOutcome {
+  put(key: string, value: Value, extraBytes = 0): NumericOutcome {
     const previous = this.#entries.get(key);
     const { bytes, hash } = measure(emptyHash, value);
     if (bytes > maxValueBytes) return valueTooLarge;
     // Copy a byte value, because a small subarray would keep a large network buffer in memory.
     const kept = typeof value === "string" ? value : value.slice();
-    return this.#replace(key, previous, kept, bytes, hash, otherBytes);
+    return this.#replace(key, previous, kept, bytes, hash, extraBytes);
   }
 
   /** Replaces the value of a key if the key's version is `version`. Version 0 means that the key must be missing. */
@@ -449,11 +449,11 @@ export class Store {
     value: Value,
     bytes: number,
     hash: number,
-    otherBytes: number,
+    extraBytes: number,
   ): NumericOutcome {
     if (this.countsMemory) {
       const before = previous === undefined ? -keyMemory(key) : valueMemory(previous.value, previous.bytes);
-      if (!this.fits(valueMemory(value, bytes) + otherBytes - before)) return storeFull;
+      if (!this.fits(valueMemory(value, bytes) + extraBytes - before)) return storeFull;
     } else {
       const added = bytes - (previous === undefined ? -utf8Bytes(key) - keyOverheadBytes : previous.bytes);
       if (added > 0 && this.#encodedBytes + added > this.quotaBytes) return storeFull;

@@ -43,7 +43,7 @@ export function startElection(state: RaftState, leadershipTransfer: boolean): vo
 
 /** Sends PreVote or RequestVote to the voters that have not answered. */
 function requestVotes(state: RaftState): void {
-  const { log, effects, currentTerm, isSuccessor: leadershipTransfer } = state;
+  const { log, effects, currentTerm, leadershipTransfer } = state;
   const lastLog = { index: log.last.index, term: log.last.term };
   for (const to of otherVoters(state)) {
     if (state.votes.has(to)) continue;

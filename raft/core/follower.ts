@@ -77,14 +77,14 @@ function mustYield(state: RaftState, request: PreVote): boolean {
 
 /** Answers a PreVote without changing the term or the vote. */
 export function handlePreVote(state: RaftState, request: PreVote): void {
-  const isSilent = hasLiveLeader(state);
-  if (isSilent && request.term > state.currentTerm) {
+  const leaderIsAlive = hasLiveLeader(state);
+  if (leaderIsAlive && request.term > state.currentTerm) {
     // Do not reply yet: a rejection would not help the candidate. Keep the request, so that `peerGone` can still answer
     // it if this node notices that the leader has exited.
     state.unansweredPreVote = request;
     return;
   }
-  const voteGranted = !isSilent && canVoteFor(state, request);
+  const voteGranted = !leaderIsAlive && canVoteFor(state, request);
   // Let the candidate go first: wait at least a full election timeout before campaigning.
   if (voteGranted && state.electionDeadlineTicks < state.config.electionTimeoutTicks) state.resetElectionTimer();
   if (voteGranted && mustYield(state, request)) {

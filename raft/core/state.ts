@@ -123,7 +123,7 @@ export class RaftState {
   /** The latest term for which this node abandoned its PreVote in favour of a rival; 0 for none. */
   yieldedInTerm: Term = 0;
   /** Whether the current campaign was started by a leadership transfer. */
-  isSuccessor = false;
+  leadershipTransfer = false;
   /**
    * Duration in ticks of the fastest election that this process has won, not counting elections in which it was the
    * only node to vote. A candidate estimates its latency to the voters from the duration of its PreVote, and extends
@@ -223,7 +223,7 @@ export class RaftState {
   }
 
   /** Figure 2, "Candidates": raises the term and votes for this node. The vote counts once it is durable. */
-  becomeCandidate(isSuccessor: boolean): void {
+  becomeCandidate(leadershipTransfer: boolean): void {
     invariant(this.role !== "leader", "a leader does not campaign");
     invariant(this.isPromotable, "only a voter campaigns");
     invariant(this.currentTerm < maxTerm, `currentTerm ${this.currentTerm} is the largest one possible`);
@@ -231,7 +231,7 @@ export class RaftState {
     this.currentTerm += 1;
     this.votedFor = this.config.id;
     this.role = "candidate";
-    this.isSuccessor = isSuccessor;
+    this.leadershipTransfer = leadershipTransfer;
     this.leader = null;
     this.votes.clear();
     this.resetElectionTimer(2 * roundTripTicks);

@@ -223,7 +223,7 @@ export class ReplicatedMap<Key extends string | number, Value> extends LargeColl
   update(key: Key, change: (value: Value) => Value | void, initial?: Value): Readonly<Value> {
     this.#assertOpen();
     const text = encodeKey(key);
-    this.#settleOne(text);
+    this.#writeBackOne(text);
     const before = this.#entries.get(text) ?? (initial === undefined ? undefined : encodeValue(key, initial));
     if (before === undefined) {
       throw new StateError(`Cannot update ${describeKey(key)}: there is no such entry. Pass an initial value`);
@@ -283,7 +283,7 @@ export class ReplicatedMap<Key extends string | number, Value> extends LargeColl
   /** Replaces all entries with those of another map, in constant time. */
   assign(other: ReplicatedMap<Key, Value>): void {
     this.#assertOpen();
-    other.#settle();
+    other.#writeBack();
     if (other !== this) this.#loans?.clear();
     if (this.#changes !== null) {
       assertRecordable(other.size);
@@ -349,18 +349,18 @@ export class ReplicatedMap<Key extends string | number, Value> extends LargeColl
     const isLendable = run?.kind === "command" && !isFreezable(decoded);
     const value = frozenValue(decoded);
     if (!isLendable || this.#entries.get(text) !== encoded) return value as Value;
-    if (this.#loans === null) run.onEnd(() => this.#settle(), () => this.#endLoans());
+    if (this.#loans === null) run.onEnd(() => this.#writeBack(), () => this.#endLoans());
     (this.#loans ??= new Map()).set(text, { value, encoded });
     return value as Value;
   }
 
   /** Writes back the changes to lent values. */
-  #settle(): void {
+  #writeBack(): void {
     if (this.#loans === null) return;
-    for (const text of this.#loans.keys()) this.#settleOne(text);
+    for (const text of this.#loans.keys()) this.#writeBackOne(text);
   }
 
-  #settleOne(text: string): void {
+  #writeBackOne(text: string): void {
     const loan = this.#loans?.get(text);
     if (loan === undefined) return;
     const encoded = encodeValue(decodeKey(text), loan.value);

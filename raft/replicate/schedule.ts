@@ -182,7 +182,7 @@ export class Schedule {
   }
 
   /** If a job recurs, schedules its next run. {@link take} must have removed the job from `slot`. */
-  repeat(job: Job, slot: string, nowMs: number): void {
+  reschedule(job: Job, slot: string, nowMs: number): void {
     const { name, periodMs } = job;
     if (periodMs === 0) return;
     const nextMs = timeOf(slot) + periodMs;

@@ -134,7 +134,7 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
     if (this.#problem !== null) return this.#problem;
     this.#problem = program.failure = this.#isInitialized
       ? this.#upgrade(clusterTimeMs, changes)
-      : this.#found(changes);
+      : this.#bootstrap(changes);
     if (this.#problem !== null || !this.#hasSystemArea || !this.#isInitialized) return this.#problem;
     if (this.system.number(versionCounter) < program.version) this.system.setNumber(versionCounter, program.version);
     if (!hasRecurring(this.system, program)) this.#schedule.declareRecurring(clusterTimeMs);
@@ -143,7 +143,7 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
   }
 
   /** Sets the initial state if it must be stored together with a version or a schedule. Returns why that failed. */
-  #found(changes: CborWriter): string | null {
+  #bootstrap(changes: CborWriter): string | null {
     return this.#program.needsSystemArea && this.#hasSystemArea ? this.#initialize(null, changes) : null;
   }
 
@@ -257,7 +257,7 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
         `The scheduled ${name} is postponed, because the leader's program lacks it. Deploy one that has it`;
       return { kind: "wrong", message };
     }
-    schedule.repeat(job, slot, this.#refusal === undefined ? nowMs : nowMs + overrunPauseMs);
+    schedule.reschedule(job, slot, this.#refusal === undefined ? nowMs : nowMs + overrunPauseMs);
     const result = this.#execute(name, argument, nowMs, copies.dropped);
     if (result.kind === "done") return done;
     return { ...result, message: `The scheduled command ${name} failed and changed nothing: ${result.message}` };
@@ -267,7 +267,7 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
   #settle(slot: string, hasSucceeded: boolean, nowMs: number): void {
     const job = this.#schedule.take(slot);
     if (job === null) return;
-    if (hasSucceeded) this.#schedule.repeat(job, slot, nowMs);
+    if (hasSucceeded) this.#schedule.reschedule(job, slot, nowMs);
     else this.#schedule.retry(job, nowMs);
   }
 

@@ -54,7 +54,7 @@ export class Flags {
   }
 
   /** Returns the values of an option that may be repeated. */
-  texts(name: string): readonly string[] {
+  strings(name: string): readonly string[] {
     const value = this.#given.get(name);
     return Array.isArray(value) ? value.map(String) : [];
   }

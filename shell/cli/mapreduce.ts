@@ -158,9 +158,9 @@ async function runJob(output: Output, flags: Flags): Promise<number> {
   const startedAtMs = performance.now();
   const options = {
     module: flags.needed("job"),
-    inputs: flags.texts("input"),
-    read: flags.texts("read").map((path) => resolve(path)),
-    importHosts: flags.texts("importHost"),
+    inputs: flags.strings("input"),
+    read: flags.strings("read").map((path) => resolve(path)),
+    importHosts: flags.strings("importHost"),
     reduces: flags.neededInteger("reduces", 1, maxReduces),
     output: directory,
     workers: flags.integer("workers", servers === null ? 1 : 0, 256) ?? (servers === null ? 2 : 0),
@@ -177,7 +177,7 @@ async function runJob(output: Output, flags: Flags): Promise<number> {
     signal: termination.signal,
   };
   try {
-    await using job = await LocalJob.start({ ...options, parameters: readParameters(flags.texts("parameter")) });
+    await using job = await LocalJob.start({ ...options, parameters: readParameters(flags.strings("parameter")) });
     const status = await job.finished();
     bar.clear();
     for (const line of countersOf(status)) output.note(line);
@@ -204,9 +204,9 @@ async function runJob(output: Output, flags: Flags): Promise<number> {
  */
 async function runWorker(output: Output, flags: Flags): Promise<number> {
   const access = {
-    read: flags.texts("read").map((path) => resolve(path)),
-    write: flags.texts("write").map((path) => resolve(path)),
-    importHosts: flags.texts("importHost"),
+    read: flags.strings("read").map((path) => resolve(path)),
+    write: flags.strings("write").map((path) => resolve(path)),
+    importHosts: flags.strings("importHost"),
   };
   if (access.read.length === 0 || access.write.length === 0) {
     throw new UsageError(

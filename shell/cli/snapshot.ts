@@ -164,7 +164,7 @@ async function saving<Result>(
   run: (options: { readonly signal: AbortSignal; readonly onProgress: (bytes: number) => void }) => Promise<Result>,
 ): Promise<Result> {
   const clear = "\r\x1b[K";
-  const show = (text: string): void => void (output.isAttended && output.control(clear + text));
+  const show = (text: string): void => void (output.isStderrTerminal && output.control(clear + text));
   const onProgress = (bytes: number): void => show(`${renderBytes(bytes)} saved …`);
   return await interruptible(`${file} was not saved`, (signal) => run({ signal, onProgress })).finally(() => show(""));
 }
@@ -243,7 +243,7 @@ async function printKeys(
     throw new CommandFailed(`Cannot print the keys of ${file}: ${reason}`);
   }
   const which = prefix === "" ? "" : ` that begin with ${JSON.stringify(prefix)}`;
-  if (output.isAttended || keys === 0) output.note(`${file} has ${counted(keys, "key")}${which}`);
+  if (output.isStderrTerminal || keys === 0) output.note(`${file} has ${counted(keys, "key")}${which}`);
 }
 
 async function restore(output: Output, flags: Flags, [file = ""]: readonly string[]): Promise<void> {
@@ -314,7 +314,7 @@ async function exportShards(output: Output, flags: Flags, [file = ""]: readonly 
 
 async function restoreShards(output: Output, flags: Flags, [file = ""]: readonly string[]): Promise<void> {
   const groups: Record<string, readonly string[]> = {};
-  for (const [group, addresses] of flags.texts("group").map(readGroup)) {
+  for (const [group, addresses] of flags.strings("group").map(readGroup)) {
     if (group in groups) {
       throw new UsageError(`Cannot use --group ${group}=… twice: give all of its servers in one flag`);
     }

@@ -60,7 +60,7 @@ async function exportKeys(context: ShellContext, flags: Flags): Promise<void> {
   const prefix = flags.text("prefix") ?? "";
   const { output, clerk } = context;
   // Show a progress bar on standard error only if the keys go to a file or a pipe. On one terminal, the two would mix.
-  const isShown = output.isAttended && !output.isTerminal;
+  const isShown = output.isStderrTerminal && !output.isTerminal;
   const total = isShown ? await call(context, "export", prefix, (options) => clerk.count({ prefix, ...options })) : 0;
   let [exported, openKvKeys] = [0, 0];
   let hasTtls = false;
@@ -78,7 +78,7 @@ async function exportKeys(context: ShellContext, flags: Flags): Promise<void> {
   } else await exportPages(context, clerk, prefix, print);
   if (isShown) output.control(clearLine);
   const others = openKvKeys === 0 ? "" : `, and ${counted(openKvKeys, "Deno.openKv key")}`;
-  if (output.isAttended) output.note(`${counted(exported, "key")} exported${others}`);
+  if (output.isStderrTerminal) output.note(`${counted(exported, "key")} exported${others}`);
   // The warning counts the leased keys of the whole store. Skip it with a prefix, which may exclude all of those keys.
   const mayLackTtls = !hasTtls && prefix === "";
   if (mayLackTtls && exported > 0 && !output.isClosed) await warnAboutLeases(context);
@@ -310,14 +310,14 @@ class ImportProgress {
 
   show(imported: number): void {
     const { output } = this.#context;
-    if (!output.isAttended) return;
+    if (!output.isStderrTerminal) return;
     const text = `${imported} keys imported`;
     if (this.#totalBytes === null) output.control(`${clearLine}${text} …`);
     else showProgress(this.#context, this.#readBytes / Math.max(1, this.#totalBytes), text);
   }
 
   clear(): void {
-    if (this.#context.output.isAttended) this.#context.output.control(clearLine);
+    if (this.#context.output.isStderrTerminal) this.#context.output.control(clearLine);
   }
 }
 

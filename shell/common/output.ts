@@ -9,7 +9,7 @@ export interface Output {
   /** Whether standard output is a terminal. */
   readonly isTerminal: boolean;
   /** Whether standard error is a terminal. */
-  readonly isAttended: boolean;
+  readonly isStderrTerminal: boolean;
   /** Whether the reader of the results has closed the pipe. */
   readonly isClosed: boolean;
   /** Whether to use colours: on a terminal, unless NO_COLOR is set (no-color.org). */
@@ -56,7 +56,7 @@ export function standardOutput(): Output {
   let isClosed = false;
   return {
     isTerminal,
-    isAttended: Deno.stderr.isTerminal(),
+    isStderrTerminal: Deno.stderr.isTerminal(),
     get isClosed() {
       return isClosed;
     },

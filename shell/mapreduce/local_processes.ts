@@ -91,7 +91,7 @@ export class LocalCoordinators implements AsyncDisposable {
   /** Kills the coordinators. This is safe, because all acknowledged writes are on disk and the job is over. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#isStopping = true;
-    await Promise.all([...this.#children.values()].map((child) => child.end()));
+    await Promise.all([...this.#children.values()].map((child) => child.kill()));
   }
 
   #start(settings: NodeSettings): Child<NodeSettings> {
@@ -175,7 +175,7 @@ export class LocalWorkers implements AsyncDisposable {
    */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#isStopping = true;
-    await Promise.all([...this.#children].map((child) => child.end()));
+    await Promise.all([...this.#children].map((child) => child.kill()));
   }
 
   #start(): void {

@@ -104,20 +104,20 @@ export class Child<Settings> {
   /** Sends SIGTERM, then SIGKILL after a grace period. Does nothing if the process has exited. */
   async stop(): Promise<void> {
     this.#isStopping = true;
-    this.#kill("SIGTERM");
-    const timer = setTimeout(() => this.#kill("SIGKILL"), stopTimeoutMs);
+    this.#signal("SIGTERM");
+    const timer = setTimeout(() => this.#signal("SIGKILL"), stopTimeoutMs);
     await this.ended;
     clearTimeout(timer);
   }
 
   /** Kills the process immediately. Use this only if its unfinished work does not matter. */
-  async end(): Promise<void> {
+  async kill(): Promise<void> {
     this.#isStopping = true;
-    this.#kill("SIGKILL");
+    this.#signal("SIGKILL");
     await this.ended;
   }
 
-  #kill(signal: Deno.Signal): void {
+  #signal(signal: Deno.Signal): void {
     try {
       this.#process.kill(signal);
     } catch (error) {

@@ -184,7 +184,7 @@ export class LocalCluster implements AsyncDisposable, LocalNodes {
 
   async stopNode(id: string, { kill }: { readonly kill: boolean }): Promise<void> {
     const child = this.#child(id);
-    await (kill ? child.end() : child.stop());
+    await (kill ? child.kill() : child.stop());
   }
 
   async restartNode(id: string): Promise<void> {

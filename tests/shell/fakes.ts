@@ -16,14 +16,14 @@ export class RecordedOutput implements Output {
   readonly isClosed: boolean = false;
   readonly colors = false;
   readonly columns = 80;
-  readonly isAttended: boolean;
+  readonly isStderrTerminal: boolean;
   readonly results: string[] = [];
   readonly notes: string[] = [];
   readonly controls: string[] = [];
 
   constructor(isTerminal = false) {
     this.isTerminal = isTerminal;
-    this.isAttended = isTerminal;
+    this.isStderrTerminal = isTerminal;
   }
 
   result(text: string): void {

@@ -44,7 +44,7 @@ import {
   type ShardChange,
   type ShardConfiguration,
 } from "../config.ts";
-import { copyKey, CopyReaders, copyThresholds, type LostShard } from "../machine/state.ts";
+import { copyKey, CopyReaders, copyThresholds, type FrozenCopy } from "../machine/state.ts";
 import {
   chunkReply,
   type GroupRequest,
@@ -406,7 +406,7 @@ class BackupSource {
   readonly #store: string;
   readonly #readers = new CopyReaders(copyThresholds.pieceBytes);
   /** Cached shards by `copyKey`, least recently used first. */
-  readonly #copies = new Map<string, Promise<LostShard>>();
+  readonly #copies = new Map<string, Promise<FrozenCopy>>();
 
   constructor(backup: ShardsBackup, { number, store }: ShardConfiguration) {
     this.number = number;
@@ -460,7 +460,7 @@ class BackupSource {
     return chunkReply(chunk);
   }
 
-  async #read(shard: number, frozenAt: number, begin: number): Promise<LostShard> {
+  async #read(shard: number, frozenAt: number, begin: number): Promise<FrozenCopy> {
     const hosted = await shardFromSnapshot(this.#backup.chunks(begin));
     // Fencing tokens, lease ids and watch positions are sequence numbers. Clients may still hold numbers that were
     // issued after the backup was taken. Such numbers come from the original store, or from an earlier restore of this

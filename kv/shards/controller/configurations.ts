@@ -109,20 +109,20 @@ export interface GroupAnswer {
 }
 
 /** Returns the unfinished moves in a group's state. */
-export function unfinishedMovesOf(group: GroupId, { gaining, lost }: Readonly<GroupState>): UnfinishedMove[] {
+export function unfinishedMovesOf(group: GroupId, { gaining, frozen }: Readonly<GroupState>): UnfinishedMove[] {
   const moves: UnfinishedMove[] = [];
   for (const [shard, { source, later }] of gaining) {
     // If the former owner was declared dead, this group fetches a replacement: older data from an earlier owner. No
     // configuration moved the shard from that earlier owner to this group, so there is no move to report.
     if (!isReplacement(source)) moves.push({ shard, at: source.frozenAt, from: source.group, to: group });
     for (const change of later) {
-      if (change.kind === "lost") moves.push({ shard, at: change.frozenAt, from: group, to: change.to });
+      if (change.kind === "reassigned") moves.push({ shard, at: change.frozenAt, from: group, to: change.to });
       else if (change.source !== null) {
         moves.push({ shard, at: change.source.frozenAt, from: change.source.group, to: group });
       }
     }
   }
-  for (const { shard, frozenAt, to } of lost.values()) moves.push({ shard, at: frozenAt, from: group, to });
+  for (const { shard, frozenAt, to } of frozen.values()) moves.push({ shard, at: frozenAt, from: group, to });
   return moves;
 }
 

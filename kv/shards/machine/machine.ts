@@ -101,7 +101,7 @@ import {
   GainingShard,
   type GroupState,
   HostedShard,
-  type LostShard,
+  type FrozenCopy,
   type OwnerChange,
 } from "./state.ts";
 import type { CopyFailure } from "../protocol.ts";
@@ -277,10 +277,10 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
    * Returns the copy that group `by` requests, or the reason for refusing the request. `by` is null for requests from
    * servers of the first release (commit 88bbc65), which do not send their group number.
    */
-  copyFor(name: CopyName, since: number, by: GroupId | null): LostShard | CopyFailure {
-    const { lost, gaining, configuration } = this.#state;
+  copyFor(name: CopyName, since: number, by: GroupId | null): FrozenCopy | CopyFailure {
+    const { frozen, gaining, configuration } = this.#state;
     if (configuration === null || this.number < Math.max(since, name.frozenAt)) return "behind";
-    const copy = lost.get(copyKey(name));
+    const copy = frozen.get(copyKey(name));
     if (copy !== undefined) {
       const { to } = copy;
       // The next configuration determines who gets the copy.
@@ -289,7 +289,7 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
       return by === null || by === to || to === noGroup || isGivenUp(configuration, to) ? copy : "another";
     }
     const isPending = gaining.get(name.shard)?.later.some((change) =>
-      change.kind === "lost" && change.frozenAt === name.frozenAt
+      change.kind === "reassigned" && change.frozenAt === name.frozenAt
     );
     return isPending ? "coming" : "gone";
   }
@@ -357,11 +357,11 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
    * are checked in round-robin order.
    */
   digest(): number {
-    const { serving, lost, gaining, obligations } = this.#state;
+    const { serving, frozen, gaining, obligations } = this.#state;
     const shards = [...serving.keys()].sort((left, right) => left - right);
     const scrubbed = shards[this.#scrubTurn++ % Math.max(1, shards.length)];
     if (scrubbed !== undefined) serving.get(scrubbed)?.digest?.();
-    let digest = mixWord(this.number, mixWord(lost.size, mixWord(gaining.size, obligations.size)));
+    let digest = mixWord(this.number, mixWord(frozen.size, mixWord(gaining.size, obligations.size)));
     for (const shard of shards) {
       const hosted = serving.get(shard);
       if (hosted === undefined) continue;
@@ -433,8 +433,8 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   }
 
   #changed(): void {
-    const { serving, lost, gaining, countsMemory } = this.#state;
-    const all = [...serving.values(), ...[...lost.values()].map(({ hosted }) => hosted)];
+    const { serving, frozen, gaining, countsMemory } = this.#state;
+    const all = [...serving.values(), ...[...frozen.values()].map(({ hosted }) => hosted)];
     this.#storeBytes = all.reduce((sum, hosted) => sum + hosted.bytesIn(this.#state), 0);
     for (const { memoryBytes } of countsMemory ? gaining.values() : []) this.#storeBytes += memoryBytes;
     this.#onChanged();
@@ -493,7 +493,7 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     for (const [shard, owner] of next.shards.entries()) {
       const wasMine = before?.shards[shard] === this.group;
       if (before === null || wasMine === (owner === this.group)) continue;
-      if (wasMine) this.#change(shard, { kind: "lost", frozenAt: next.number, to: owner });
+      if (wasMine) this.#change(shard, { kind: "reassigned", frozenAt: next.number, to: owner });
       else {
         const copy = copyAfter(before, shard);
         this.#change(shard, { kind: "gained", source: copy === null ? null : { ...copy, since: copy.frozenAt } });
@@ -512,20 +512,20 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
    * later release.
    */
   #nameNextOwners(frozenAt: number, { shards }: ShardConfiguration): void {
-    const { lost, gaining } = this.#state;
+    const { frozen, gaining } = this.#state;
     for (const [shard, to] of shards.entries()) {
       const key = copyKey({ shard, frozenAt });
-      const copy = lost.get(key);
-      if (copy !== undefined) lost.set(key, { ...copy, to });
+      const copy = frozen.get(key);
+      if (copy !== undefined) frozen.set(key, { ...copy, to });
       const later = gaining.get(shard)?.later ?? [];
       const last = later.at(-1);
-      if (last?.kind === "lost" && last.frozenAt === frozenAt) later[later.length - 1] = { ...last, to };
+      if (last?.kind === "reassigned" && last.frozenAt === frozenAt) later[later.length - 1] = { ...last, to };
     }
   }
 
   /** Applies a change of ownership, or defers it if the shard is still being fetched. */
   #change(shard: number, change: OwnerChange): void {
-    const { serving, gaining, lost } = this.#state;
+    const { serving, gaining, frozen } = this.#state;
     const incoming = gaining.get(shard);
     if (incoming !== undefined) {
       incoming.later.push(change);
@@ -536,7 +536,7 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
       if (hosted === undefined) throw new Error(`shard ${shard} should be served here, but it is missing`);
       serving.delete(shard);
       hosted.store.waiting.close();
-      lost.set(copyKey({ shard, ...change }), { shard, frozenAt: change.frozenAt, to: change.to, hosted });
+      frozen.set(copyKey({ shard, ...change }), { shard, frozenAt: change.frozenAt, to: change.to, hosted });
     }
   }
 
@@ -548,17 +548,17 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     }
     // This group was also the shard's last owner. The shard had no owner in between, so no other group can have fetched
     // the copy and asked for it to be dropped.
-    const hosted = this.#restoreLost(shard, source);
+    const hosted = this.#unfreeze(shard, source);
     if (hosted === null) throw new Error(`the copy of shard ${shard} frozen at ${source.frozenAt} is missing`);
     this.#arrived(shard, hosted, []);
   }
 
-  /** Removes a reassigned shard's copy from `lost` and returns it, so that this group can serve the shard again. */
-  #restoreLost(shard: number, { frozenAt }: CopySource): HostedShard | null {
-    const { lost } = this.#state;
+  /** Removes a reassigned shard's copy from `frozen` and returns it, so that this group can serve the shard again. */
+  #unfreeze(shard: number, { frozenAt }: CopySource): HostedShard | null {
+    const { frozen } = this.#state;
     const key = copyKey({ shard, frozenAt });
-    const copy = lost.get(key);
-    lost.delete(key);
+    const copy = frozen.get(key);
+    frozen.delete(key);
     return copy?.hosted ?? null;
   }
 
@@ -604,15 +604,15 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   #drop(name: CopyName, since: number): GroupResult {
     // A group that is behind may not have created the copy yet. In any other group, a missing copy was already dropped.
     if (this.number < Math.max(since, name.frozenAt)) return { kind: "refused", reason: "behind" };
-    const copy = this.#state.lost.get(copyKey(name));
+    const copy = this.#state.frozen.get(copyKey(name));
     if (copy !== undefined && this.#isWithheld(copy, since)) return { kind: "refused", reason: "givenUp" };
-    this.#state.lost.delete(copyKey(name));
+    this.#state.frozen.delete(copyKey(name));
     return accepted;
   }
 
   #noteDropped(bytes: number, index: number): void {
     this.#droppedBytes += bytes;
-    const ratio = minDroppedRatio[this.#state.lost.size === 0 ? "afterLastCopy" : "whileCopiesRemain"];
+    const ratio = minDroppedRatio[this.#state.frozen.size === 0 ? "afterLastCopy" : "whileCopiesRemain"];
     if (this.#droppedBytes < Math.max(thresholds.minDroppedBytes, ratio * this.#storeBytes)) return;
     this.shrunkAt = index;
     this.#droppedBytes = 0;
@@ -624,7 +624,7 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
    * replacement, and may have been given up too. To exclude that group as well, the requester must have applied the
    * latest configuration that gave up any group.
    */
-  #isWithheld({ to }: LostShard, since: number): boolean {
+  #isWithheld({ to }: FrozenCopy, since: number): boolean {
     const { configuration } = this.#state;
     return configuration !== null && isGivenUp(configuration, to) && since < lastGivenUpAt(configuration);
   }
@@ -632,14 +632,14 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   #replace({ shard, frozenAt }: CopyName, source: CopySource | null, clusterTimeMs: number): GroupResult {
     const { gaining, configuration } = this.#state;
     const incoming = gaining.get(shard);
-    const isLost = incoming !== undefined && configuration !== null &&
+    const isSourceGivenUp = incoming !== undefined && configuration !== null &&
       (isGivenUp(configuration, incoming.source.group) || isReplacement(incoming.source));
-    if (!isLost || incoming.source.frozenAt !== frozenAt) return { kind: "refused", reason: "notExpected" };
+    if (!isSourceGivenUp || incoming.source.frozenAt !== frozenAt) return { kind: "refused", reason: "notExpected" };
     if (source !== null && source.group !== this.group) {
       gaining.set(shard, new GainingShard(source, incoming.later, this.#options));
       return accepted;
     }
-    const own = source === null ? null : this.#restoreLost(shard, source);
+    const own = source === null ? null : this.#unfreeze(shard, source);
     const hosted = own ?? new HostedShard(this.#options);
     hosted.skipNumbers(clusterTimeMs);
     this.#arrived(shard, hosted, incoming.later);

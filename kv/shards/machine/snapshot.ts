@@ -70,7 +70,7 @@ export function groupSlices(group: GroupId, state: Readonly<GroupState>): Iterab
   return { [Symbol.iterator]: () => slicesOf(header, parts) };
 }
 
-function partsOf({ serving, lost, gaining, obligations, countsMemory }: Readonly<GroupState>): Part[] {
+function partsOf({ serving, frozen, gaining, obligations, countsMemory }: Readonly<GroupState>): Part[] {
   const byShard = ([left]: [number, unknown], [right]: [number, unknown]): number => left - right;
   return [
     ...(countsMemory ? [{ item: [countsMemoryFrame], content: [] }] : []),
@@ -78,7 +78,7 @@ function partsOf({ serving, lost, gaining, obligations, countsMemory }: Readonly
       item: [servingFrame, shard],
       content: contentOf(hosted),
     })),
-    ...[...lost.values()].sort(byName).map(({ shard, frozenAt, to, hosted }): Part => ({
+    ...[...frozen.values()].sort(byName).map(({ shard, frozenAt, to, hosted }): Part => ({
       item: [lostFrame, shard, frozenAt, to],
       content: contentOf(hosted),
     })),
@@ -125,7 +125,7 @@ function changeFromCbor(cbor: CborValue): OwnerChange {
   const items = arrayFrom(cbor, "a change of a shard's owner");
   if (items.length === 1) return { kind: "gained", source: sourceFrom(items[0]) };
   const [frozenAt, to] = arrayOf(items, 2, "the loss of a shard");
-  return { kind: "lost", frozenAt: counterFrom(frozenAt, 1, "frozenAt"), to: groupFrom(to, noGroup) };
+  return { kind: "reassigned", frozenAt: counterFrom(frozenAt, 1, "frozenAt"), to: groupFrom(to, noGroup) };
 }
 
 function headerFrom(items: readonly CborValue[]): {
@@ -217,7 +217,7 @@ export class GroupSnapshotReader {
         const name = copyNameFrom(shard, frozenAt);
         const owner = groupFrom(to, noGroup);
         return this.#hosted((hosted) => {
-          this.#state.lost.set(copyKey(name), { ...name, to: owner, hosted });
+          this.#state.frozen.set(copyKey(name), { ...name, to: owner, hosted });
         });
       }
       case gainingFrame: {

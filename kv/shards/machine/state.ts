@@ -96,7 +96,7 @@ export class HostedShard extends Sessions<Operation, Outcome, KvQuery, KvAnswer>
 }
 
 /** The copy of a shard that was reassigned from this group to another. */
-export interface LostShard {
+export interface FrozenCopy {
   /** The shard. */
   readonly shard: number;
   /** The number of the configuration that took the shard away. */
@@ -112,7 +112,7 @@ export type OwnerChange =
   /** This group now owns the shard. `source` is null if the shard never had an owner. */
   | { readonly kind: "gained"; readonly source: CopySource | null }
   /** Since configuration `frozenAt`, the shard belongs to another group or to no group. */
-  | { readonly kind: "lost"; readonly frozenAt: number; readonly to: GroupId };
+  | { readonly kind: "reassigned"; readonly frozenAt: number; readonly to: GroupId };
 
 /** The result of adding a chunk of a copy. */
 type ChunkOutcome =
@@ -234,14 +234,14 @@ export interface GroupState {
   /** Shards that the group owns and is still fetching. */
   readonly gaining: Map<number, GainingShard>;
   /** Copies of the shards that were reassigned from this group, by {@link copyKey}. */
-  readonly lost: Map<string, LostShard>;
+  readonly frozen: Map<string, FrozenCopy>;
   /** Copies that this group has fetched and that their former owners have yet to drop, by {@link copyKey}. */
   readonly obligations: Map<string, Obligation>;
 }
 
 /** Returns the state before the first configuration. */
 export function emptyGroupState(): GroupState {
-  const maps = { serving: new Map(), gaining: new Map(), lost: new Map(), obligations: new Map() };
+  const maps = { serving: new Map(), gaining: new Map(), frozen: new Map(), obligations: new Map() };
   return { configuration: null, openTerm: 0, quotaBytes: 0, countsMemory: false, keepsVersions: false, ...maps };
 }
 
@@ -280,7 +280,7 @@ export function keepsVersionsIn(chunks: readonly Uint8Array[]): boolean {
  */
 export class CopyReaders {
   readonly #chunkBytes: number;
-  readonly #readers = new Map<LostShard, CopyReader>();
+  readonly #readers = new Map<FrozenCopy, CopyReader>();
 
   /** `chunkBytes` is the size of every chunk of a copy except the last. */
   constructor(chunkBytes: number) {
@@ -288,7 +288,7 @@ export class CopyReaders {
   }
 
   /** Returns the chunk at `offset`; null if the copy is shorter. */
-  read(copy: LostShard, offset: number): CopyChunk | null {
+  read(copy: FrozenCopy, offset: number): CopyChunk | null {
     let reader = this.#readers.get(copy);
     if (reader === undefined || !reader.reaches(offset)) reader = new CopyReader(copy, this.#chunkBytes);
     this.#readers.delete(copy);
@@ -303,7 +303,7 @@ export class CopyReaders {
 }
 
 class CopyReader {
-  readonly #copy: LostShard;
+  readonly #copy: FrozenCopy;
   readonly #chunkBytes: number;
   readonly #slices: Iterator<Uint8Array>;
   /** Bytes that have been encoded but not returned yet. */
@@ -312,7 +312,7 @@ class CopyReader {
   /** The most recently returned chunk. It is kept in case the reply is lost and the chunk is requested again. */
   #latest: CopyChunk | null = null;
 
-  constructor(copy: LostShard, chunkBytes: number) {
+  constructor(copy: FrozenCopy, chunkBytes: number) {
     this.#copy = copy;
     this.#chunkBytes = chunkBytes;
     this.#slices = copy.hosted.slices()[Symbol.iterator]();
@@ -391,18 +391,18 @@ export async function gainOf(shard: number, { group, frozenAt }: ShardCopy, at: 
 }
 
 /**
- * Returns the copy to fetch instead of `lost`, whose holder was given up (declared permanently dead). The replacement
+ * Returns the copy to fetch instead of `missing`, whose holder was given up (declared permanently dead). The replacement
  * is the older copy that the dead group itself was supposed to fetch. If the holder of that copy was given up too, the
  * search continues with earlier owners. Returns null if there is no replacement. The configuration `newest` determines
  * which groups were given up.
  */
 export async function replacementFor(
   shard: number,
-  lost: ShardCopy,
+  missing: ShardCopy,
   newest: ShardConfiguration,
   at: ConfigurationAt,
 ): Promise<CopySource | null> {
-  let copy: ShardCopy | null = lost;
+  let copy: ShardCopy | null = missing;
   while (copy !== null && isGivenUp(newest, copy.group)) copy = (await gainOf(shard, copy, at)).source;
   return copy === null ? null : { ...copy, since: newest.number };
 }

@@ -196,12 +196,12 @@ function rank(status: GroupStatus | null): number {
 }
 
 // The code below determines which data is lost when an operator gives up a group, that is, declares it permanently
-// dead. That group is called the lost group. Some shards lose all their data, and other shards lose only the writes
-// made since the lost group became their owner.
+// dead. That group is called the dead group. Some shards lose all their data, and other shards lose only the writes
+// made since the dead group became their owner.
 //
 // The configurations list the successive owners of a shard, and each owner may still be waiting to fetch the shard from
 // its predecessor. So the owners are queried from the newest to the oldest, until one of them has the data. If that
-// group became the owner later than the lost group, the shard loses nothing.
+// group became the owner later than the dead group, the shard loses nothing.
 
 /** A shard that loses its newest data if a group is given up. */
 export interface ShardLoss {
@@ -242,26 +242,26 @@ type CopyState =
   /** The group was given up, or is the group whose loss is being assessed. */
   | "lost";
 
-/** Returns what a shard would lose if the group `lost` were given up; null if it would lose nothing. */
+/** Returns what a shard would lose if the group `dead` were given up; null if it would lose nothing. */
 export async function lossOf(
   shard: number,
-  lost: GroupId,
+  dead: GroupId,
   { newest, at, statusOf }: LossContext,
 ): Promise<ShardLoss | null> {
   const owners: { readonly group: GroupId; readonly state: CopyState }[] = [];
   for (let copy = copyAfter(newest, shard); copy !== null;) {
     const { group } = copy;
-    const isLost = group === lost || isGivenUp(newest, group);
-    const status = isLost ? null : await statusOf(group);
+    const isDead = group === dead || isGivenUp(newest, group);
+    const status = isDead ? null : await statusOf(group);
     // The usual case: the owner serves the shard.
     if (owners.length === 0 && status !== null && isServed(status, shard, newest)) return null;
     const gain = await gainOf(shard, copy, at);
-    const state = isLost ? "lost" : status === null ? "silent" : stateOf(status, shard, copy, gain);
+    const state = isDead ? "lost" : status === null ? "silent" : stateOf(status, shard, copy, gain);
     owners.push({ group, state });
     if (state === "here" || state === "gone") break;
     copy = gain.source;
   }
-  if (!owners.some(({ group }) => group === lost)) return null;
+  if (!owners.some(({ group }) => group === dead)) return null;
   const holder = owners.find(({ state }) => state === "here" || state === "silent");
   return { shard, from: holder?.group ?? null, isUncertain: holder?.state === "silent" };
 }
@@ -303,7 +303,7 @@ export function groupStatusOf(
     ...[...state.gaining].map(([shard, copy]): ShardStatus => (
       { shard, state: "gaining", keys: 0, bytes: copy.bytes, peer: copy.source.group, frozenAt: copy.source.frozenAt }
     )),
-    ...[...state.lost.values()].map(({ shard, hosted, to, frozenAt }): ShardStatus => {
+    ...[...state.frozen.values()].map(({ shard, hosted, to, frozenAt }): ShardStatus => {
       const { keys } = hosted.store.figures();
       return { shard, state: "lost", keys, bytes: hosted.bytesIn(state), peer: to, frozenAt };
     }),

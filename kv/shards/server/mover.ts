@@ -22,7 +22,7 @@ import {
   copyKey,
   type GainingShard,
   keepsVersionsIn,
-  type LostShard,
+  type FrozenCopy,
   type Obligation,
   replacementFor,
 } from "../machine/state.ts";
@@ -116,7 +116,7 @@ export class Mover {
   /** Yields all steps that the group's state requires. */
   *#steps(): Iterable<Step> {
     const { machine, leader } = this.#options;
-    const { configuration, gaining, obligations, lost } = machine.state;
+    const { configuration, gaining, obligations, frozen } = machine.state;
     if (configuration === null || isGivenUp(configuration, machine.group)) return;
     // Wait until this term's leader has checked the group's configuration against the controller's. If the two differ,
     // the group might fetch a copy that is meant for another group.
@@ -130,7 +130,7 @@ export class Mover {
     for (const [key, obligation] of obligations) {
       yield { group: obligation.group, name: `drop ${key}`, run: () => this.#drop(obligation) };
     }
-    for (const [key, copy] of lost) {
+    for (const [key, copy] of frozen) {
       if (!isGivenUp(configuration, copy.to)) continue;
       const owner = configuration.shards[copy.shard] ?? noGroup;
       yield { group: owner, name: `release ${key}`, run: () => this.#release(copy, owner, configuration) };
@@ -253,7 +253,7 @@ export class Mover {
    * Drops one of this group's copies whose intended recipient was given up. The shard's current owner may need the copy
    * as a replacement, so the copy is kept until that owner serves the shard.
    */
-  async #release({ shard, frozenAt }: LostShard, owner: GroupId, newest: ShardConfiguration): Promise<StepOutcome> {
+  async #release({ shard, frozenAt }: FrozenCopy, owner: GroupId, newest: ShardConfiguration): Promise<StepOutcome> {
     const { machine, leader } = this.#options;
     if (owner === machine.group) {
       if (!machine.state.serving.has(shard)) return "later";

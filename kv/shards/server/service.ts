@@ -177,7 +177,7 @@ export class GroupService {
    */
   #remainingChanges(shard: number, query: KvQuery): KvAnswer | null {
     if (query.kind !== "watch" || query.index === 0) return null;
-    const copies = [...this.#options.machine.state.lost.values()].filter((copy) => copy.shard === shard);
+    const copies = [...this.#options.machine.state.frozen.values()].filter((copy) => copy.shard === shard);
     const newest = copies.sort((left, right) => right.frozenAt - left.frozenAt)[0];
     const found = newest?.hosted.store.history.read(query, query, query.maxBytes);
     const hasProgress = found?.kind === "changes" && (found.changes.length > 0 || found.index > query.index);

@@ -47,7 +47,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     origin: "rule 2 of shards/machine/machine.ts",
     file: group,
     find: "    return this.#state.serving.get(shard)?.query(queries) ?? null;\n",
-    replace: "    const lost = [...this.#state.lost.values()].find((copy) => copy.shard === shard)?.hosted;\n" +
+    replace: "    const lost = [...this.#state.frozen.values()].find((copy) => copy.shard === shard)?.hosted;\n" +
       "    return (this.#state.serving.get(shard) ?? lost)?.query(queries) ?? null;\n",
     whyItMatters: "a read at the former owner misses what the new owner has written",
   },
@@ -116,9 +116,9 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     name: "drop-of-another-copy",
     origin: "rule 3 of shards/machine/machine.ts",
     file: group,
-    find: "    this.#state.lost.delete(copyKey(name));\n",
+    find: "    this.#state.frozen.delete(copyKey(name));\n",
     replace:
-      "    for (const [key, one] of this.#state.lost) if (one.shard === name.shard) this.#state.lost.delete(key);\n",
+      "    for (const [key, one] of this.#state.frozen) if (one.shard === name.shard) this.#state.frozen.delete(key);\n",
     whyItMatters: "the confirmation of an old move drops the copy that a new move needs",
   },
   {
@@ -175,8 +175,8 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     name: "lost-shards-not-in-the-snapshot",
     origin: "a snapshot holds the whole state (Raft section 7)",
     file: snapshot,
-    find: "    ...[...lost.values()].sort(byName).map(",
-    replace: "    ...[...lost.values()].filter(({ shard }) => shard < 0).sort(byName).map(",
+    find: "    ...[...frozen.values()].sort(byName).map(",
+    replace: "    ...[...frozen.values()].filter(({ shard }) => shard < 0).sort(byName).map(",
     whyItMatters: "a group that restarts no longer has the shard that the new owner must fetch",
   },
   {
@@ -192,10 +192,10 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     origin: "rule 1 of shards/machine/machine.ts",
     file: group,
     find: '    if (configuration === null || this.number < Math.max(since, name.frozenAt)) return "behind";\n' +
-      "    const copy = lost.get(copyKey(name));\n",
+      "    const copy = frozen.get(copyKey(name));\n",
     replace: '    if (configuration === null) return "behind";\n' +
       "    const early = this.#state.serving.get(name.shard);\n" +
-      "    const copy = lost.get(copyKey(name)) ??\n" +
+      "    const copy = frozen.get(copyKey(name)) ??\n" +
       "      (this.number < name.frozenAt && early !== undefined ? { ...name, to: 0, hosted: early } : undefined);\n",
     whyItMatters: "a replica that has not applied the configuration hands out a shard that is still changing",
   },
@@ -204,7 +204,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     origin: "rule 3 of shards/machine/machine.ts",
     file: group,
     find: "    if (copy !== undefined) {\n      const { to } = copy;\n",
-    replace: "    const oldest = [...lost.values()].find(({ shard }) => shard === name.shard);\n" +
+    replace: "    const oldest = [...frozen.values()].find(({ shard }) => shard === name.shard);\n" +
       "    if (copy !== undefined && oldest !== undefined) return { ...oldest, ...name };\n" +
       "    if (copy !== undefined) {\n      const { to } = copy;\n",
     whyItMatters: "a shard that moved away twice reverts to its state at the first move",
@@ -375,7 +375,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     name: "next-owner-after-a-gap-not-noted",
     origin: "rule 7 of shards/machine/machine.ts",
     file: group,
-    find: "      if (copy !== undefined) lost.set(key, { ...copy, to });\n",
+    find: "      if (copy !== undefined) frozen.set(key, { ...copy, to });\n",
     replace: "",
     whyItMatters: "the copy for a group that was given up is kept forever, and that group can still fetch it",
   },

@@ -49,7 +49,7 @@ Deno.test("group: a shard moves with its values, sessions and sequence numbers, 
   assertEquals(two.openSession(1) > session, true);
   assertEquals([...two.machine.state.obligations.values()], [{ shard: 1, group: 1, frozenAt: 2, since: 2 }]);
   assertEquals(one.run({ kind: "drop", shard: 1, frozenAt: 2, since: 2 }).kind, "accepted");
-  assertEquals(one.machine.state.lost.size, 0);
+  assertEquals(one.machine.state.frozen.size, 0);
   assertEquals(one.machine.copyFor({ shard: 1, frozenAt: 2 }, 2, 2), "gone");
   assertEquals(two.run({ kind: "confirmed", shard: 1, frozenAt: 2, group: 1 }).kind, "accepted");
   assertEquals(two.machine.state.obligations.size, 0);
@@ -80,10 +80,10 @@ Deno.test("group: a group that gave away the same shard twice keeps two copies, 
   configureAll([one, two], configuration(3, 1, 1));
   transfer(two, one, 1, 3);
   configureAll([one], configuration(4, 1, 2));
-  assertEquals([...one.machine.state.lost.keys()], ["1/2", "1/4"]);
+  assertEquals([...one.machine.state.frozen.keys()], ["1/2", "1/4"]);
   one.run({ kind: "drop", shard: 1, frozenAt: 2, since: 2 });
   one.run({ kind: "drop", shard: 1, frozenAt: 2, since: 2 });
-  assertEquals([...one.machine.state.lost.keys()], ["1/4"]);
+  assertEquals([...one.machine.state.frozen.keys()], ["1/4"]);
 });
 
 Deno.test("group: a snapshot is due after the last copy is dropped, or earlier if half of the data was dropped, but not if only a few bytes were freed", () => {
@@ -127,7 +127,7 @@ Deno.test("group: a shard's next change of owner waits until the shard has been 
     "coming",
     "gone",
   ]);
-  assertEquals([...one.machine.state.lost.keys()], ["1/2", "0/4"]);
+  assertEquals([...one.machine.state.frozen.keys()], ["1/2", "0/4"]);
   transfer(one, two, 1, 2);
   assertEquals([two.value(1), two.machine.state.gaining.get(1)?.source.frozenAt], [null, 4]);
   transfer(two, three, 1, 3);
@@ -243,7 +243,7 @@ Deno.test("group: a shard whose data was lost starts empty, with ids that were n
   assertEquals([three.value(1), three.openSession(1) > 16_000], ["", true]);
   // The lost group comes back: it keeps its data, but does not serve it.
   configureAll([two], lost);
-  assertEquals([two.value(1), two.machine.state.lost.size], [null, 1]);
+  assertEquals([two.value(1), two.machine.state.frozen.size], [null, 1]);
 });
 
 Deno.test('group: a "replace" command is refused if the copy to fetch was not lost', () => {

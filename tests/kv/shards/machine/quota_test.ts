@@ -60,5 +60,5 @@ Deno.test("group: after discarding its state, a replica keeps its tokens, and do
   configureAll([one, two], configuration(2, 2, 2));
   one.machine.discard();
   assertEquals(one.machine.copyFor({ shard: 0, frozenAt: 2 }, 2, 2), "behind");
-  assertEquals([one.machine.state.lost.size, one.machine.lastConfiguration?.number], [0, 2]);
+  assertEquals([one.machine.state.frozen.size, one.machine.lastConfiguration?.number], [0, 2]);
 });
