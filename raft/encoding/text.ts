@@ -10,6 +10,7 @@
  *
  * @module
  */
+import { utf8Bytes } from "./fields.ts";
 
 /** Default maximum size of a line or a whole input, in bytes. It equals the maximum length of a string in V8. */
 export const maxTextBytes: number = 512 * 1024 * 1024 - 24;
@@ -60,7 +61,7 @@ export async function* readLines(
     if (!isEnd || lines.at(-1) === "") lines.pop();
     // The `for await` loop below checks the length of only the first line of each block, so check the other lines here.
     // If all lines together are within the limit, no single line can exceed it.
-    if (maxLineBytes < length) { for (const [at, line] of lines.entries()) checkLength(line.length, count + at); }
+    if (maxLineBytes < length) { for (const [at, line] of lines.entries()) checkLength(utf8Bytes(line), count + at); }
     count += lines.length;
     return lines;
   };

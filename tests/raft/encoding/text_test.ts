@@ -88,6 +88,13 @@ Deno.test("text: the line length limit applies regardless of block boundaries", 
   }
 });
 
+Deno.test("text: the line length limit counts bytes, not characters", async () => {
+  for (const size of [1, 3, 100]) {
+    assertEquals(await linesIn(encode("1\néé1\n1"), size, { maxLineBytes: 5 }), ["1", "éé1", "1"]);
+    await assertRejects(() => linesIn(encode("1\nééé\n1"), size, { maxLineBytes: 5 }), TextError, "line 2 is too long");
+  }
+});
+
 Deno.test("text: a valid U+FFFD is not mistaken for the invalid byte that follows it", () => {
   const bytes = new Uint8Array([...encode("\ufffd\na\ufffdb"), 0xe9]);
   assertThrows(() => decodeText(bytes), TextError, 'line 2 is not UTF-8: the byte 0xe9 follows "a\ufffdb"');
