@@ -240,10 +240,10 @@ class JsonReader implements ImportReader {
   readonly #lost = new Map<string, number>();
   readonly #remarks: string[] = [];
   /**
-   * Entries from the first line of an array that does not end on that line. `end` returns them, unless the array is
-   * never closed. So nothing is imported from a one-line file that was truncated.
+   * Entries from the first line of an array that does not end on that line. They are returned with the next line that
+   * is not blank. So nothing is imported from a one-line file that was truncated.
    */
-  readonly #held: ImportedEntry[] = [];
+  #held: ImportedEntry[] = [];
   /**
    * An object without a `key` field. If no other value follows it in the file, it is read as a map of keys to values.
    */
@@ -270,14 +270,16 @@ class JsonReader implements ImportReader {
     }
     const isFirst = this.#values.isAtTopLevel;
     const entries = this.#values.read(line).flatMap((found) => this.#entriesOf(parse(found), found));
-    if (!isFirst || this.#values.isAtTopLevel) return entries;
-    this.#held.push(...entries);
-    return [];
+    if (isFirst && !this.#values.isAtTopLevel) {
+      this.#held = entries;
+      return [];
+    }
+    return line.trim() === "" ? entries : [...this.#held.splice(0), ...entries];
   }
 
   end(): ImportedEntry[] {
     this.#values.end();
-    return [...this.#held, ...this.#object === null ? [] : this.#membersOf(this.#object)];
+    return this.#object === null ? [] : this.#membersOf(this.#object);
   }
 
   #entriesOf(value: unknown, found: RawValue): ImportedEntry[] {

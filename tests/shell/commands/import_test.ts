@@ -189,6 +189,16 @@ Deno.test("import: the guide's script for Redis copies strings exactly, and name
   assertEquals(new TextDecoder().decode(stderr), "Skipped hash\nSkipped expired\n");
 });
 
+Deno.test("import: the last value of a repeated key wins, even if the first is on the opening line of an array", async () => {
+  assertEquals((await imported(`[${first},\n{"key":"a","value":"2"}]`)).keys, ["a=2"]);
+  assertEquals((await imported(`[${first}\n]\n{"key":"a","value":"2"}`)).keys, ["a=2"]);
+});
+
+Deno.test("import: a truncated one-line array imports nothing, even if blank lines follow", async () => {
+  const { code, keys } = await imported(`[${first},{"key":"b"\n\n`);
+  assertEquals([code, keys], [1, []]);
+});
+
 Deno.test("import: reports what it could not import", async () => {
   const leased = etcd.replace('"version"', '"lease":77,"version"');
   const { notes } = await imported(`{"header":{},"kvs":[${leased}],"more":true}`);
