@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { parseArgs } from "node:util";
+import { CommandLine } from "../support/command_line.ts";
 
 /** The workload sizes of the parts. */
 export interface Sizes {
@@ -87,62 +87,60 @@ export interface BenchArguments {
   readonly chart: string | undefined;
 }
 
+/** The options that take one number. */
+const sizeOptions = [
+  "seconds",
+  "puts",
+  "entries",
+  "keys",
+  "clerks",
+  "appends",
+  "missed-mebibytes",
+  "text-mebibytes",
+  "trials",
+] as const;
+
 /** Parses the command line. Throws if it is invalid. */
 export function benchArguments(args: readonly string[]): BenchArguments {
-  const text = { type: "string" } as const;
-  const { values } = parseArgs({
-    args: [...args],
-    options: {
-      quick: { type: "boolean", default: false },
-      seconds: text,
-      puts: text,
-      entries: text,
-      keys: text,
-      clerks: text,
-      appends: text,
-      members: text,
-      "missed-mebibytes": text,
-      "text-mebibytes": text,
-      trials: text,
-      only: text,
-      against: text,
-      json: text,
-      html: text,
-      chart: text,
-    },
+  const line = new CommandLine(args, {
+    options: [...sizeOptions, "members", "only", "against", "json", "html", "chart"],
+    switches: ["quick"],
   });
-  if (values.chart !== undefined && values.against === undefined) {
+  const [only, against, chart] = [line.string("only"), line.string("against"), line.string("chart")];
+  if (chart !== undefined && against === undefined) {
     throw new Error(
       "Cannot use --chart without a comparison: add --against, or use --html for the charts of the parts",
     );
   }
-  if (values.only !== undefined && values.against !== undefined) {
+  if (only !== undefined && against !== undefined) {
     throw new Error("Cannot use --only with --against: a comparison runs instead of the parts");
   }
-  const base = values.quick ? quickSizes : values.against === undefined ? defaultSizes : againstSizes;
+  const base = line.has("quick") ? quickSizes : against === undefined ? defaultSizes : againstSizes;
   const number = (name: string, given: string | undefined, fallback: number): number => {
     const value = given === undefined ? fallback : Number(given);
     if (value > 0) return value;
     throw new Error(`Cannot run with --${name} ${given}: give a number above 0`);
   };
+  const size = (name: typeof sizeOptions[number], fallback: number): number =>
+    number(name, line.string(name), fallback);
   return {
     sizes: {
-      seconds: number("seconds", values.seconds, base.seconds),
-      puts: number("puts", values.puts, base.puts),
-      entries: number("entries", values.entries, base.entries),
-      keys: number("keys", values.keys, base.keys),
-      clerks: number("clerks", values.clerks, base.clerks),
-      appends: Math.min(100_000, number("appends", values.appends, base.appends)),
-      members: values.members?.split(",").map((count) => number("members", count, 3)) ?? base.members,
-      missedMebibytes: number("missed-mebibytes", values["missed-mebibytes"], base.missedMebibytes),
-      textMebibytes: number("text-mebibytes", values["text-mebibytes"], base.textMebibytes),
-      trials: number("trials", values.trials, base.trials),
+      seconds: size("seconds", base.seconds),
+      puts: size("puts", base.puts),
+      entries: size("entries", base.entries),
+      keys: size("keys", base.keys),
+      clerks: size("clerks", base.clerks),
+      appends: Math.min(100_000, size("appends", base.appends)),
+      members: line.string("members")?.split(",").map((count) => number("members", count, 3)) ?? base.members,
+      missedMebibytes: size("missed-mebibytes", base.missedMebibytes),
+      textMebibytes: size("text-mebibytes", base.textMebibytes),
+      trials: size("trials", base.trials),
     },
-    only: values.only?.split(",") ?? [],
-    against: values.against === undefined ? null : readPeers(values.against),
-    json: values.json,
-    html: values.html,
-    chart: values.chart,
+    only: only?.split(",") ?? [],
+    against: against === undefined ? null : readPeers(against),
+    json: line.string("json"),
+    html: line.string("html"),
+    chart,
   };
 }
 
