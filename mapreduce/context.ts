@@ -95,16 +95,20 @@ export class TaskContext implements JobContext {
     const sum = (this.#counters.get(name) ?? 0) + by;
     if (typeof name !== "string" || name === "" || name.length > maxNameCharacters) {
       throw new JobError(
-        `Cannot count ${Deno.inspect(name)}: a counter has a name of 1 to ${maxNameCharacters} characters`,
+        `Cannot count ${Deno.inspect(name)}: a counter's name must have 1 to ${maxNameCharacters} characters`,
       );
     }
     if (!name.isWellFormed()) {
       throw new JobError(
-        `Cannot count ${JSON.stringify(name)}: the name has half of a surrogate pair; cut it by code points`,
+        `Cannot count ${
+          JSON.stringify(name)
+        }: the name has half of a surrogate pair; truncate it at a code point boundary`,
       );
     }
     if (!Number.isSafeInteger(by) || by < 0 || !Number.isSafeInteger(sum)) {
-      throw new JobError(`Cannot add ${Deno.inspect(by)} to the counter ${name}: it takes whole numbers from 0`);
+      throw new JobError(
+        `Cannot add ${Deno.inspect(by)} to the counter ${name}: the amount must be an integer of 0 or more`,
+      );
     }
     if (this.#counters.size >= maxCounters && !this.#counters.has(name)) {
       throw new JobError(

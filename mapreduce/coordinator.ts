@@ -228,7 +228,7 @@ function validate(request: ServiceRequest<Command, CoordinatorQuery>): string | 
 }
 
 const serverCheck = new OptionsCheck<ServiceOptions>(invalidNodeOption, serviceKinds, {
-  rejected: { backups: "a coordinator has no scheduled backups; remove it" },
+  rejected: { backups: "a coordinator has no scheduled backups; remove this option" },
 });
 
 /** Starts coordinators. */

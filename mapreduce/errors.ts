@@ -66,7 +66,7 @@ export function errorText(error: unknown): string {
 /** Rewrites the runtime's hint about a missing permission in terms of the flags of `balsa mapreduce`. */
 export function accessHint(text: string): string {
   return text
-    .replace(/run again with the --allow-read flag/, "run again with --read for it, or for what it is in")
-    .replace(/run again with the --allow-write flag/, 'which "balsa mapreduce worker" gives with --write')
-    .replace(/run again with the --allow-\w+ flag/, "which the code of a job cannot have");
+    .replace(/run again with the --allow-read flag/, "run again with --read for that path or a parent directory")
+    .replace(/run again with the --allow-write flag/, 'run "balsa mapreduce worker" with --write for that path')
+    .replace(/run again with the --allow-\w+ flag/, "but jobs cannot be granted this permission");
 }

@@ -290,7 +290,7 @@ export function checkedPartition(partition: PartitionFunction | null): Partition
     const index = partition(key, reduces);
     if (Number.isInteger(index) && index >= 0 && index < reduces) return index;
     throw new JobError(
-      `Cannot place the key ${JSON.stringify(truncate(key, 40))}: the job's partition function returned ` +
+      `Cannot partition the key ${JSON.stringify(truncate(key, 40))}: the job's partition function returned ` +
         `${String(index)}; it must return an integer from 0 to ${reduces - 1}`,
     );
   };

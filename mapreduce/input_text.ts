@@ -34,7 +34,7 @@ export async function* readFileLines(path: string, onInvalid: () => void): Async
 }
 
 function unreadable(error: unknown): JobError {
-  const hint = error instanceof TextError ? "; export mapLine, and see that it has lines" : "";
+  const hint = error instanceof TextError ? "; if the file is too large, split it into lines and export mapLine" : "";
   return new JobError(`Cannot read the input file: ${accessHint(reasonOf(error))}${hint}`, { cause: error });
 }
 
@@ -65,7 +65,7 @@ async function* gunzipped(first: Uint8Array, rest: Iterator<Uint8Array>): AsyncG
   try {
     while (source.beginsMember()) yield* inflated(source);
   } catch (error) {
-    throw new Error(`it begins as a gzip file and is damaged (${reasonOf(error)}); make it again`, { cause: error });
+    throw new Error(`it is a damaged gzip file (${reasonOf(error)}); replace it with an intact copy`, { cause: error });
   }
 }
 

@@ -118,8 +118,8 @@ export async function readInputs(workDirectory: string, map: number): Promise<re
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error);
     throw new JobError(
-      `Cannot read the list of input files ${path}: ${reason}; every worker needs the directory that the output is made in, ` +
-        'which "balsa mapreduce worker" is given with --write',
+      `Cannot read the list of input files ${path}: ${reason}; every worker needs access to the job's work directory, ` +
+        'so pass it to "balsa mapreduce worker" with --write',
       { cause: error },
     );
   }

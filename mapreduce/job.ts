@@ -132,7 +132,7 @@ export async function loadJob(url: string, hash = ""): Promise<Job> {
     throw new JobError(`Cannot load the job ${url}: ${errorText(error)}`, { cause: error });
   }
   if (hash !== "" && await hashModule(url) !== hash) {
-    throw new JobError(`Cannot go on with the job ${url}: it has changed since it was submitted; run it again`);
+    throw new JobError(`Cannot continue the job ${url}: it has changed since it was submitted; run it again`);
   }
   return jobFromModule(module, url);
 }

@@ -240,7 +240,7 @@ export class JobState {
     if (state.isHeldBy(id.worker, id.attempt)) state.release();
     this.#note(`${taskName(id)}, attempt ${id.attempt} by ${id.worker}: ${message}`);
     if (state.failed.length >= maxFailures) {
-      this.fail(`${taskName(id)} has failed ${failuresText}, at last with:\n${message}`);
+      this.fail(`${taskName(id)} has failed ${failuresText}; the last error was:\n${message}`);
     }
   }
 
@@ -360,8 +360,8 @@ export class JobState {
     state.release();
     if (++state.losses < maxLosses) return;
     this.fail(
-      `${name} was lost ${maxLosses} times, the last time because ${reason}; see whether its workers crash, or give a longer ` +
-        "lease",
+      `${name} was lost ${maxLosses} times, the last time because ${reason}; check whether its workers crash, or ` +
+        "use a longer lease",
     );
   }
 

@@ -114,7 +114,7 @@ function checkPair(pair: KeyValue): void {
     return;
   }
   throw new JobError(
-    `Cannot use a pair that map has made: it is ${truncate(Deno.inspect(pair, { depth: 1 }), 200)}; it must be ` +
+    `Cannot use a pair that map returned: it is ${truncate(Deno.inspect(pair, { depth: 1 }), 200)}; it must be ` +
       `{ key, value }, both strings`,
   );
 }

@@ -89,7 +89,7 @@ export class RunWriter {
       const value = values[position] ?? "";
       if (key.length + value.length > maxPairCharacters) {
         throw new JobError(
-          `Cannot store a pair of ${key.length + value.length} characters: ${maxPairCharacters} at most`,
+          `Cannot store a pair of ${key.length + value.length} characters: the limit is ${maxPairCharacters}`,
         );
       }
       this.#numbers.push(value.length, times[position] ?? 1);
@@ -206,10 +206,10 @@ export class RunReader implements Disposable {
     }
     if (length < 8 || length > maxBlockBytes) return this.#damaged(`a block has ${length} bytes`);
     const payload = this.#read(this.#payload.take(length));
-    if (crc32(payload) !== second) return this.#damaged(`block ${this.#blocks} has another checksum`);
+    if (crc32(payload) !== second) return this.#damaged(`block ${this.#blocks} does not match its checksum`);
     const count = new DataView(payload.buffer).getUint32(0, true);
     const head = 4 + 4 * count;
-    if (head > length) return this.#damaged("a block's numbers do not fit into it");
+    if (head > length) return this.#damaged("a block is too short for its lengths and counts");
     this.#numbers = new Uint32Array(payload.buffer, 4, count);
     this.#text = this.#decoder.decode(payload.subarray(head));
     this.#nextNumber = 0;

@@ -180,7 +180,7 @@ async function stuckMessage({ id, settings }: TaskGrant, thread: JobThread | nul
   const place = placeName(files[file] ?? "", line);
   return `it has shown no progress for ${stuckLeases * settings.leaseMs / 1000} s${
     place === "" ? "" : ` in ${place}`
-  } and was ended`;
+  } and was terminated`;
 }
 
 /** Removes an attempt's files. */

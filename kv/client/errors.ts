@@ -149,7 +149,9 @@ export function callFailure({ outcome, reason, message, cause }: CallError, item
   const text = isQuery(call) ? queryText(call) : operationText(call);
   if (outcome === "notDone") {
     const code = reason === "expired" ? "timeout" : reason === "tooManyWaiting" ? "tooManyWatches" : reason;
-    const limit = code === "tooManyWatches" ? `; a node holds at most ${maxWaitingWatches} watches` : "";
+    const limit = code === "tooManyWatches"
+      ? `; at most ${maxWaitingWatches} watches can wait for changes on one node`
+      : "";
     return new ClerkError(
       code,
       `Cannot ${text}: ${message}${limit}${isUnknownKind(message) ? upgradeHint : ""}`,

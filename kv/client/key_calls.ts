@@ -333,7 +333,7 @@ export abstract class KeyCalls {
   }
 
   /**
-   * Returns the memory usage of keys, grouped by prefix, largest first. A key's group is the key up to the first
+   * Returns the encoded size of keys, grouped by prefix, largest first. A key's group is the key up to the first
    * separator after `options.prefix`: "users/1" belongs to "users/". Keys without such a separator are counted under
    * `options.prefix` itself. The keys are counted in several requests of a few thousand keys each, so the result may or
    * may not include concurrent writes.

@@ -59,7 +59,7 @@ interface CountAnswer {
   readonly count: number;
 }
 
-/** The memory used by the keys with a prefix. */
+/** The number and size of the keys with a prefix. */
 export interface PrefixSize {
   /** The prefix. */
   readonly prefix: string;

@@ -161,7 +161,7 @@ export type ShardRefusal =
  * groups both refuse such commands.
  */
 export const tokensElsewhere =
-  "a sharded store has its tokens in its configuration; use balsa shards token, or ShardTokens";
+  "a sharded store keeps its tokens in its configuration; use balsa shards token, or ShardTokens";
 
 /** The name of the controller's cluster. */
 export const controllerClusterName = "shard-controller";
@@ -389,7 +389,10 @@ export function successorProblem(previous: ShardConfiguration | null, next: Shar
   const isValid = hasGroups
     ? abandoned === null && !shards.includes(noGroup)
     : previous.abandoned === null && abandoned?.join() === previous.shards.join();
-  return isValid ? null : `configuration ${number} does not say where the data of each shard is`;
+  if (isValid) return null;
+  return hasGroups
+    ? `configuration ${number} has groups, so every shard must have an owner and none may be abandoned`
+    : `configuration ${number} has no groups, so it must follow one that has groups, and list the shards' last owners`;
 }
 
 function itemsOf(value: CborValue): number {

@@ -12,8 +12,8 @@
  * 3. **A charge is at least the encoded size.** So the quota also bounds the size of the snapshot. That in turn bounds
  *    the size of the log.
  * 4. **Everything that grows with the number of keys is charged**, and the quota is checked before it grows. Any new
- *    table that grows in this way must add its size to `Store.otherTablesBytes`. Leases, locks and sessions are limited in
- *    number instead, so that clients can still use them to coordinate the cleanup of a full store.
+ *    table that grows in this way must add its size to `Store.otherTablesBytes`. Leases, locks and sessions are limited
+ *    in number instead, so that clients can still use them to coordinate the cleanup of a full store.
  * 5. **A write that adds no memory never fails for lack of memory.** So a store above its quota accepts deletes.
  * 6. **A node holds only one copy of the state.** It discards its state before it restores a snapshot
  *    (`StateMachine.discard`). While it writes a snapshot, the writer releases each entry once it has written it

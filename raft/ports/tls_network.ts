@@ -396,12 +396,12 @@ export class TlsSocket implements Socket {
 }
 
 /**
- * The reason reported when a certificate passes the checks in `verifyPeer`, but the TLS library has rejected it. The
- * cause is then assumed to be a wrong `extendedKeyUsage`, because only the library checks that field. The library
- * checks it in the first handshake of a TLS session, but not when the session is resumed.
+ * The reason reported when a certificate passes the checks in `verifyPeer`, but the TLS library has rejected it. Only
+ * the library checks key usage and the issuers' constraints, and Deno does not report which check failed. The library
+ * checks only in the first handshake of a session, not when the session is resumed.
  */
-const wrongPurpose =
-  "is for another purpose; extendedKeyUsage must be serverAuth and clientAuth for a node, and clientAuth for a client";
+const rejectedByLibrary = "was rejected by the TLS library; check its extendedKeyUsage (serverAuth and clientAuth " +
+  "for a node, clientAuth for a client) and the constraints of its issuers";
 
 /** Maximum number of intermediate certificates between the peer's certificate and the CA's. */
 const maxIntermediates = 8;
@@ -425,7 +425,7 @@ export function verifyPeer(socket: TLSSocket, authorities: readonly Authority[])
       const problem = problemOf(certificate);
       if (problem !== null) return problem;
       if (authorities.some((authority) => isSignedBy(certificate, authority))) {
-        return socket.authorized ? peer : wrongPurpose;
+        return socket.authorized ? peer : rejectedByLibrary;
       }
       presented = presented.issuerCertificate;
       if (presented?.raw === undefined) break;

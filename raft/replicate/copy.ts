@@ -191,7 +191,7 @@ export function scalarKey(key: unknown, place: Place): unknown {
   if (isScalar(key)) return key;
   throw new StateError(
     `${pathOf(place)} has an object as a key or member: the state stores copies, which no lookup would find. ` +
-      "Use a text, a number or a bigint",
+      "Use a string, a number or a bigint",
   );
 }
 

@@ -130,5 +130,5 @@ export class EffectRunner {
 }
 
 function messageOf(error: unknown): string {
-  return truncatedMessageOf(error, maxMessageLength) ?? "it threw a value that cannot be converted to text";
+  return truncatedMessageOf(error, maxMessageLength) ?? "it threw a value that cannot be converted to a string";
 }

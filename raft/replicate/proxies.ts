@@ -256,7 +256,7 @@ class ObjectHandler extends KeyedHandler<Properties> implements ProxyHandler<Pro
 
   /** A property that is set to undefined is deleted, because copies omit such properties. */
   set(_target: object, key: string | symbol, value: unknown): boolean {
-    if (typeof key === "symbol") throw this.cannot("set a symbol", "keys are texts");
+    if (typeof key === "symbol") throw this.cannot("set a symbol", "keys must be strings");
     const { view, place } = this;
     if (this.#inherited?.has(key)) view.names?.onAssigned(key);
     if (value === undefined) {

@@ -41,9 +41,9 @@ const floatBytes = new Uint8Array(float.buffer);
 export function encodeKey(key: unknown): string {
   if (typeof key === "string" && key.length <= maxKeyLength && key.isWellFormed()) return stringMark + key;
   if (typeof key === "number" && !Number.isNaN(key)) return numberMark + encodeNumber(key);
-  const found = typeof key === "string" ? `a text of ${key.length} characters` : `a ${typeof key}`;
+  const found = typeof key === "string" ? `a string of ${key.length} characters` : `a ${typeof key}`;
   throw new StateError(
-    `Cannot use ${found} as a key of a ReplicatedMap: keys are numbers, and well-formed texts of at most ${maxKeyLength} ` +
+    `Cannot use ${found} as a key of a ReplicatedMap: keys must be numbers or well-formed strings of at most ${maxKeyLength} ` +
       "characters",
   );
 }

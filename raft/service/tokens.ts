@@ -121,7 +121,9 @@ export function tokenProblem({ name, read, write, admin, prefix }: Token): strin
   if (!/^[\w-]{1,64}$/.test(name)) return "its name must be 1 to 64 letters, digits, - and _";
   if (!read && !write && !admin) return "it has no rights; give it read, write or admin, or several of them";
   if (prefix === "") return "its prefix is empty; leave it out for all keys";
-  return admin && prefix !== null ? "admin is about the whole cluster; leave the prefix out, or admin" : null;
+  return admin && prefix !== null
+    ? "the admin right applies to the whole cluster; remove either the prefix or the admin right"
+    : null;
 }
 
 /** Returns the reason why a token must not be sent to these servers, or null if sending it is safe. */

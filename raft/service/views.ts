@@ -81,7 +81,7 @@ export class Views<Query> {
   async first(query: Query | undefined): Promise<ViewChunk | Refusal> {
     const { maxViews } = thresholds;
     if (this.#count >= maxViews) {
-      return unavailable(`this server already holds ${maxViews} snapshots for other clients`);
+      return unavailable(`this server already holds ${maxViews} snapshots or partial copies for other clients`);
     }
     const { take, random } = this.#options;
     const taken = take(query);
@@ -97,7 +97,9 @@ export class Views<Query> {
   async next(view: number, query: Query | undefined): Promise<ViewChunk | Refusal> {
     const held = this.#held.get(view);
     if (held === undefined || held.isWhole !== (query === undefined)) {
-      return unavailable("this server no longer holds this snapshot; start over");
+      return unavailable(
+        `this server no longer holds this ${query === undefined ? "snapshot" : "partial copy"}; start over`,
+      );
     }
     this.#held.delete(view);
     held.timer?.cancel();
@@ -236,7 +238,7 @@ export async function fetchView(addresses: readonly string[], options: FetchOpti
       failures.push(`${address}: ${messageOf(error)}`);
     }
   }
-  throw new FetchError(`no node provides a snapshot (${failures.join("; ")})`);
+  throw new FetchError(`no node provides a copy of the state (${failures.join("; ")})`);
 }
 
 /**
@@ -292,7 +294,7 @@ async function* chunksOf(
 
 function pauseError(pausedMs: number): FetchError {
   return new FetchError(
-    `the reader paused for ${Math.round(pausedMs / 1000)} s, and a server holds an unread snapshot for only ` +
+    `the reader paused for ${Math.round(pausedMs / 1000)} s, and a server holds unread data for only ` +
       `${holdMs / 1000} s; start over, and write the data to a file if its consumer is slow`,
   );
 }

@@ -28,9 +28,9 @@ export function missingUnit(what: string, text: string, kind: keyof typeof doubt
   const [plain, meant, below] = doubts[kind];
   const number = Number(text.replaceAll("_", ""));
   if (!(number > 0 && number < below)) return [];
-  const risk = kind === "upgradeAfter" ? ", after which the upgrade cannot be undone" : "";
+  const risk = kind === "upgradeAfter" ? ". Once that time has passed, the upgrade cannot be undone" : "";
   return [
-    `balsa: ${what} ${text} has no unit, so it means ${text} ${plain}${risk}; write ${text}${meant} or ${text}${plain}`,
+    `balsa: ${what} ${text} has no unit, so it means ${text} ${plain}; write ${text}${meant} or ${text}${plain}${risk}`,
   ];
 }
 

@@ -201,7 +201,7 @@ class RecordFinder {
     if (number !== this.#number + 1) this.#isContiguous = false;
     const fileId = this.#fileId(number, bytes);
     this.#number = number;
-    if (fileId === null) return this.#recordHole(file, preambleBytes, "it does not begin with its header");
+    if (fileId === null) return this.#recordHole(file, preambleBytes, "its header is missing or unreadable");
     let offset = preambleBytes;
     while (offset + recordHeaderBytes <= bytes.length) {
       const reading = equalsAt(bytes, offset + 8, fileId) ? readRecord(bytes, offset, offset, fileId) : null;

@@ -185,7 +185,7 @@ class Replay {
     const file = segmentName(number);
     const opening = scanned.batches[0];
     const header = opening === undefined ? null : this.#header(scanned, opening, file, number);
-    if (header === null) throw corruptError(this.#directory, file, 0, "it does not begin with its header");
+    if (header === null) throw corruptError(this.#directory, file, 0, "its header is missing or unreadable");
     if (this.segments.length === 0 || header.restart) this.image.restart(header.base);
     this.segments.push({ number, base: header.base });
     for (const batch of scanned.batches) {
@@ -197,7 +197,9 @@ class Replay {
   #header(scanned: ScannedSegment, opening: ScannedBatch, file: string, number: number): SegmentHeader {
     const record = opening.records[0];
     const broken = (found: string): StorageError => corruptError(this.#directory, file, opening.start, found);
-    if (record === undefined || record.type !== recordTypes.segmentHeader) throw broken("it has no header");
+    if (record === undefined || record.type !== recordTypes.segmentHeader) {
+      throw broken("its first record is not a segment header");
+    }
     const header = this.#decode(file, opening.start, () => readSegmentHeader(record.payload));
     if (header.directoryId !== this.#directoryId) throw broken("it was written for another directory");
     if (header.number !== number) throw broken(`it is segment ${header.number}, which does not match its name`);

@@ -232,7 +232,7 @@ export class Connection {
     this.#slowFrame = this.#assembler.isInFrame ? this.#assembler.frames : -1;
     this.#slowChecks = isSlow ? this.#slowChecks + 1 : 0;
     const limitMs = terms.frameTimeoutMs + this.#assembler.partBytes / terms.minBytesPerMs;
-    if (this.#slowChecks * checkMs >= limitMs) this.close(`a frame took more than ${terms.frameTimeoutMs} ms`);
+    if (this.#slowChecks * checkMs >= limitMs) this.close(`a frame took more than ${Math.floor(limitMs)} ms`);
   }
 }
 

@@ -52,7 +52,7 @@ export async function runDemo(output: Output, signal: AbortSignal = new AbortCon
   const tookMs = renderDuration(performance.now() - start);
   if (narrator.failed > 0) {
     output.result(
-      narrator.colors.bad(`\n${narrator.failed} of ${narrator.claims} claims turned out wrong (${tookMs}).`),
+      narrator.colors.bad(`\n${narrator.failed} of ${narrator.claims} claims failed (${tookMs}).`),
     );
     return exitFailed;
   }

@@ -190,7 +190,7 @@ function ttlOf(flags: Flags): { readonly ttlMs?: number } {
 /** `ttl KEY`: prints a duration on a terminal, and milliseconds otherwise. */
 async function printTtl(context: ShellContext, flags: Flags, [key = ""]: readonly string[]): Promise<void> {
   const { output } = context;
-  const remainingMs = await call(context, "read", key, (options) => context.clerk.ttl(key, options));
+  const remainingMs = await call(context, "get the TTL of", key, (options) => context.clerk.ttl(key, options));
   if (flags.isSet("json")) output.result(JSON.stringify({ key, remainingMs }));
   else if (remainingMs !== null) output.result(output.isTerminal ? renderDuration(remainingMs) : String(remainingMs));
   if (remainingMs === null) {
@@ -253,9 +253,10 @@ async function compareAndSet(context: ShellContext, flags: Flags, words: readonl
   if (isAbsent && version !== null) throw new UsageError("Cannot use --absent and --version together: choose one");
   const count = isAbsent || version !== null ? 1 : 2;
   if (rest.length !== count) {
+    const problem = rest.length < count ? "Missing argument" : "Too many arguments";
     throw new UsageError(
       count === 2
-        ? "Missing argument: cas takes a key, the expected value and the new value"
+        ? `${problem}: cas takes a key, the expected value and the new value`
         : "With --absent or --version, cas takes only a key and the new value",
     );
   }
@@ -272,7 +273,11 @@ async function compareAndSet(context: ShellContext, flags: Flags, words: readonl
     return result.kind === "ok";
   });
   if (flags.isSet("json")) context.output.result(JSON.stringify({ key, ok: isDone }));
-  if (!isDone) throw new CommandFailed(`Not replaced: ${JSON.stringify(key)} is not as expected; see: get or scan`);
+  if (!isDone) {
+    throw new CommandFailed(
+      `Not replaced: ${JSON.stringify(key)} does not have the expected value or version; see: get or scan`,
+    );
+  }
   if (!flags.isSet("json")) printDone(context);
 }
 
@@ -323,23 +328,31 @@ async function scan(context: ShellContext, flags: Flags): Promise<void> {
   const limit = flags.integer("limit", 1) ?? (isTable ? terminalLimit : Infinity);
   const shown: RangeEntry[] = [];
   let left = limit;
-  for (let cursor: string | null = null; left > 0;) {
-    const from: string | null = cursor;
+  let cursor: string | null = null;
+  do {
+    // Request one key more than is printed. That key shows whether the range continues, and where.
+    const part: RangeOptions = { ...range, cursor, limit: Math.min(left + 1, 1000) };
     const page: Page<RangeEntry> = await call(
       context,
       "scan",
       range.prefix ?? "",
-      (options) => context.clerk.range({ ...range, ...options, cursor: from, limit: Math.min(left, 1000) }),
+      (options) => context.clerk.range({ ...part, ...options }),
     );
-    if (isTable) shown.push(...page.entries);
-    else for (const entry of page.entries) context.output.result(lineOf(entry, asJson, flags.isSet("keys")));
-    left -= page.entries.length;
-    cursor = page.cursor;
-    if (cursor === null) break;
-    if (left <= 0) {
-      context.output.note(`There are more keys; to continue, pass the last key to --${range.reverse ? "to" : "from"}`);
+    const entries = page.entries.slice(0, left);
+    if (isTable) shown.push(...entries);
+    else for (const entry of entries) context.output.result(lineOf(entry, asJson, flags.isSet("keys")));
+    const next = page.entries[left];
+    if (next !== undefined) {
+      // `--to` is exclusive, but `--from` is inclusive.
+      const bound = range.reverse
+        ? "the last key to --to"
+        : `the next key, ${renderForTerminal(JSON.stringify(next.key))}, to --from`;
+      context.output.note(`There are more keys; to continue, pass ${bound}`);
+      break;
     }
-  }
+    left -= entries.length;
+    cursor = page.cursor;
+  } while (cursor !== null);
   if (isTable) printTable(context, flags, shown);
 }
 
@@ -382,8 +395,8 @@ async function printSizes(context: ShellContext, flags: Flags): Promise<void> {
   const [prefix, separators] = [flags.text("prefix") ?? "", flags.text("separators")];
   const sizes = await call(
     context,
-    "scan",
-    prefix,
+    "add up the sizes",
+    "",
     (options) => context.clerk.sizes({ prefix, ...(separators === null ? {} : { separators }), ...options }),
   )
     .catch((error) => {
@@ -409,7 +422,7 @@ async function printSizes(context: ShellContext, flags: Flags): Promise<void> {
     renderBytes(size.bytes),
     `${(100 * size.bytes / allBytes).toFixed(1)} %`,
   ]);
-  output.result(renderTable(["prefix", ">keys", ">room", ">share"], rows, palette(output.colors)));
+  output.result(renderTable(["prefix", ">keys", ">size", ">share"], rows, palette(output.colors)));
   const rest = sizes.length - shown.length;
   output.note(
     `${sum("keys")} keys take ${renderBytes(allBytes)}${

@@ -115,7 +115,12 @@ async function actOn(
 }
 
 async function printTtl(context: ShellContext, lease: number, asJson: boolean): Promise<void> {
-  const state = await call(context, "read", "", (options) => clusterClerk(context).timeToLive(lease, options));
+  const state = await call(
+    context,
+    "get the lease's TTL",
+    "",
+    (options) => clusterClerk(context).timeToLive(lease, options),
+  );
   if (state === null) throw new CommandFailed(`Lease ${lease} does not exist or has ended; see: lease list`);
   if (asJson) context.output.result(jsonOf(state));
   else context.output.result(context.output.isTerminal ? textOf(state) : String(state.remainingMs));
@@ -124,7 +129,7 @@ async function printTtl(context: ShellContext, lease: number, asJson: boolean): 
 async function list(context: ShellContext, asJson: boolean): Promise<void> {
   const { output } = context;
   const clerk = clusterClerk(context);
-  const states = await call(context, "read", "", (options) => Array.fromAsync(clerk.leases(options)));
+  const states = await call(context, "list the leases", "", (options) => Array.fromAsync(clerk.leases(options)));
   if (asJson) return states.forEach((state) => output.result(jsonOf(state)));
   if (!output.isTerminal) {
     return states.forEach(({ id, remainingMs, ttlMs, keys }) =>

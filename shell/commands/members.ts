@@ -108,7 +108,7 @@ async function printStatus(context: ShellContext, flags: Flags): Promise<void> {
 async function checkMembers(context: ShellContext): Promise<void> {
   const { members } = await listMembers(context);
   const silent = members.filter(({ isHeard }) => !isHeard).map(({ name, address }) => `${name} at ${address}`);
-  if (silent.length > 0) throw new CommandFailed(`The leader does not hear from ${silent.join(", ")}`);
+  if (silent.length > 0) throw new CommandFailed(`The leader gets no response from ${silent.join(", ")}`);
 }
 
 /** Prints the current leader. */

@@ -77,7 +77,7 @@ async function printTokens(context: ShellContext, flags: Flags): Promise<void> {
   });
 }
 
-const noTokensNote = "There is no token: every client that can connect may do everything";
+const noTokensNote = "There are no tokens: every client that can connect has full access";
 
 async function call(
   context: ShellContext,

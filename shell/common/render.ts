@@ -273,7 +273,7 @@ function warningsOf(report: ServerReport): string[] {
 function problemsOf({ id, state, role, waiting, isDiskFull, program }: ReachableServer): string[] {
   const problems = waiting === "" ? [] : [waiting];
   if (program?.problem && role === "leader") {
-    problems.push(`${id} leads, but runs no commands: ${renderForTerminal(program.problem)}.`);
+    problems.push(`${id} is the leader, but cannot run commands: ${renderForTerminal(program.problem)}.`);
   }
   if (isDiskFull) problems.push(`${id} has a full disk: it accepts no writes until space is freed.`);
   if (state === "diverged") {

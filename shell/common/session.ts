@@ -201,21 +201,19 @@ function reasonOf(error: unknown, address: string): string {
 /** The user cancelled the call with Ctrl-C. */
 export class Interrupted extends CommandFailed {}
 
-/** The name of the command that makes a call; `read` stands for the commands that read a lease or a TTL. */
-type Verb =
-  | "get"
-  | "put"
-  | "append"
-  | "cas"
-  | "del"
-  | "incr"
-  | "scan"
-  | "txn"
-  | "lock"
-  | "export"
-  | "import"
-  | "lease"
-  | "read";
+/** The verbs of calls that change nothing, so their outcome is never in doubt. */
+const readVerbs = [
+  "get",
+  "scan",
+  "export",
+  "get the TTL of",
+  "add up the sizes",
+  "get the lease's TTL",
+  "list the leases",
+] as const;
+
+/** What a call attempts. Messages put it after "Cannot". */
+type Verb = typeof readVerbs[number] | "put" | "append" | "cas" | "del" | "incr" | "txn" | "lock" | "import" | "lease";
 
 /** Runs one call until it is answered, times out or is cancelled. `key` is "" if the call has no key. */
 export async function call<T>(
@@ -260,9 +258,7 @@ function waitedFor(context: ShellContext): string {
 
 /** Returns the exit code for a cancelled call, and a message suffix that describes the outcome. */
 function describeOutcome(verb: Verb, error: unknown): { readonly suffix: string; readonly exitCode: number } {
-  if (verb === "get" || verb === "scan" || verb === "export" || verb === "read") {
-    return { suffix: "", exitCode: exitFailed };
-  }
+  if (readVerbs.some((read) => read === verb)) return { suffix: "", exitCode: exitFailed };
   const isNotDone = error instanceof ClerkError && error.code !== "unknown";
   return isNotDone
     ? { suffix: `; the ${verb} was not carried out`, exitCode: exitFailed }

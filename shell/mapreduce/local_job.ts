@@ -245,7 +245,7 @@ export class LocalJob implements AsyncDisposable {
       if (status.problem !== problemBefore && !this.#isOver) onProblem(`${status.problem}\nthe task will be retried`);
       problemBefore = status.problem;
       if (this.coordinators === null) silent.check(answer);
-      if (fatalError !== null) throw new JobError(`The job cannot be done: ${fatalError}`);
+      if (fatalError !== null) throw new JobError(`Cannot finish the job: ${fatalError}`);
       await new Promise((resolve) => setTimeout(resolve, pollMs));
     }
   }

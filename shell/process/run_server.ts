@@ -72,7 +72,7 @@ export async function runServer(settings: NodeSettings, start: StartServer, stop
   using _listener = listen(["SIGTERM"], () => terminated.abort());
   const reason = await runOnce(settings, start, AbortSignal.any([stop, terminated.signal]), emit);
   if (reason === null) emit("stopping", "has stopped on request");
-  else emit("failed", `takes no further part: ${reason.message}`);
+  else emit("failed", `has stopped after a failure: ${reason.message}`);
   return reason === null ? exitOk : exitFailed;
 }
 

@@ -132,7 +132,7 @@ Deno.test("backups: commands reject an invalid or corrupt file without changing 
   await machines.kill("n1");
   const silent = await machines.balsa("snapshot", "save", file, ...machines.serversFlag("n1"));
   assertEquals(silent.code, 1);
-  assertMatch(silent.err, /^balsa: Cannot save .*: no node provides a snapshot \(127.*\)$/);
+  assertMatch(silent.err, /^balsa: Cannot save .*: no node provides a copy of the state \(127.*\)$/);
   assertEquals(await Deno.readFile(file), bytes, "a failed save leaves the existing backup intact");
 });
 

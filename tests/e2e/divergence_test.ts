@@ -26,7 +26,7 @@ Deno.test("a process whose state diverges exits within 1,000 entries and logs wh
   assertEquals(code, 1);
   assertMatch(
     output,
-    /error n3 failed: takes no further part: Cannot continue: the replicas' states differ at index \d+/,
+    /error n3 failed: has stopped after a failure: Cannot continue: the replicas' states differ at index \d+/,
   );
   assertMatch(output, /A majority has a different state, so this node stops serving/);
   assertEquals(await clerk.get("stray"), "");

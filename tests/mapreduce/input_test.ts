@@ -84,6 +84,6 @@ Deno.test("input: a gzip file yields all its members, and trailing bytes are ign
   const [first = whole] = parts;
   const damaged = first.with(first.length - 6, (first.at(-6) ?? 0) ^ 1);
   for (const bytes of [damaged, first.subarray(0, 5), first.subarray(0, 9_000), first.subarray(0, -3)]) {
-    await assertRejects(() => read(bytes), JobError, "it begins as a gzip file and is damaged");
+    await assertRejects(() => read(bytes), JobError, "it is a damaged gzip file");
   }
 });

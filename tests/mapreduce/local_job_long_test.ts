@@ -89,7 +89,7 @@ const badJobs: readonly [what: string, source: string, ...expected: string[]][] 
     "that reads a file without permission",
     `export const map = () => Deno.readTextFileSync("/etc/passwd"); ${fineReduce}`,
     "NotCapable",
-    "run again with --read for it",
+    "run again with --read for that path",
   ],
 ];
 

@@ -137,7 +137,7 @@ async function* allShards(
   while (merged.shards.size < first.shards.length) {
     const configuration = await controller.query(undefined, { signal: options.signal }) ?? first;
     if (configuration.store !== first.store) {
-      throw new BackupError("the store was replaced during the backup; save it again");
+      throw new BackupError("the store was replaced during the backup; start a new backup");
     }
     const reports = await controller.statuses(configuration);
     // An unreachable group may hold the only copy of a shard.
@@ -440,7 +440,10 @@ class BackupSource {
       case "shard":
         return refusalToCbor({ kind: "elsewhere", number: this.number });
       default:
-        return refusalToCbor({ kind: "unavailable", message: "this is a backup that is being restored" });
+        return refusalToCbor({
+          kind: "unavailable",
+          message: "this address only serves the shards of a backup that is being restored",
+        });
     }
   }
 

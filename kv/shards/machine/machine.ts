@@ -98,10 +98,10 @@ import {
 import {
   copyKey,
   emptyGroupState,
+  type FrozenCopy,
   GainingShard,
   type GroupState,
   HostedShard,
-  type FrozenCopy,
   type OwnerChange,
 } from "./state.ts";
 import type { CopyFailure } from "../protocol.ts";

@@ -124,7 +124,7 @@ function changeToCbor(change: OwnerChange): CborValue {
 function changeFromCbor(cbor: CborValue): OwnerChange {
   const items = arrayFrom(cbor, "a change of a shard's owner");
   if (items.length === 1) return { kind: "gained", source: sourceFrom(items[0]) };
-  const [frozenAt, to] = arrayOf(items, 2, "the loss of a shard");
+  const [frozenAt, to] = arrayOf(items, 2, "the reassignment of a shard");
   return { kind: "reassigned", frozenAt: counterFrom(frozenAt, 1, "frozenAt"), to: groupFrom(to, noGroup) };
 }
 
@@ -213,7 +213,7 @@ export class GroupSnapshotReader {
         return this.#hosted((hosted) => this.#state.serving.set(shard, hosted));
       }
       case lostFrame: {
-        const [, shard, frozenAt, to] = arrayOf(items, 4, "a lost shard");
+        const [, shard, frozenAt, to] = arrayOf(items, 4, "a reassigned shard");
         const name = copyNameFrom(shard, frozenAt);
         const owner = groupFrom(to, noGroup);
         return this.#hosted((hosted) => {
@@ -268,7 +268,9 @@ export class GroupSnapshotReader {
 
   #takeContent(items: readonly CborValue[]): void {
     const [, bytes] = arrayOf(items, 2, "content");
-    if (!(bytes instanceof Uint8Array) || this.#content === null) throw new ShapeError("content is out of place");
+    if (!(bytes instanceof Uint8Array) || this.#content === null) {
+      throw new ShapeError("a content frame is invalid or belongs to no shard");
+    }
     this.#content(bytes);
   }
 }
@@ -342,7 +344,7 @@ export async function indexOfSnapshot(chunks: AsyncIterable<Uint8Array>): Promis
     else if (items[0] === servingFrame) offsets.set(shardFrom(items[1]), frames.end);
     else if (items[0] === lastFrame) expected = counterFrom(items[1], 0, "the number of frames");
     else if (items[0] !== contentFrame) {
-      throw new ShapeError(`a frame of kind ${formatValue(items[0])} is out of place`);
+      throw new ShapeError(`a frame of kind ${formatValue(items[0])} is not expected here`);
     }
     if (expected < 0) count++;
   });

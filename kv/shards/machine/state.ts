@@ -1,7 +1,7 @@
 /**
  * The replicated state of a group: the shards that it serves, the shards that it is *gaining* (fetching from their
- * former owners), and the shards that were reassigned to other groups (called "lost" in the code). This group keeps the
- * frozen data of a reassigned shard, called a *copy*, until the new owner has fetched it.
+ * former owners), and the shards that were reassigned to other groups. This group keeps the frozen data of a
+ * reassigned shard, called a *copy*, until the new owner has fetched it.
  *
  * Each shard is a complete key/value store, with keys, versions, locks and client sessions. It has its own command
  * sequence numbers, which move with it. So the shard's fencing tokens keep increasing after a move. If a client retries
@@ -391,10 +391,10 @@ export async function gainOf(shard: number, { group, frozenAt }: ShardCopy, at: 
 }
 
 /**
- * Returns the copy to fetch instead of `missing`, whose holder was given up (declared permanently dead). The replacement
- * is the older copy that the dead group itself was supposed to fetch. If the holder of that copy was given up too, the
- * search continues with earlier owners. Returns null if there is no replacement. The configuration `newest` determines
- * which groups were given up.
+ * Returns the copy to fetch instead of `missing`, whose holder was given up (declared permanently dead). The
+ * replacement is the older copy that the dead group itself was supposed to fetch. If the holder of that copy was given
+ * up too, the search continues with earlier owners. Returns null if there is no replacement. The configuration `newest`
+ * determines which groups were given up.
  */
 export async function replacementFor(
   shard: number,

@@ -196,8 +196,8 @@ function rank(status: GroupStatus | null): number {
 }
 
 // The code below determines which data is lost when an operator gives up a group, that is, declares it permanently
-// dead. That group is called the dead group. Some shards lose all their data, and other shards lose only the writes
-// made since the dead group became their owner.
+// dead. Some shards lose all their data, and other shards lose only the writes made
+// since the dead group became their owner.
 //
 // The configurations list the successive owners of a shard, and each owner may still be waiting to fetch the shard from
 // its predecessor. So the owners are queried from the newest to the oldest, until one of them has the data. If that

@@ -20,9 +20,9 @@ import type { GroupReplica } from "./service.ts";
 import { clusterNameOf, type GroupId, isGivenUp, noGroup, ownsSame, type ShardConfiguration } from "../config.ts";
 import {
   copyKey,
+  type FrozenCopy,
   type GainingShard,
   keepsVersionsIn,
-  type FrozenCopy,
   type Obligation,
   replacementFor,
 } from "../machine/state.ts";

@@ -272,7 +272,7 @@ export class GroupService {
     if (typeof copy === "string") return respond(notGivenReply(copy));
     const chunk = this.#copies.read(copy, offset);
     if (chunk !== null) return respond(chunkReply(chunk));
-    respond(refusalToCbor({ kind: "unavailable", message: `shard ${shard} has no byte ${offset}` }));
+    respond(refusalToCbor({ kind: "unavailable", message: `shard ${shard} has no data at offset ${offset}` }));
   }
 }
 

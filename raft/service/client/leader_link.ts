@@ -231,7 +231,7 @@ export class LeaderLink {
     if (link !== this.#current) return;
     this.#current = null;
     if (link.inFlight.oldest !== null) this.#draining.add(link);
-    else link.client.close("another server leads");
+    else link.client.close("the client has switched to another server");
     if (hint !== null && hint !== link.address) this.#hint = hint;
     this.#tryNext();
   }
@@ -239,7 +239,7 @@ export class LeaderLink {
   /** Called when a request was answered or lost. Closes a draining connection after its last request. */
   settled(link: Link): void {
     if (link.inFlight.oldest !== null || !this.#draining.delete(link)) return;
-    link.client.close("another server leads");
+    link.client.close("the client has switched to another server");
   }
 
   /**

@@ -105,8 +105,8 @@ export class Overruns {
     const roundedMs = Number(durationMs.toPrecision(durationMs < 1000 ? 1 : 2));
     emit?.(
       "commandSlow",
-      `${name} blocked the leader for about ${roundedMs} ms; from ${electionTimeoutMs} ms on, that can cause an ` +
-        "election. Divide its work between several commands",
+      `${name} blocked the leader for about ${roundedMs} ms; blocking it for ${electionTimeoutMs} ms or more can ` +
+        "cause an election. Divide its work between several commands",
     );
     if (durationMs < electionTimeoutMs) return false;
     if (id !== null) this.#own.set(id, { durationMs: Math.round(durationMs), atMs: clock.monotonicMs() });

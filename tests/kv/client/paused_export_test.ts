@@ -18,7 +18,7 @@ Deno.test("Clerk.snapshot: a reader that pauses too long gets that reason, even 
     };
     assertEquals(await readWithPause(29_000), 8);
     for (const seconds of [33, 700]) {
-      const cause = `the reader paused for ${seconds} s, and a server holds an unread snapshot for only 30 s`;
+      const cause = `the reader paused for ${seconds} s, and a server holds unread data for only 30 s`;
       await assertRejects(() => readWithPause(1000 * seconds), ClerkError, cause);
     }
   }, { timeoutMs: 1_000_000 });

@@ -45,8 +45,8 @@ Deno.test("shard limits: the controller refuses a configuration that groups coul
   });
   const problemOf = (next: ShardConfiguration): string => {
     const command = { kind: "plain", commands: [transactionOf(writeOf(next))] } as const;
-    const refusal =
-      controllerRules(state, () => 7).validate?.({ kind: "execute", command, entry: new Uint8Array() }) ?? null;
+    const refusal = controllerRules(state, () => 7).validate?.({ kind: "execute", command, entry: new Uint8Array() }) ??
+      null;
     return refusal === null ? "" : JSON.stringify(refusal);
   };
   const accept = (next: ShardConfiguration): void => {
@@ -59,12 +59,13 @@ Deno.test("shard limits: the controller refuses a configuration that groups coul
   assertStringIncludes(problemOf({ ...configuration(2, 1, 1), store: "other" }), "belongs to another sharded store");
   assertStringIncludes(problemOf(configuration(2, 1, 1, 1)), "belongs to another sharded store");
   const empty = { ...configuration(2, 0, 0), groups: {} };
-  for (const next of [configuration(2, 1, 0), empty, { ...empty, abandoned: [2, 1] }]) {
-    assertStringIncludes(problemOf(next), "where the data of each shard is");
+  assertStringIncludes(problemOf(configuration(2, 1, 0)), "every shard must have an owner");
+  for (const next of [empty, { ...empty, abandoned: [2, 1] }]) {
+    assertStringIncludes(problemOf(next), "list the shards' last owners");
   }
   const left = { clusterId: "", servers: ["a:1"], givenUpAt: 0 };
   const many = { ...Object.fromEntries(Array.from({ length: 9_000 }, (_, at) => [at + 1, left])), ...known };
   assertStringIncludes(problemOf({ ...configuration(2, 1, 1), known: many }), "too many groups");
   accept({ ...empty, abandoned: [1, 2] });
-  assertStringIncludes(problemOf({ ...empty, number: 3, abandoned: [0, 0] }), "where the data of each shard is");
+  assertStringIncludes(problemOf({ ...empty, number: 3, abandoned: [0, 0] }), "must follow one that has groups");
 });

@@ -123,7 +123,7 @@ Deno.test("group: refuses requests for another group's copy, or for bytes past t
       fetchToCbor({ shard: 0, source: source(group), offset, by: null }, 0);
     await assertRefused(dropToCbor(0, source(2)), "this is group 1, not 2");
     await assertRefused(fetch(2, 0), "this is group 1, not 2");
-    await assertRefused(fetch(1, 1_000_000), "shard 0 has no byte 1000000");
+    await assertRefused(fetch(1, 1_000_000), "shard 0 has no data at offset 1000000");
     assertEquals(states(), ["lost"]);
   }));
 

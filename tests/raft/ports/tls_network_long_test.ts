@@ -102,7 +102,7 @@ Deno.test("tls: a client with a certificate for servers only is refused", async 
   const client = new TlsNetwork(new DenoNetwork(), certificates.of("server"));
   assertStringIncludes(
     await textOf(await client.connect(port.address)),
-    "the client's certificate is for another purpose",
+    "the client's certificate was rejected by the TLS library",
   );
 });
 
@@ -148,7 +148,13 @@ const impostors: readonly (readonly [who: string, prepare: () => Promise<readonl
   ["for clients only", async () => {
     await certificates.add({ name: "no-server", extensions: `${forThisMachine}\n${noHosts}` });
     return ["no-server"];
-  }, "its certificate is for another purpose"],
+  }, "its certificate was rejected by the TLS library"],
+  ["whose chain is longer than an issuer allows", async () => {
+    await certificates.add({ name: "limited", extensions: "basicConstraints=critical,CA:TRUE,pathlen:0" });
+    await certificates.add({ name: "too-deep", signer: "limited", extensions: authority });
+    await certificates.add({ name: "deep-server", signer: "too-deep", extensions: forThisMachine });
+    return ["deep-server", "too-deep", "limited"];
+  }, "its certificate was rejected by the TLS library"],
 ];
 
 for (const [who, prepare, complaint] of impostors) {

@@ -58,7 +58,7 @@ Deno.test("commands: a thrown value without a text or with an unreadable code st
       throw Object.create(null);
     },
     "threw",
-    "cannot be converted to text",
+    "cannot be converted to a string",
   );
   const error = Object.defineProperty(new Error("sold out"), "code", {
     get() {

@@ -40,7 +40,7 @@ function assertRefused(reply: ViewChunk | Refusal, message: string): void {
 Deno.test("views: a fifth snapshot is refused until an earlier one expires", async () => {
   const { views, clock, snapshots } = setUp();
   for (let count = 0; count < 4; count++) idOf(await views.first(undefined));
-  const message = "this server already holds 4 snapshots for other clients";
+  const message = "this server already holds 4 snapshots or partial copies for other clients";
   assertRefused(await views.first(undefined), message);
   assertEquals(snapshots.held, 4);
   clock.advanceNow(30_000);
@@ -63,7 +63,7 @@ Deno.test("views: a snapshot expires 30 s after its last request", async () => {
 Deno.test("views: a request for a partial snapshot cannot fetch the next chunk of a full snapshot", async () => {
   const { views } = setUp();
   const view = idOf(await views.first(undefined));
-  assertRefused(await views.next(view, "prefix"), gone);
+  assertRefused(await views.next(view, "prefix"), gone.replace("snapshot", "partial copy"));
   assertEquals(idOf(await views.next(view, undefined)), view);
 });
 

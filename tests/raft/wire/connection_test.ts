@@ -161,6 +161,16 @@ Deno.test("connection: a frame times out after 30 s, even if its bytes keep tric
   assertEquals(socket.closeReason, "a frame took more than 30000 ms");
 });
 
+Deno.test("connection: the reported frame timeout includes the extra time for the bytes received", () => {
+  const { clock, socket } = new Fixture().open();
+  socket.receive(Uint8Array.fromHex("000003e8" + "01".repeat(500)));
+  for (let second = 0; second < 45; second++) {
+    clock.advanceNow(1_000);
+    socket.receive(Uint8Array.of(1));
+  }
+  assertEquals(socket.closeReason, "a frame took more than 30010 ms");
+});
+
 Deno.test("connection: the frame timeout does not expire if each check finds a different incomplete frame", () => {
   const { clock, socket } = new Fixture().open();
   socket.receive(Uint8Array.fromHex("000000"));

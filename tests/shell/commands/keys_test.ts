@@ -32,7 +32,10 @@ Deno.test("cas replaces a value that matches, and fails otherwise", async () => 
     const done = { code: 0, results: [], notes: "" };
     assertEquals(await run("cas color blue -green"), done);
     assertEquals((await run("cas color blue red")).code, 1);
-    assertStringIncludes((await run("cas color blue red")).notes, 'Not replaced: "color" is not as expected');
+    assertStringIncludes(
+      (await run("cas color blue red")).notes,
+      'Not replaced: "color" does not have the expected value',
+    );
     assertEquals(await run("cas color -green red"), done);
     assertEquals(await run("cas --absent new 1"), done);
     assertEquals((await run("cas --absent new 2")).code, 1);
@@ -132,7 +135,7 @@ Deno.test("sizes prints the largest prefixes: plain lines to a pipe, and a table
   await withLines(true, async (run) => {
     await fill(run);
     const { results, notes } = await run("sizes --limit 2");
-    assertMatch(results.join("\n"), /prefix +keys +room +share *\nusers\/ +2 .*50.0 % *\n\(other keys\) +3 .*25.1 %/);
+    assertMatch(results.join("\n"), /prefix +keys +size +share *\nusers\/ +2 .*50.0 % *\n\(other keys\) +3 .*25.1 %/);
     assertMatch(notes, /^6 keys take .*; 1 more prefixes are not shown \(see --limit\)$/);
   });
 });
@@ -163,10 +166,25 @@ Deno.test("txn compares the fencing token of a lock", async () => {
   });
 });
 
+Deno.test("scan: following the hint after --limit prints each key exactly once", async () => {
+  await withLines(false, async (run) => {
+    for (const [order, expected] of [["", "bytes color count"], ["--reverse", "count color bytes"]]) {
+      const keys: string[] = [];
+      for (let bound: string | undefined = ""; bound !== undefined && keys.length < 5;) {
+        const { results, notes } = await run(`scan --keys --limit 1 ${order} ${bound}`);
+        keys.push(...results);
+        const [, key = results.at(-1), flag] = /(?:("\w+"), )?to (--\w+)$/.exec(notes) ?? [];
+        bound = flag === undefined ? undefined : `${flag} ${key}`;
+      }
+      assertEquals(keys.join(" "), expected);
+    }
+  });
+});
+
 const usageErrors: readonly (readonly [line: string, ...messages: string[]])[] = [
   ["cas color", "Missing argument"],
-  ["cas color blue", "the expected value and the new value"],
-  ["cas a b c d", "the expected value and the new value"],
+  ["cas color blue", "Missing argument", "the expected value and the new value"],
+  ["cas a b c d", "Too many arguments", "the expected value and the new value"],
   ["cas --absent --version 1 a b", "--absent and --version together"],
   ["cas --version -1 a b", "of 0 or more"],
   ["del", "give either a key or --prefix"],

@@ -35,7 +35,7 @@ Deno.test("missing units: node --check warns about --upgrade-after 60, as a flag
     assertEquals(await runProgram(words, output, { variable, readFile: () => "" }), 0, notes.join("\n"));
     assertStringIncludes(
       notes.join("\n"),
-      "--upgrade-after 60 has no unit, so it means 60 ms, after which the upgrade cannot be undone; write 60s or 60ms",
+      "--upgrade-after 60 has no unit, so it means 60 ms; write 60s or 60ms. Once that time has passed, the upgrade cannot be undone",
     );
   }
 });

@@ -167,5 +167,8 @@ Deno.test("status: a replicate() program has a column, and its problems are list
   assertStringIncludes(text, "the state has 8000 of at most 10000 entries");
   const smaller = renderStatus([{ ...someLeader, program: { ...program, entries: 7999 } }], plain);
   assertEquals([smaller.includes("7999"), smaller.includes("at most")], [true, false]);
-  assertStringIncludes(renderStatus([{ ...someLeader, program: outdated }], plain), "leads, but runs no commands");
+  assertStringIncludes(
+    renderStatus([{ ...someLeader, program: outdated }], plain),
+    "is the leader, but cannot run commands",
+  );
 });
