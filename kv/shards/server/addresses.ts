@@ -104,9 +104,9 @@ export function identityFrom(
 
 /**
  * Changes the addresses of a group's servers, provided that the configuration still lists the addresses `before`. The
- * group's shards are unaffected. Refuses if the configuration has no groups. In that case, `copyAfter` in `config.ts`
- * assumes that the shards were taken from their last owners at the current configuration number. Any change other than
- * a join would break that assumption.
+ * group's shards are unaffected. Refuses if the configuration has no groups. In that case, `copyAfter` in
+ * `kv/shards/config.ts` assumes that the shards were taken from their last owners at the current configuration number.
+ * Any change other than a join would break that assumption.
  */
 export function relocate(
   configuration: ShardConfiguration,
