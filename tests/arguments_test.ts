@@ -2,6 +2,7 @@
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import * as mapreduce from "../mapreduce/mod.ts";
 import * as balsa from "../mod.ts";
+import { listedNames } from "./releases/names.ts";
 import { releases } from "./releases/releases.ts";
 import { captureWarnings } from "./support/warnings.ts";
 
@@ -280,11 +281,9 @@ async function failureOf(call: () => unknown): Promise<string> {
 }
 
 Deno.test("arguments: the tables cover every published function that has parameters", async () => {
-  const lists = [...releases.map(({ name }) => name), "next"].map((name) =>
-    Deno.readTextFile(new URL(`releases/${name}.txt`, import.meta.url))
-  );
+  const lists = [...releases.map(({ name }) => name), "next"].map(listedNames);
   const owners = new Set([...Object.keys(balsa), ...Object.keys(mapreduce), "Replicated", "ReplicatedContext"]);
-  const published = [...(await Promise.all(lists)).join("\n").matchAll(/^((?:new )?(\w+)[.\w]*)\(.+\)$/gm)]
+  const published = [...(await Promise.all(lists)).flat().join("\n").matchAll(/^((?:new )?(\w+)[.\w]*)\(.+\)$/gm)]
     .filter(([, , owner = ""]) => owners.has(owner)).map(([, name = ""]) => name);
   assert(published.includes("Clerk.put") && published.includes("runWorker"));
   const covered = new Set([...Object.keys(withOptions), ...Object.keys(mistakes)]);

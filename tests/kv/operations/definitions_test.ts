@@ -21,11 +21,14 @@ import { releases } from "../../releases/releases.ts";
 
 type Definition = typeof operationDefinitions[number];
 
-/**
- * The highest operation code in any release. With each release, update this number. Also update the first test below,
- * which checks each released operation's `since` (the first cluster version that supports it).
- */
-const lastReleasedCode = 20;
+/** The highest operation code in any release. With each release, update this number and {@link releasedSince}. */
+const lastReleasedCode = 28;
+
+/** Returns the cluster version of the released operation that has this code. */
+function releasedSince(code: number): number {
+  if (code < 20) return 0;
+  return code === 20 ? 6 : 7;
+}
 
 const releasedVersion = Math.max(...releases.map(({ clusterVersion }) => clusterVersion));
 
@@ -46,7 +49,7 @@ Deno.test("operations: a new operation has a new code and an unreleased, documen
     assert(!isQuery({ kind }), `a query is also called ${kind}; choose another kind`);
     assert(code !== 0 && code !== 6, `code ${code} is reserved; give ${kind} one more than the highest code`);
     if (code <= lastReleasedCode) {
-      assertEquals(since, kind === "keepVersions" ? 6 : 0, `the cluster version of ${kind} must not change`);
+      assertEquals(since, releasedSince(code), `the cluster version of ${kind} must not change`);
       continue;
     }
     // Nodes that run an existing release must never receive a new operation, so the operation must require a cluster
