@@ -5,8 +5,8 @@
  * @module
  */
 import { assert, assertEquals } from "@std/assert";
+import { lockQueuesSince } from "../../kv/limits.ts";
 import { Clerk } from "../../mod.ts";
-import { currentVersion } from "../../raft/core/version.ts";
 import { until } from "../support/until.ts";
 import { ProcessCluster } from "../support/process_cluster.ts";
 
@@ -219,7 +219,7 @@ export async function upgradeUnderLoad(earlier: EarlierRelease): Promise<void> {
       () => clerk.transaction({ compare: [{ lock: "job", token: 1 }] }).then(() => true, () => false),
       { timeoutMs: 30_000 },
     );
-    await until("the switch", async () => (await versions()).every((one) => one === currentVersion), {
+    await until("the switch", async () => (await versions()).every((one) => one === lockQueuesSince), {
       timeoutMs: 30_000,
     });
     await untilProgress();
