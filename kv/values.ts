@@ -1,5 +1,5 @@
 /**
- * Values: their type, size, equality and incremental hash. Also computes the upper bound of a key prefix.
+ * Values: their type, size, equality and incremental hash. This file also computes the upper bound of a key prefix.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * The context that a job's functions receive, including the job's counters. Also defines the progress of a task.
+ * The context that a job's functions receive, including the job's counters. This file also tracks the progress of a
+ * task.
  *
  * @module
  */
@@ -35,8 +36,8 @@ export class Progress {
   }
 
   /**
-   * Counts one step, such as processing a pair, a value or a block. Throws {@link StoppedError} if the task was asked
-   * to stop.
+   * Counts one step, such as processing a key-value pair, a single value or a block of a file. Throws
+   * {@link StoppedError} if the task was asked to stop.
    */
   step(): void {
     this.#cells[0] = (this.#cells[0] ?? 0) + 1;

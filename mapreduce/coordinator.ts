@@ -4,9 +4,9 @@
  *
  * A worker holds a lease on the task that it runs. Leases are measured in cluster time, which is attached to each
  * command and never decreases. So all replicas agree on which leases have expired. While there is no leader, leases
- * cannot be renewed, but they do not expire either, because no commands are applied. After an election, however, the
- * first `claim` command (a worker's request for a task) may expire the leases of workers that could not reach a leader.
- * The tasks of those workers are executed again.
+ * cannot be renewed, but they do not expire either, because no commands are applied. After an election, however, a
+ * lease may be past its expiry time. If a `claim` command (any worker's request for a task) is applied before the lease
+ * is renewed, the lease expires and its task is executed again.
  *
  * @module
  */
@@ -98,7 +98,7 @@ export class CoordinatorMachine implements ServedMachine<Command, CommandResult,
     };
   }
 
-  /** Returns the whole state, with one frame per job. */
+  /** Returns a snapshot of the whole state: a header frame, then one frame per job. */
   snapshot(): Iterable<Uint8Array> {
     const workers = [...this.#workers].map(([worker, { seenMs, completed }]) => [worker, seenMs, completed]);
     const head = { version: snapshotVersion, nowMs: this.#nowMs, workers, jobs: this.#jobs.size };
@@ -212,8 +212,9 @@ function noted(isWanted: boolean): CommandResult {
 export type CoordinatorServer = Service<Command, CommandResult, CoordinatorQuery, MapReduceStatus>;
 
 /**
- * Rejects a job that is too large for a snapshot. The check runs before the command is proposed. If it ran when the
- * command is applied, a node that replays an older log could reject a job that other replicas have accepted.
+ * Rejects a job that is too large for a snapshot. The check runs before the command is proposed, not when it is
+ * applied. Replicas of an older release may have accepted such a job. A node that replays their log must accept the job
+ * too, or the replicas would diverge.
  */
 function validate(request: ServiceRequest<Command, CoordinatorQuery>): string | null {
   if (request.kind !== "execute" || (request.command.kind !== "batch" && request.command.kind !== "plain")) return null;

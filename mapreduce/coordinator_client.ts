@@ -71,8 +71,8 @@ export class CoordinatorClient implements AsyncDisposable {
   }
 
   /**
-   * Executes a command; its `message`, if any, is truncated to what the coordinator accepts. Rejects with a {@link JobError} or a
-   * {@link CoordinatorUnreachableError}.
+   * Executes a command. If the command has a `message`, it is truncated to the length that the coordinator accepts.
+   * Rejects with a {@link JobError} or a {@link CoordinatorUnreachableError}.
    */
   async command(command: Command): Promise<CommandResult> {
     clientCheck.assertArguments("command()", { command: [command, "object"] });

@@ -45,12 +45,12 @@ export class MissingRunError extends Error {
 
 /** The URL prefix of Balsa's own modules. */
 const ownModules = new URL("../", import.meta.url).href;
-/** The sample jobs, which count as a user's code. */
+/** The URL prefix of the sample jobs. In stack traces, they count as the user's code, not as Balsa's. */
 const sampleJobs = new URL("./samples/", import.meta.url).href;
 
 /**
- * Formats a value that a job's code has thrown: its stack trace, if any, down to the frame where Balsa called the job.
- * For Balsa's own errors, returns only the message.
+ * Formats a value that a job's code has thrown. For an error, returns the stack trace without the trailing frames, in
+ * which Balsa called the job. For a {@link JobError}, returns only the message.
  */
 export function errorText(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
@@ -63,7 +63,7 @@ export function errorText(error: unknown): string {
   return lines.slice(0, last < 0 ? undefined : last + 1).join("\n");
 }
 
-/** Rewrites the runtime's hint about a missing permission in terms of the flags of `balsa mapreduce`. */
+/** Rewrites Deno's hint about a missing permission, so that it names the flags of `balsa mapreduce`. */
 export function accessHint(text: string): string {
   return text
     .replace(/run again with the --allow-read flag/, "run again with --read for that path or a parent directory")

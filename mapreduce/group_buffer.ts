@@ -1,10 +1,10 @@
 /**
- * Groups the pairs of a map task by key until they are written. Each key is assigned a number, which serves as its
- * index in several parallel arrays.
+ * Buffers the key-value pairs that a map task emits, grouped by key, until they are written to disk. Each key is
+ * assigned a number, which serves as its index in several parallel arrays.
  *
- * Consecutive equal values are run-length encoded. With a combine function, a key's values are combined into one
- * whenever many have accumulated, so a common key takes no more memory than a rare one. Keys are assigned to reduce
- * tasks only when the buffer is drained.
+ * Consecutive equal values are run-length encoded. If the job has a combine function, the buffer merges a key's values
+ * into one whenever many have accumulated. So a common key takes no more memory than a rare one. Keys are assigned to
+ * reduce tasks only when the buffer is drained.
  *
  * @module
  */
@@ -51,7 +51,7 @@ class KeyTable {
   #packed = 0;
   readonly #others = new Map<string, number>();
 
-  /** Returns a string's number. A new string gets the next number, which is {@link size} before the call. */
+  /** Returns a string's number. A new string gets the next unused number, which equals the previous {@link size}. */
   numberOf(text: string): number {
     const { length } = text;
     if (length === 0 || length > maxPackedLength) return this.#numberOfOther(text);
@@ -116,7 +116,7 @@ class KeyTable {
   }
 }
 
-/** Returns the slot of a packed string, or the free slot where it belongs. */
+/** Returns the index in `cells` of the slot that holds a packed string, or of the free slot where it belongs. */
 function findCell(cells: Int32Array, first: number, second: number, third: number): number {
   let hash = Math.imul(first, 0x9e3779b1) ^ Math.imul(second, 0x85ebca77) ^ Math.imul(third, 0xc2b2ae3d);
   hash = Math.imul(hash ^ (hash >>> 15), 0x27d4eb2f);
@@ -188,8 +188,8 @@ export class GroupBuffer {
   drain(partition: PartitionFunction, reduces: number, write: (reduce: number, groups: Iterable<Group>) => void): void {
     const partitions: string[][] = Array.from({ length: reduces }, () => []);
     for (const key of this.#keys.strings()) partitions[partition(key, reduces)]?.push(key);
-    // Without a comparison function, V8 compares the strings natively. That gives the same code unit order in less than
-    // half the time.
+    // Without a comparison function, V8 compares the strings natively. The order is the same (by code unit), and
+    // sorting takes less than half the time.
     for (const [reduce, keys] of partitions.entries()) write(reduce, this.#groups(keys.sort()));
     this.#keys = new KeyTable();
     this.#values = [];
@@ -267,8 +267,8 @@ export function combineGroup(combine: CombineFunction, { key, values, times }: G
 }
 
 /**
- * Returns the reduce task of a key. Uses FNV-1a over the UTF-16 code units, low byte first, which is fast and spreads
- * similar keys.
+ * Returns the reduce task of a key. Uses FNV-1a over the UTF-16 code units, low byte first, which is fast and
+ * distributes similar keys evenly.
  */
 export function hashPartition(key: string, reduces: number): number {
   let hash = 0x811c9dc5;

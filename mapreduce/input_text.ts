@@ -1,6 +1,7 @@
 /**
- * Reads input files, plain or gzip (detected by their first bytes), and decodes them with `raft/encoding/text.ts`.
- * Invalid UTF-8 is replaced with U+FFFD and reported, so that one bad byte in a terabyte does not fail a job.
+ * Reads input files, and decodes them with `raft/encoding/text.ts`. A file may be plain text or gzip; its first bytes
+ * show which. Invalid UTF-8 is replaced with U+FFFD and reported, so that one bad byte in a terabyte does not fail a
+ * job.
  *
  * @module
  */
@@ -58,7 +59,7 @@ function reasonOf(error: unknown): string {
 
 // A gzip file (RFC 1952) is a sequence of *members*. Each member has a header, deflated bytes, and an eight-byte
 // trailer with a checksum and the length. Like `gzip -d`, this code ignores trailing bytes that do not start a member.
-// `createGunzip` would fail on them and lose the preceding text.
+// It does not use `createGunzip`, which would fail on such bytes and lose the preceding text.
 
 async function* gunzipped(first: Uint8Array, rest: Iterator<Uint8Array>): AsyncGenerator<Uint8Array> {
   const source = new CompressedBytes(first, rest);

@@ -9,10 +9,11 @@
  * <output>/mr-out-<r>                      the `result` directory under its final name
  * ```
  *
- * A task may be executed several times. Each such *attempt* has its own directory, and the first attempt to complete
- * wins. The coordinator passes an attempt's number to other workers only once the attempt is complete. So no worker
- * reads a file that is being written, a slower attempt at the same task overwrites nothing, and all output comes from
- * complete attempts. The job's last task, the *publish task*, creates the output directory atomically, by one rename.
+ * A task may be executed several times, and each execution is an *attempt*. The first attempt to complete wins. Each
+ * attempt has its own directory, so a slower attempt overwrites nothing. The coordinator passes an attempt's number to
+ * other workers only once the attempt is complete. So no worker reads a file that is being written, and all output
+ * comes from complete attempts. The job's last task, the *publish task*, creates the output directory atomically, by
+ * one rename.
  *
  * The work directory and the output directory must be on the same file system, and all workers must share that file
  * system.
@@ -33,7 +34,7 @@ export function mapDirectory(workDirectory: string, map: number, attempt: number
   return `${workDirectory}/map-${map}.${attempt}`;
 }
 
-/** Returns the path of the file with the pairs that a map task has produced for a reduce task. */
+/** Returns the path of a *run*: the file of sorted pairs that one map task has produced for one reduce task. */
 export function runPath(workDirectory: string, map: number, attempt: number, reduce: number): string {
   return `${mapDirectory(workDirectory, map, attempt)}/reduce-${reduce}`;
 }

@@ -65,9 +65,9 @@ export type ReduceFunction = (
 ) => string | Promise<string>;
 
 /**
- * Combines several values of a key into one, in the worker that emitted them, so that less data is written. The
- * function may be called any number of times, including on its own results. Combining must not change the result of
- * `reduce`.
+ * Combines several values of a key into one, so that less data is written. The function runs in the worker that emitted
+ * the values. It may be called any number of times, including on its own results. Combining must not change the result
+ * of `reduce`.
  */
 export type CombineFunction = (key: string, values: readonly string[], context: JobContext) => string;
 

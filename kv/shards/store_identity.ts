@@ -1,10 +1,11 @@
 /**
- * The identity of a sharded store, and how the numbers that it issues are kept distinct from those of other stores.
+ * The identity of a sharded store. This file also chooses the store's sequence numbers so that they differ from the
+ * sequence numbers of other stores.
  *
- * One store can be mistaken for another if it is rebuilt at the other's addresses, or is restored while the original is
- * still running. Group numbers, configuration numbers, the names of shard copies, sessions, fencing tokens, lease ids
- * and watch positions are meaningful in one store only. A store *continues* another if it was restored from that
- * store's backup. These invariants hold:
+ * One store can be mistaken for another. A new store may reuse the addresses of an old one, or a backup may be restored
+ * while the original store is still running. Group numbers, configuration numbers, the names of shard copies, sessions,
+ * fencing tokens, lease ids and watch positions are meaningful in one store only. A store *continues* another if it was
+ * restored from that store's backup. These invariants hold:
  *
  * 1. **A group follows one store.** If the controller of another store answers at the controller's addresses, the group
  *    stops serving and reports why. The group resumes when its own controller is back. A controller that is merely
@@ -14,13 +15,13 @@
  * 3. **A restored store names the stores that it continues.** A client that reaches several related stores uses the one
  *    that was restored last, and never switches back to an earlier one (`shards/client/controller_choice.ts`).
  * 4. **Two stores do not issue the same number.** Fencing tokens, lease ids and watch positions are sequence numbers of
- *    a shard's commands. A new or restored shard starts at a sequence number that grows with the wall clock, and thus
- *    above the numbers of an earlier store. This protects clients that do not check the store's id. It assumes that the
- *    clock has not gone backwards, and that the earlier store's shard averaged fewer than {@link numbersPerMs} commands
- *    per millisecond. Even if these assumptions fail, a collision requires that a client of each store holds exactly
- *    the same number.
- * 5. **A client keeps its state only when it switches to a store that continues its previous store**, because the
- *    sessions, locks and leases of the backup exist there. With any other store, the client discards its state
+ *    a shard's commands. A new or restored shard derives its first sequence number from the wall clock, so it starts
+ *    above the numbers of an earlier store. This protects clients that do not check the store's id. The scheme assumes
+ *    that the clock has not gone backwards, and that the earlier store's shard averaged fewer than {@link numbersPerMs}
+ *    commands per millisecond. Even if these assumptions fail, a collision occurs only if clients of the two stores
+ *    hold exactly the same number.
+ * 5. **A client that switches stores keeps its state only if the new store continues the old one.** In that case, the
+ *    new store has the sessions, locks and leases from the backup. Otherwise the client discards its state
  *    (`shards/client/clerk.ts`).
  *
  * A store's *lineage* is the list of stores that it continues. The lineage is encoded in the store's id, which earlier
@@ -102,12 +103,13 @@ const agePeriodMs = 2 ** 37;
 const minRestoreSkip = 2 ** 38;
 
 /**
- * Returns how many sequence numbers a shard gets for each millisecond. When a client lists keys, the `index` of each
- * page is the sum of all shards' sequence numbers. That sum must stay below 2^53, so all shards together get 4096
- * numbers per millisecond.
+ * Returns how much the first sequence number of a new shard grows per millisecond of wall-clock time. When a client
+ * lists keys, the `index` of each page is the sum of all shards' sequence numbers. That sum must stay below 2^53, so
+ * all shards together get 4096 numbers per millisecond.
  *
- * One shard gets at most 16. After a loss of data, `HostedShard.skipNumbers` jumps to 16 times the cluster time, and
- * that must exceed every number that the shard has issued.
+ * One shard gets at most 16 numbers per millisecond, because of `HostedShard.skipNumbers`. After a loss of data, that
+ * method sets the shard's sequence number to 16 times the cluster time. This value must exceed every number that the
+ * shard has issued.
  */
 function numbersPerMs(shardCount: number): number {
   return Math.max(1, Math.min(16, Math.floor(4096 / shardCount)));
@@ -123,11 +125,12 @@ export function firstShardSequence(shardCount: number, clusterTimeMs: number): n
 }
 
 /**
- * Returns the sequence number at which a shard resumes when a backup taken at `backupTimeMs` is restored into `store`.
- * The result is also greater than the first sequence number of a new shard.
+ * Returns the first sequence number of a shard that is restored into `store`. The backup was taken at `backupTimeMs`,
+ * when the shard's sequence number was `sequence`. The result is greater than `sequence`, and greater than the first
+ * sequence number of a new shard.
  *
- * The result is part of the shard's data, which must be byte for byte the same when an interrupted restore is resumed.
- * So the formula uses the creation time in the store's id rather than the current time.
+ * The result is part of the shard's data. If a restore is interrupted and resumed, it must produce exactly the same
+ * bytes again. So the formula uses the creation time in the store's id rather than the current time.
  */
 export function restoredSequence(store: string, shardCount: number, sequence: number, backupTimeMs: number): number {
   const startMs = startTimeOf(store) ?? backupTimeMs;

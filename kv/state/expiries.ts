@@ -4,14 +4,14 @@
  * Invariants:
  * 1. **Only the log deletes a key.** A key stays readable and writable until an `expireKeys` command deletes it, so
  *    reads, transactions and watches agree on when it was deleted. A key may therefore outlive its TTL.
- * 2. **No key is deleted early.** A command deletes only keys whose expiry time has been reached in cluster time. When
- *    cluster time jumps forward, all expiry times are postponed by the size of the jump, as those of leases are.
+ * 2. **No key is deleted early.** A command deletes only keys whose expiry time has been reached in cluster time.
+ *    (Cluster time is the timestamp that log entries carry.) When cluster time jumps forward, all expiry times in this
+ *    table are postponed by the size of the jump. Leases are postponed in the same way.
  * 3. **A key in this table exists, and has no lease.** Every operation that deletes a key or replaces its value also
  *    removes or replaces its expiry time (`kv/operations/lifetime.ts`). So an old TTL never deletes a new value.
  *    `append` and `increment` keep the TTL.
- * 4. **The order of deletion depends only on replicated content**: by expiry time, then by key. The order is the same
- *    after a restore from a snapshot, although {@link ExpiryTable} then stores the times relative to a different
- *    offset.
+ * 4. **The order of deletion depends only on replicated content**: by expiry time, then by key. {@link ExpiryTable}
+ *    stores the times relative to an offset. A restore from a snapshot changes that offset, but not the order.
  * 5. **No operation takes time in proportion to the table's size.** A write is O(log n), `postpone` and `freeze` are
  *    O(1), and each `expireKeys` command carries a limit on the number of keys that it deletes.
  * 6. **Every key in this table is charged** to the quota (`memory.ts`).
@@ -30,8 +30,8 @@ export interface FrozenExpiries {
 }
 
 /**
- * Number of characters that encode the time at the start of a {@link queueEntry}. Each holds a value below 256, so that
- * V8 can store the string with one byte per character.
+ * Number of characters that encode the time at the start of a {@link queueEntry}. Each character has a code below 256,
+ * so that V8 can store the string with one byte per character.
  */
 const timeLength = 7;
 
@@ -107,8 +107,8 @@ export class ExpiryTable {
   }
 
   /**
-   * Returns a lower bound on the next expiry time. Infinity means that no key has a TTL. A result of `nowMs` or earlier
-   * is the exact time.
+   * Returns a lower bound on the next expiry time. Infinity means that no key has a TTL. If the result is `nowMs` or
+   * earlier, it is exact: a key has expired at that time.
    */
   nextExpiryMs(nowMs: number): number {
     if (nowMs >= this.#firstStoredMs + this.#offsetMs) {

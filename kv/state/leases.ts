@@ -155,8 +155,8 @@ export class LeaseTable {
     if (before === id) return;
     if (before !== 0) {
       this.#leases.get(before)?.keys.delete(key);
-      // Remove the entry even if the key only moves to another lease. Overwriting it would keep the old key string in
-      // `#byKey`, while `lease.keys` would hold a second copy.
+      // Remove the key from `#byKey` even if it only moves to another lease. If its entry were overwritten, `#byKey`
+      // would keep the old string object and `lease.keys` would get the new one, so the key would be in memory twice.
       this.#unlist(key);
     }
     const lease = this.#leases.get(id);
@@ -173,8 +173,8 @@ export class LeaseTable {
   }
 
   /**
-   * Removes expired leases, earliest first, and returns their keys, sorted within each lease. Stops before exceeding
-   * the limit for one command.
+   * Removes expired leases, earliest first, and returns their keys, sorted within each lease. Stops before it would
+   * exceed `expiryBatch`, the limit for one command.
    */
   expire(nowMs: number): readonly string[] {
     if (nowMs < this.#firstExpiryMs) return [];

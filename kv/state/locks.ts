@@ -5,11 +5,11 @@
  * 1. **One holder.** A lock has at most one holder. A holder whose lease has expired in cluster time no longer holds
  *    the lock.
  * 2. **Fresh tokens.** A lock is held under a fencing token: the sequence number of the command that granted it. A
- *    command grants at most one lock, so tokens increase across all locks of a table. A resource that remembers the
- *    largest token it has seen can reject all former holders.
+ *    command grants at most one lock, so tokens increase across all locks of a table. A resource can therefore reject
+ *    all former holders by remembering the largest token that it has seen.
  * 3. **First come, first served.** A waiter's ticket is the sequence number of the command that enqueued it. While a
- *    live waiter exists, the lock is granted only to the live waiter with the lowest ticket. Clients that poll with
- *    `acquire` find the lock held until the queue is empty.
+ *    live waiter exists, the lock is granted only to the live waiter with the lowest ticket. A client that polls with
+ *    `acquire` cannot get the lock until the queue is empty.
  * 4. **Waiters have leases.** An expired waiter is skipped, and cannot be renewed. Being granted the lock does not
  *    extend the waiter's lease, so a dead waiter delays the others by at most the rest of its lease.
  * 5. **No idle lock.** A release grants the lock to the next waiter in the same command. When a holder expires, the
@@ -33,8 +33,8 @@ const thresholds = defineThresholds("kvLocks", {
    */
   sweepSlack: { normal: 64, tiny: 1 },
   /**
-   * The minimum pause between two scans for expired holders, in milliseconds, is the number of locks divided by this
-   * value.
+   * Limits how often the table is scanned for expired holders. After a scan, the next one waits one millisecond for
+   * every `locksPerPauseMs` locks.
    */
   locksPerPauseMs: { normal: 1_000, tiny: 1 },
 });
@@ -63,7 +63,7 @@ export interface LockEntry extends LockWaiter {
   readonly name: string;
   /** The fencing token: the sequence number of the command that granted the lock. */
   readonly token: number;
-  /** The ticket with which the holder waited, or 0 if it did not use the queue. */
+  /** The ticket that the holder had as a waiter, or 0 if the holder did not use the queue. */
   readonly ticket: number;
 }
 
@@ -182,9 +182,9 @@ export class LockTable {
    * Returns when to check next whether a holder has expired; Infinity if there are no holders. `appliedMs` is the
    * cluster time of the last applied command.
    *
-   * A result of `nowMs` or earlier means that a holder has expired and the leader must propose a command. Either the
-   * holder expired after `appliedMs`, so the replicated state does not show the expiry yet, or the lock has a waiter to
-   * which it must be granted.
+   * A result of `nowMs` or earlier means that a holder has expired and the leader must propose a command. There are two
+   * cases. If the holder expired after `appliedMs`, the command records the expiry in the replicated state. If the lock
+   * has a waiter, the command grants the lock to that waiter.
    */
   nextExpiryMs(nowMs: number, appliedMs: number): number {
     if (nowMs < this.#nextCheckMs) return this.#nextCheckMs;
@@ -210,8 +210,8 @@ export class LockTable {
   }
 
   /**
-   * Discards all waiters and tickets. Older Balsa versions, which have no lock queues, do the same when they read a
-   * snapshot, so this keeps the replicas of a mixed cluster identical.
+   * Discards all waiters and tickets. Older Balsa releases have no lock queues, and ignore the waiters and tickets in a
+   * snapshot. In a cluster of mixed releases, the newer replicas must discard them too, or the replicas would diverge.
    */
   forgetQueues(): void {
     this.#queues.clear();
@@ -301,7 +301,7 @@ export class LockTable {
   }
 
   /**
-   * Removes expired entries if the table has grown to `#sweepAt`. It also does so if the limit on locks or waiters is
+   * Removes expired entries if the table has grown to `#sweepAt`. Also removes them if the limit on locks or waiters is
    * reached (`isAtLimit`), so that only live entries count towards that limit.
    */
   #sweepIfDue(isAtLimit: boolean, nowMs: number): void {

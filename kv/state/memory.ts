@@ -4,19 +4,20 @@
  *
  * These invariants make the quota a bound on real memory:
  *
- * 1. **A charge depends only on replicated content**, never on how a replica represents it in memory. A replica that
- *    built a value by appends and one that read the value from a snapshot therefore refuse the same writes.
- * 2. **Real memory exceeds the charge by at most an eighth.** So overhead that is not charged must be kept small: the
- *    nodes of the rope that V8 builds when a string is appended to, and the spare capacity in the buffer of a byte
- *    value (see `Store.append`).
- * 3. **A charge is at least the encoded size.** So the quota also bounds the size of the snapshot. That in turn bounds
- *    the size of the log.
+ * 1. **A charge depends only on replicated content**, never on how a replica represents it in memory. For example, one
+ *    replica may have built a value by appends, while another read it from a snapshot. Both must refuse the same
+ *    writes.
+ * 2. **Real memory exceeds the charge by at most an eighth.** Appends cause overhead that is not charged, so
+ *    `Store.append` must keep it small. For a string, the overhead is the nodes of V8's rope. For a byte value, it is
+ *    the spare capacity of the buffer.
+ * 3. **A charge is at least the encoded size.** So the quota also bounds the size of the snapshot. The size of the
+ *    snapshot in turn bounds the size of the log.
  * 4. **Everything that grows with the number of keys is charged**, and the quota is checked before it grows. Any new
- *    table that grows in this way must add its size to `Store.otherTablesBytes`. Leases, locks and sessions are limited
- *    in number instead, so that clients can still use them to coordinate the cleanup of a full store.
+ *    table that grows in this way must add its size to `Store.otherTablesBytes`. Leases, locks and sessions are not
+ *    charged; only their number is limited. So clients can still use them to coordinate the cleanup of a full store.
  * 5. **A write that adds no memory never fails for lack of memory.** So a store above its quota accepts deletes.
  * 6. **A node holds only one copy of the state.** It discards its state before it restores a snapshot
- *    (`StateMachine.discard`). While it writes a snapshot, the writer releases each entry once it has written it
+ *    (`StateMachine.discard`). A snapshot in progress releases each entry as soon as the entry is written
  *    (`OrderedMap.singlePass`).
  *
  * `tests/kv/state/memory_long_test.ts` compares the charges with the memory that V8 really uses.

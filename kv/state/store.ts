@@ -5,17 +5,17 @@
  * version. Appending a string to bytes, or bytes to a string, fails.
  *
  * **Key versions are monotonic**: no key has the same version twice. Otherwise a conditional write could overwrite a
- * key that was deleted and recreated after the client read it (the ABA problem). The version of a new key starts above
- * the highest version of any deleted key. The store therefore remembers only that one number, instead of a tombstone
- * per key. Until the first deletion, new keys start at version 1. Before cluster version 6, key versions are not
- * monotonic: every new key starts at version 1. {@link Store.keepVersions} enables monotonic versions at the same log
- * entry on all replicas.
+ * key that was deleted and recreated after the client read it (the ABA problem). To prevent this, a new key starts
+ * above the highest version of any deleted key. The store needs to remember only that one number, not a tombstone per
+ * key. Until the first deletion, new keys start at version 1. Before cluster version 6, key versions are not monotonic:
+ * every new key starts at version 1. {@link Store.keepVersions} enables monotonic versions at the same log entry on all
+ * replicas.
  *
  * The amortized cost of an append depends on the length of the suffix, not on the length of the value. For strings,
  * this relies on the JavaScript engine's rope representation. The UTF-8 length and the hash are updated incrementally.
- * A byte value grows in a buffer with spare capacity, and an entry holds a subarray from the start of that buffer.
- * After an append, the key's new entry holds a longer subarray of the same buffer. The old entry stays valid, because
- * bytes never change once they are written.
+ * A byte value grows in a buffer with spare capacity. The key's entry holds a subarray that covers the used part of
+ * that buffer. After an append, the key's new entry holds a longer subarray of the same buffer. The old entry stays
+ * valid, because bytes never change once they are written.
  *
  * @module
  */
@@ -71,7 +71,10 @@ export type OperationFailure =
   | { readonly kind: "lockNotHeld" }
   /** A check of an atomic write for `Deno.openKv` did not hold. */
   | { readonly kind: "checkFailed" }
-  /** An atomic write for `Deno.openKv` or a lock waiter was rejected. The message is passed to the calling program. */
+  /**
+   * The store rejected a new lock waiter, or an atomic write for `Deno.openKv`. The message is passed to the calling
+   * program.
+   */
   | { readonly kind: "refused"; readonly message: string };
 
 /** A number if the operation succeeded, otherwise a failure. Each operation documents what its number means. */
@@ -158,8 +161,8 @@ function appendsPerFlattening(length: number): number {
 }
 
 /**
- * Reading a character makes V8 flatten a rope, and this object stores that character. If the character were unused, the
- * optimizer would remove the read.
+ * To flatten a rope, {@link Store.append} reads one of its characters. It stores the character here, because V8's
+ * optimizer would remove a read whose result is unused.
  */
 const lastRead = { codeUnit: 0 };
 
@@ -173,7 +176,7 @@ export interface StoreOptions {
 export class Store {
   readonly #entries = new OrderedMap<StoreEntry>();
   #encodedBytes = 0;
-  /** The memory that all keys and values count for in the quota; see `memory.ts`. */
+  /** The memory of all keys and values, as the quota counts it; see `memory.ts`. */
   #memoryBytes = 0;
   /** The two halves of {@link hash}. Each is a sum over all entries, modulo 2^32. */
   #hashLow = 0;
@@ -243,7 +246,7 @@ export class Store {
 
   /**
    * Enables monotonic key versions. From then on, a new key gets a version greater than the argument `above`, and
-   * greater than the version of every key that has been deleted since.
+   * greater than the version of every key that is deleted after this call.
    */
   keepVersions(above: number): void {
     if (this.#keepsVersions) this.deletedVersion = Math.max(this.deletedVersion, above);
@@ -263,8 +266,9 @@ export class Store {
 
   /**
    * The argument for {@link keepVersions} that a leader should propose; null if no proposal is needed. A proposal is
-   * needed until monotonic key versions are enabled, and again if this replica had seen a deleted version above the
-   * replicated {@link deletedVersion}.
+   * needed in two cases. Either monotonic key versions are not enabled yet, or they were enabled with too low an
+   * argument: before they were enabled, this replica had deleted a key whose version is above the replicated
+   * {@link deletedVersion}.
    */
   get versionToKeep(): number | null {
     const known = Math.max(this.deletedVersion, this.#formerDeletedVersion);
@@ -278,7 +282,8 @@ export class Store {
 
   /**
    * Replaces the value of a key. Returns the key's new version, as {@link putIfVersion} and {@link append} do.
-   * `extraBytes` is the memory that the caller will add to other tables if the write succeeds; it must fit, too.
+   * `extraBytes` is the memory that the caller will add to other tables if the write succeeds; that memory must also
+   * fit into the quota.
    */
   put(key: string, value: Value, extraBytes = 0): NumericOutcome {
     const previous = this.#entries.get(key);
@@ -294,7 +299,7 @@ export class Store {
     return this.checkVersion(key, version) ?? this.put(key, value);
   }
 
-  /** Returns null if the key's version is `version`, and otherwise the failure of a write that expects that version. */
+  /** Returns null if the key's version is `version`. Otherwise returns the failure for a conditional write. */
   checkVersion(key: string, version: number): NumericOutcome | null {
     const current = this.read(key).version;
     if (current === version) return null;
@@ -373,8 +378,8 @@ export class Store {
   }
 
   /**
-   * Undoes writes to a key by restoring an earlier result of {@link entry}. The caller must restore
-   * {@link deletedVersion}.
+   * Undoes writes to a key by restoring an earlier result of {@link entry}. This does not restore
+   * {@link deletedVersion}; the caller must do that.
    */
   undo(key: string, entry: StoreEntry | undefined): void {
     if (entry === undefined) this.delete(key);
@@ -414,10 +419,10 @@ export class Store {
   }
 
   /**
-   * Verifies the next `maxEntries` entries, in key order, against their hashes. This detects bit flips in memory, which
-   * would not show up in {@link hash} because that hash is updated incrementally and never recomputed. Each call checks
-   * about `maxBytes` of values. A larger value is checked once enough budget has accumulated over several calls. If a
-   * value is corrupt, throws an error that names its key.
+   * Verifies the next `maxEntries` entries, in key order, against their hashes. This detects bit flips in memory.
+   * {@link hash} cannot detect them, because it is updated incrementally and never recomputed. Each call checks about
+   * `maxBytes` of values. A larger value is checked once enough budget has accumulated over several calls. If a value
+   * is corrupt, throws an error that names its key.
    */
   scrub(maxEntries: number, maxBytes: number): void {
     this.#scrubBudget = Math.min(this.#scrubBudget + maxBytes, maxBytes + maxValueBytes);
@@ -576,7 +581,7 @@ export const outcomeShape: Shape<Outcome> = {
     else tagged.write(to, outcome);
   },
   read: (from) => from.isAtArray() ? tagged.read(from) : from.integer(),
-  // This size limits replies and the session table. Replicas use it to decide which sessions to expire, so changing the
-  // formula would make replicas of different releases diverge.
+  // The size of an outcome counts towards the size limits of a reply and of the session table. It therefore decides
+  // which sessions expire. If the formula changed, replicas of different releases would diverge.
   bytesOf: (outcome) => typeof outcome === "object" && outcome.kind === "value" ? outcome.value.length : 0,
 };

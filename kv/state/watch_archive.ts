@@ -1,15 +1,15 @@
 /**
  * The archive of the key changes that no longer fit into a node's watch history (the ring buffer in `watches.ts`).
  *
- * A watch that fails over resumes from a position that is a few seconds old. At a high write rate, the history does not
- * reach that far back. But the watch needs only the changes of its own keys, so frequent writes to other keys must not
- * push those changes out.
+ * After a failover, a watch resumes at another node, from a position that is a few seconds old. At a high write rate,
+ * the history does not reach that far back. But the watch needs only the changes of its own keys, and frequent writes
+ * to other keys should not evict those changes.
  *
- * The archive therefore keeps the changes that the history drops. When it is full, it divides its capacity fairly among
- * the key prefixes. If a prefix exceeds its share, its changes are replaced with a *gap*: a range of keys, and the
- * index of the last change in that range. (A change's index is the sequence number of its command.) Further changes of
- * keys in a gap are not stored; they only raise the gap's index. A watch has missed changes only if its keys overlap a
- * gap and it resumes at or before the gap's index.
+ * The archive therefore keeps the changes that the history drops. When the archive is full, it divides its capacity
+ * fairly among the key prefixes. If a prefix exceeds its share, its changes are replaced with a *gap*: a range of keys,
+ * and the index of the last change in that range. (A change's index is the sequence number of its command.) Further
+ * changes of keys in a gap are not stored; they only raise the gap's index. A gap prevents a watch from resuming only
+ * if the gap overlaps the watched keys, and the watch resumes at or before the gap's index.
  *
  * Gaps never shrink, so they would eventually cover all keys. The archive therefore starts a new, empty *generation* of
  * changes and gaps every minute, and keeps the latest two.
@@ -28,7 +28,7 @@ export interface WatchSelection {
 
 /** The position after the last change that was read. It is valid on every node. */
 export interface WatchPosition {
-  /** The command to resume from; the changes of all earlier commands have been read. */
+  /** The sequence number of the command to resume from; the changes of all earlier commands have been read. */
   readonly index: number;
   /** The number of changes to skip in the command at `index`, including changes to keys that are not watched. */
   readonly offset: number;
@@ -41,7 +41,10 @@ export interface ArchivedChange extends WatchPosition {
   readonly entry: StoreEntry | undefined;
 }
 
-/** The keys from `key` through `lastKey`, whose changes were discarded. The last of those changes has `index`. */
+/**
+ * A range of keys, from `key` through `lastKey`, whose changes were discarded. `index` is the index of the last
+ * discarded change.
+ */
 interface Gap {
   readonly key: string;
   readonly lastKey: string;
@@ -54,12 +57,15 @@ type Item = ArchivedChange | Gap;
 export const generationMs = 60_000;
 
 /**
- * The minimum weight of an item. An item's *weight* is the number of bytes that it counts for in a generation's
- * capacity. The minimum limits the number of items, and so the time that sorting takes.
+ * The minimum weight of an item (a change or a gap). An item's *weight* is how many bytes of a generation's capacity it
+ * uses. The minimum weight bounds the number of items, which keeps sorting fast.
  */
 const minItemBytes = 1024;
 
-/** The smallest share that a prefix gets. It is enough for a gap between two keys of the maximum size. */
+/**
+ * The smallest share of the capacity that a prefix gets. It fits one gap, even if the gap's first and last keys have
+ * the maximum size.
+ */
 const minShareBytes = 8 * 1024;
 
 /** Whether a watch selects a key. */
@@ -67,7 +73,7 @@ export function selects({ isPrefix, key }: WatchSelection, other: string): boole
   return isPrefix ? other.startsWith(key) : other === key;
 }
 
-/** The changes that a history has dropped during the last minute or more. */
+/** The changes that a history has dropped. The archive covers at least the last minute. */
 export class WatchArchive {
   /** For the commands after this index, every change that the history dropped is either stored or covered by a gap. */
   #floor: number;
@@ -169,8 +175,8 @@ class Generation {
  * key.
  *
  * The items are grouped by the first character in which their keys differ, and each group is shrunk recursively. Each
- * group gets an equal share of `maxBytes`, and what the light groups do not use goes to the heavy ones. If there is
- * only one group, or the shares would be too small, all items become a single gap.
+ * group gets an equal share of `maxBytes`. If a group needs less than its share, the heavier groups get the rest. If
+ * there is only one group, or the shares would be too small, all items become a single gap.
  */
 function shrink(items: readonly Item[], maxBytes: number): readonly Item[] {
   const [first, last] = [items[0], items.at(-1)];

@@ -46,14 +46,14 @@ interface Waiter {
 /**
  * Holds watches on a server until one of their keys changes, they time out, or the server stops.
  *
- * A change costs nothing for watches of other keys. The registry looks up the watches of the changed key itself. Then,
- * for each length that a watched prefix has, it looks up the watches of the key's prefix of that length. All changes
- * from one turn of the event loop are sent together. A waiting watch costs a timer and a few hundred bytes, so the
- * number of watches is limited.
+ * A change costs nothing for watches of other keys. The registry finds the affected watches by map lookups: one for the
+ * changed key, and one for each distinct length of the watched prefixes. For example, if "a/" and "b/" are watched, a
+ * change of "a/x" looks up the key "a/x" and the prefix "a/". All changes from one turn of the event loop are sent
+ * together. A waiting watch costs a timer and a few hundred bytes, so the number of watches is limited.
  *
- * While other keys change, the registry reports progress: it answers without changes, but with the current position.
- * This keeps the client's position recent. If this node dies, the client can resume at another node, whose history
- * still includes that position.
+ * If only unwatched keys change, the registry sends a *progress report* from time to time: an answer that has the
+ * current position, but no changes. This keeps the client's position recent. If this node dies, the client can resume
+ * at another node, whose history still includes that position.
  */
 export class WatchRegistry implements WatchListener {
   readonly #history: WatchHistory;
@@ -81,7 +81,7 @@ export class WatchRegistry implements WatchListener {
     return this.#waiters.size;
   }
 
-  /** Adds a watch whose client has seen all changes so far; returns false if there are too many watches. */
+  /** Adds a watch. Its client must have seen all changes so far. Returns false if there are too many watches. */
   wait(watch: WaitingWatch): boolean {
     if (this.#waiters.size >= this.#maxWaiting) this.#removeAbandoned();
     if (this.#waiters.size >= this.#maxWaiting) return false;
@@ -124,7 +124,8 @@ export class WatchRegistry implements WatchListener {
 
   /**
    * Answers all waiting watches when the server stops. Each answer contains the current position, so the client can
-   * resume on another server without missing a change, even if that server's history starts only there.
+   * resume on another server without missing a change. That server's history does not need to contain any earlier
+   * change.
    */
   close(): void {
     this.#answerAll();
@@ -138,8 +139,8 @@ export class WatchRegistry implements WatchListener {
     if (group === undefined) return;
     for (const waiter of group) {
       if (this.#affected.has(waiter) || index < waiter.from.index) continue;
-      // All changes between `waiter.from` and `index` were to other keys. Skip them, since the history may have dropped
-      // them.
+      // All changes between `waiter.from` and `index` were to other keys. Skip them, because a read from the old
+      // position could fail if the history has dropped them.
       waiter.from = { index, offset: 0 };
       this.#add(waiter);
     }

@@ -1,16 +1,17 @@
 /**
  * The history of recent key changes, from which watches read.
  *
- * The history is not part of the replicated state. Each node keeps as much as its limits allow, and where the histories
- * of two nodes overlap, they are identical. Snapshots do not contain the history, so a node that restores a snapshot
- * has no changes from before that snapshot. Changes that no longer fit go to the archive (`watch_archive.ts`). If a
- * watch asks for changes that are neither in the history nor in the archive, the answer is "compacted".
+ * The history is not part of the replicated state. Each node keeps as many changes as its limits allow. If the
+ * histories of two nodes cover the same command, they have the same changes for it. Snapshots do not contain the
+ * history, so a node that restores a snapshot has no changes from before that snapshot. Changes that no longer fit go
+ * to the archive (`watch_archive.ts`). If a watch asks for changes that are neither in the history nor in the archive,
+ * the answer is "compacted".
  *
  * A transaction reports at most one change per key, even if it writes the key several times. Every write adds a change,
  * whether or not its key is watched, so recording must be cheap. A change takes one slot in a ring buffer, and refers
  * to a key and an entry that already exist. Keeping old values still costs memory and garbage collection time. A node
- * keeps them even if it serves no watch, because it must be able to take over the watches of a node that dies. Until a
- * watch first reads the history, however, the node keeps only a few large values (see `unreadLargeBytes`).
+ * keeps the old values even if it serves no watch, because it must be able to take over the watches of a failed node.
+ * Until a watch first reads the history, however, the node keeps only a few large values (see `unreadLargeBytes`).
  *
  * @module
  */
@@ -54,8 +55,8 @@ const unreadLargeBytes = 2 * 1024 * 1024;
 const minHistoryShare = 1 / 32;
 
 /**
- * Waiting watches are sent the current position whenever new changes have filled this fraction of the history. This
- * keeps their positions from dropping out of the history.
+ * Whenever new changes have filled this fraction of the history, the node sends the current position to all waiting
+ * watches. Otherwise the position of an idle watch would become older than the history.
  */
 const progressShare = 1 / 4;
 
@@ -110,8 +111,9 @@ export class WatchHistory implements StoreChanges {
   /** Notified after each command; null while no watch waits. */
   listener: WatchListener | null = null;
   /**
-   * Positions up to this index can only have been issued by other clusters, so a read from them is answered with
-   * "compacted". Index 1 is an exception, because it means "from the beginning" in any cluster.
+   * This cluster's commands start above this index. A position at or below it must come from another cluster, so a read
+   * from such a position is answered with "compacted". Index 1 is an exception, because it means "from the beginning"
+   * in any cluster.
    */
   foreignUpTo = 0;
   readonly #maxEvents: number;
@@ -135,24 +137,24 @@ export class WatchHistory implements StoreChanges {
    */
   #first = 0;
   #next = 0;
-  /** Total bytes of the changes in the ring buffer, at most its share of `#maxBytes`. */
+  /** Total bytes of the changes in the ring buffer, at most `#share * #maxBytes`. */
   #bytes = 0;
-  /** The part of `#bytes` that belongs to large changes, and its limit. */
+  /** Total bytes of the large changes in the ring buffer, and the limit on that total. */
   #largeBytes = 0;
   #maxLargeBytes = unreadLargeBytes;
   /**
-   * The buffer has all changes of the commands after this index. Changes of earlier commands, and of this one, may be
-   * missing.
+   * The buffer has all changes of the commands after this index. Changes of the commands up to and including this index
+   * may be missing.
    */
   #floor = 0;
-  /** The number of the first change made by the command `#floor`, if a change of that command was dropped. */
+  /** The change number at which the command `#floor` starts. Valid only if one of its changes was dropped. */
   #floorMark = 0;
   /** Sequence number of the current or last command. */
   #index = 0;
-  /** The number of the first change made by the command `#index`. */
+  /** The change number at which the command `#index` starts. */
   #mark = 0;
   #clusterTimeMs = 0;
-  /** The number and the bytes of the changes since waiting watches last got their position. */
+  /** The count and total bytes of the changes since the current position was last sent to the waiting watches. */
   #unreportedChanges = 0;
   #unreportedBytes = 0;
 

@@ -3,11 +3,13 @@
  * former owners to drop their copies. A *copy* is the frozen data that a group keeps of a shard that it no longer owns.
  *
  * A configuration can *give up* a group, that is, declare that it has failed permanently. The copies that the failed
- * group held are then lost. For each of them, the mover finds a *replacement*: an older copy at an earlier owner.
+ * group held are then lost. If the mover needs such a copy, it fetches a *replacement*: an older copy of the shard,
+ * kept by an earlier owner.
  *
- * The mover is stateless: the group's replicated state determines what to do. Each step ends with a command in the
- * group's log, and the command is refused if it is not valid in that state. So neither two concurrent leaders nor a
- * leader that resumes after a pause can corrupt a move.
+ * The mover is stateless: the group's replicated state determines what to do. A move consists of *steps*, such as
+ * fetching a shard or dropping a copy. Each step ends with a command in the group's log. The state machine refuses a
+ * command that is not valid in the current state. So neither two concurrent leaders nor a leader that resumes after a
+ * pause can corrupt a move.
  *
  * @module
  */
@@ -118,8 +120,8 @@ export class Mover {
     const { machine, leader } = this.#options;
     const { configuration, gaining, obligations, frozen } = machine.state;
     if (configuration === null || isGivenUp(configuration, machine.group)) return;
-    // Wait until this term's leader has checked the group's configuration against the controller's. If the two differ,
-    // the group might fetch a copy that is meant for another group.
+    // Wait until this term's leader has compared the group's configuration with the controller's configuration. If the
+    // two differ, the group might fetch a copy that is meant for another group.
     if (!machine.isOpenIn(leader.term)) return;
     for (const [shard, incoming] of gaining) {
       const { group } = incoming.source;
@@ -137,7 +139,10 @@ export class Mover {
     }
   }
 
-  /** Runs a step if it may run now. A failed step runs again after a pause, since the state still requires it. */
+  /**
+   * Runs a step, unless {@link Attempts} holds it back. A failed step runs again after a pause, because `#steps` keeps
+   * yielding it.
+   */
   #start({ group, name, run }: Step): void {
     if (!this.#attempts.begin(group, name)) return;
     run().then((end) => {
@@ -158,8 +163,9 @@ export class Mover {
       const answer = await this.#askAll(source.group, (version) => fetchToCbor(wanted, version), (reply) => {
         const found = chunkFromReply(shard, reply);
         if (typeof found !== "string") return found;
-        // The server has refused. A regular copy exists or will exist, so keep retrying. Only a replacement may have
-        // been dropped already ("gone"), or may need a new request ("givenUp"); see `#stepAfter`.
+        // The server has refused to send the copy. If the copy is not a replacement, it exists or will exist, so keep
+        // retrying. For a replacement, `#stepAfter` handles two refusals: "gone" (the copy was dropped already) and
+        // "givenUp" (the request must name a newer configuration).
         return isReplacement(source) && (found === "gone" || found === "givenUp") ? found : null;
       });
       if (answer === "later" || answer === "silent") return answer;
@@ -172,10 +178,9 @@ export class Mover {
   }
 
   /**
-   * Enables monotonic key versions in this group if the arriving shard uses them, because the shard would otherwise
-   * lose that setting. This must happen before the last chunk is installed. If a member is down or runs an older
-   * release, the setting cannot be enabled, and the move proceeds anyway. Returns false if the step should be retried
-   * later.
+   * Enables monotonic key versions in this group if the arriving shard uses them. The group must enable them before it
+   * installs the last chunk, or the shard loses that setting. If a member is down or runs an older release, the setting
+   * cannot be enabled, and the move proceeds anyway. Returns false if the step should be retried later.
    */
   async #prepareVersions(incoming: GainingShard, last: CopyChunk): Promise<boolean> {
     const { machine, leader } = this.#options;
@@ -185,20 +190,21 @@ export class Mover {
     return await leader.submit({ kind: "versions", above: machine.versionToKeep ?? 0 });
   }
 
-  /** Returns the command that follows from the answer to a fetch. */
+  /** Returns the command to submit after a fetch request has received `answer`. */
   #stepAfter(answer: CopyChunk | "gone" | "givenUp", shard: number, { source }: GainingShard): GroupCommand {
     if (typeof answer !== "string") return { kind: "install", chunk: answer };
     const { frozenAt } = source;
     if (answer === "gone") return { kind: "replace", shard, frozenAt, source: null };
-    // A newer configuration has given up another group, and the holder now sends the copy only to groups that have
-    // applied that configuration. So ask again, with `since` set to this group's current configuration number.
+    // After this replacement was chosen, a newer configuration gave up another group. The copy's holder now sends the
+    // copy only to groups that have applied that configuration. So ask again, and report this group's current
+    // configuration number in `since`.
     return { kind: "replace", shard, frozenAt, source: { ...source, since: this.#options.machine.number } };
   }
 
   /**
-   * Returns whether the controller still agrees with this group's configuration, and has not given up this group. A
-   * group checks this before it serves a replacement, so that the shard cannot get two owners. See rule 8 of
-   * `shards/machine/machine.ts`.
+   * Returns whether the controller's configuration of the same number assigns the same shards to this group, and the
+   * controller has not given up this group. A group checks both before it serves a replacement, so that the shard
+   * cannot get two owners. See rule 8 of `shards/machine/machine.ts`.
    */
   async #isConfirmed(): Promise<boolean> {
     const { machine: { group, state: { configuration } }, configurations, askTimeoutMs } = this.#options;
@@ -250,8 +256,8 @@ export class Mover {
   }
 
   /**
-   * Drops one of this group's copies whose intended recipient was given up. The shard's current owner may need the copy
-   * as a replacement, so the copy is kept until that owner serves the shard.
+   * Drops a copy that this group has kept for a group that was given up. The shard's current owner may need the copy as
+   * a replacement, so this step succeeds only once that owner serves the shard.
    */
   async #release({ shard, frozenAt }: FrozenCopy, owner: GroupId, newest: ShardConfiguration): Promise<StepOutcome> {
     const { machine, leader } = this.#options;
@@ -319,8 +325,9 @@ const thresholds = defineThresholds("mover", {
 });
 
 /**
- * Limits the number of concurrent requests to other groups. Each group has its own slots, and a failed step does not
- * hold a slot while it backs off. So a dead or slow group does not delay requests to other groups or for other shards.
+ * Limits the number of concurrent requests to other groups. The limit applies to each group separately, and a failed
+ * step does not count towards it while the step backs off. So a dead or slow group does not delay requests to other
+ * groups or for other shards.
  */
 export class Attempts {
   readonly #clock: Clock;

@@ -1,6 +1,6 @@
 /**
- * A server of a shard group: a member of the group's cluster that serves the group's shards, and moves shards when the
- * configuration changes.
+ * A server of a shard group. Each group is a Raft cluster, and the server is one of its members. It serves the group's
+ * shards, and moves shards when the configuration changes.
  *
  * @module
  */
@@ -189,8 +189,9 @@ export class ShardServer implements AsyncDisposable {
     const { group } = options;
     let machine: ShardGroupMachine;
     let wake = (): void => {};
-    // Each shard has its own watch history, sized from `fitBytes`. The division ensures that all of them together take
-    // no more memory than the single history of an unsharded store.
+    // Each shard has its own watch history, sized from `fitBytes`. Together, the histories take the memory of
+    // `historiesPerGroup` full-size histories. Dividing by that number limits them to the same fraction of the quota as
+    // the single history of an unsharded store.
     const fitBytes = quotaFor(options.platform) / historiesPerGroup;
     const { server } = await ServingNode.start({ ...options, clusterName: clusterNameOf(group) }, {
       readRequest: readGroupRequest,
@@ -226,7 +227,7 @@ export class ShardServer implements AsyncDisposable {
     return this.#service.groupStatus();
   }
 
-  /** Makes the background tasks check for work immediately, such as a new configuration or a shard to move. */
+  /** Wakes the background tasks. They immediately check for work, such as a new configuration or a shard to move. */
   wake(): void {
     this.#versions.check();
     this.#accounting.check();
@@ -256,7 +257,7 @@ export async function checkShardServer(options: ShardServerOptions): Promise<Nod
   return await checkNode({ ...options, clusterName: clusterNameOf(options.group) });
 }
 
-/** Throws a NodeOptionsError if an option that `openRaft` does not check is invalid. */
+/** Validates the options that `openRaft` does not check. Throws a NodeOptionsError if one is invalid. */
 function validateShardOptions(
   { id, group, controllers, pollMs = 1, askTimeoutMs = 1, pieceBytes = 1 }: ShardServerOptions,
 ): void {
@@ -280,8 +281,8 @@ function startLeaseExpirer(machine: ShardGroupMachine, replica: GroupReplica, cl
     // Until then, propose nothing.
     const isOpen = machine.isOpenIn(replica.node.readableState.currentTerm);
     const serving = isOpen ? [...machine.state.serving] : [];
-    // The shards share a budget of keys to expire at a time. The shard with the earliest expiry comes first, so that no
-    // shard starves when the budget runs out.
+    // Only a limited number of keys may expire at a time, and all shards share that budget. The shard with the earliest
+    // expiry comes first, so that no shard starves when the budget runs out.
     const expired = serving.filter(([, { store }]) => store.nextExpiryMs(nowMs) <= nowMs)
       .sort(([, left], [, right]) => left.store.nextExpiryMs(0) - right.store.nextExpiryMs(0));
     const budget = new ExpiryBudget();

@@ -44,7 +44,7 @@ export type GroupReplica = ReplicatedStateMachine<GroupCommand, GroupResult, Gro
 interface GroupServiceOptions {
   readonly machine: ShardGroupMachine;
   readonly node: ServingNode<GroupCommand, GroupResult, GroupQuery, GroupAnswer>;
-  /** Why the group cannot follow the controller; see {@link GroupStatus}. */
+  /** Why the group cannot apply the controller's configurations or fetch its shards; see {@link GroupStatus}. */
   readonly problem: () => string;
   /** Size of the chunks in which a shard is sent to other groups, in bytes. */
   readonly pieceBytes: number;
@@ -76,8 +76,8 @@ export class GroupService {
   /** Answers a request, now or later, by calling `respond` once. */
   handle(request: GroupRequest, respond: Respond, client: Client, hold: () => void): void {
     if (request.kind === "fetch" || request.kind === "drop") {
-      // These requests expose all data of a shard, so they are only for other groups' nodes and for clients that may
-      // take snapshots.
+      // These requests read or delete a whole shard. So only the nodes of other groups, and clients with permission to
+      // take snapshots, may send them.
       const refusal = this.#access(client.caller).authorize("admin", null);
       if (refusal !== null) return respond(refusalToCbor(refusal));
     }
@@ -121,7 +121,7 @@ export class GroupService {
     return groupStatusOf({ id, clusterId, problem: problem() }, machine, replica.status());
   }
 
-  /** Returns the access control for a caller. It applies to the given shard, or to the group if `served` is omitted. */
+  /** Returns the access control for a caller. It applies to the shard `served`, or by default to the group. */
   #access(
     caller: Caller,
     served: Served<Operation, Outcome, KvQuery, KvAnswer> = this.#served(0, undefined),
@@ -171,9 +171,9 @@ export class GroupService {
   }
 
   /**
-   * For a shard that has moved to another group, returns the changes from before the move that a watch has not seen
-   * yet. This group must serve these changes, because the watch history does not move with the shard. Returns null if
-   * there are no such changes, or if this group has dropped its copy of the shard.
+   * Answers a watch on a shard that has moved to another group. The watch may not have seen the last changes before the
+   * move. Only this group can return them, because the watch history does not move with the shard. Returns null if the
+   * watch has seen them all, or if this group has dropped its copy of the shard.
    */
   #remainingChanges(shard: number, query: KvQuery): KvAnswer | null {
     if (query.kind !== "watch" || query.index === 0) return null;
@@ -219,8 +219,8 @@ export class GroupService {
   }
 
   /**
-   * An adapter that serves views (snapshots) of the whole group. A view exposes the data of the shards, so, like a
-   * query, it is refused unless `#isOpen` is true.
+   * An adapter that serves views (snapshots) of the whole group. A view exposes the data of the shards, as a query
+   * does. So it is also refused while `#isOpen` is false.
    */
   get #wholeGroup(): Served<Operation, Outcome, KvQuery, KvAnswer> {
     const { replica } = this.#options.node;

@@ -1,6 +1,6 @@
 /**
- * The messages of KV Connect version 3, with the field numbers of `datapath.proto` in denoland/denokv. Also defines the
- * queries and answers of the replicated table that stores the keys (`table.ts`), which reuse these types.
+ * The messages of KV Connect version 3, with the field numbers of `datapath.proto` in denoland/denokv. A replicated
+ * table stores the keys (`table.ts`). Its queries and answers reuse these message types, and are also defined here.
  *
  * A key is represented as a string with one character per byte. Such a string takes no more memory than the bytes, and
  * sorts in the same order. The version of a key is a positive integer. On the wire, it is a 10-byte versionstamp whose
@@ -80,7 +80,7 @@ export interface AtomicWrite {
 export interface AtomicWriteOutput {
   /** One of {@link writeStatuses}; 0 if the write was rejected. */
   readonly status: number;
-  /** The version of all keys that the write set, or 0 if the write was not applied. */
+  /** The new version of the written keys, or 0 if the write was not applied. */
   readonly version: number;
 }
 
@@ -167,8 +167,8 @@ export interface WriteResult extends AtomicWriteOutput {
 /** Reads ranges of the table. */
 export interface TableQuery extends SnapshotRead {
   /**
-   * The key versions that a watch has already seen. If the list is not empty and all these keys still have these
-   * versions, the answer has no ranges.
+   * The keys of a watch, each with the version that the watch has already seen. If none of these keys has changed, the
+   * answer has no ranges. An empty list disables this check.
    */
   readonly unless: readonly Check[];
 }

@@ -2,8 +2,8 @@
  * The keys and values of Deno KV as a deterministic table: the same writes in the same order produce the same table on
  * every node.
  *
- * The version of a write is the sequence number of its command, and all keys that it sets get that version. Versions
- * therefore only increase, even when a key is deleted and set again.
+ * The version of a write is the sequence number of its command. The write gives that version to every key that it sets.
+ * Versions therefore only increase, even when a key is deleted and set again.
  *
  * Each write first deletes the keys that have expired in cluster time. Reads do not use a clock, so they return an
  * expired key until a write has deleted it. The leader must therefore propose a write, even an empty one, at
@@ -54,8 +54,8 @@ const thresholds = defineThresholds("connectTable", {
    */
   expiredKeys: { normal: 1000, tiny: 1 },
   /**
-   * Maximum bytes of values in one answer. The last value may exceed this limit, and the first {@link maxWatchedKeys}
-   * values are always included.
+   * Maximum bytes of values in one answer. The limit is soft: the value that crosses it is still included, and so are
+   * the first {@link maxWatchedKeys} values.
    */
   answerBytes: { normal: 2 * 1024 * 1024, tiny: 16 },
 });
@@ -81,7 +81,7 @@ export const keySuffixBytes = 22;
  */
 const maxTableBytes = 2 * 1024 ** 3;
 
-/** What each entry counts towards `maxTableBytes`, in addition to its key and value. */
+/** Overhead of an entry, in bytes. It counts towards `maxTableBytes`, in addition to the entry's key and value. */
 const entryBytes = 300;
 
 /**
@@ -93,7 +93,7 @@ const timeDigits = 16;
 /** The table that stores the data of `Deno.openKv`. */
 export class ConnectTable {
   readonly #entries = new OrderedMap<TableEntry>();
-  /** An index of the keys that expire, keyed by the expiry time followed by the key. */
+  /** An index of the keys that have an expiry time. It maps the string `expiry time + key` to the key. */
   readonly #byExpiry = new OrderedMap<string>();
   #digest = 0;
   /** Total size of all entries in bytes, at most `maxTableBytes`. */
@@ -228,9 +228,9 @@ function entryOf({ data, encoding }: KvValue, version: number, expiresAtMs: numb
 }
 
 /**
- * Returns the memory that an entry counts for in the quota; see `kv/state/memory.ts`. A key has one byte per character.
- * The expiry index may hold two copies of the key: one in the index key, after the timestamp, and one as the index
- * value.
+ * Returns how many bytes of memory an entry adds to the quota usage; see `kv/state/memory.ts`. A key has one byte per
+ * character. The expiry index may hold two copies of the key: one in the index key, after the timestamp, and one as the
+ * index value.
  */
 function memoryOf(key: string, entry: TableEntry | null): number {
   if (entry === null) return 0;
@@ -257,7 +257,8 @@ function digestOf(key: string, entry: TableEntry | null): number {
 
 /**
  * Returns the entries whose values fit into one answer, preferring the most recently written. The client must fetch the
- * remaining values with further queries. They are the older ones, and so the least likely to change in between.
+ * remaining values with further queries. Those values are the older ones, so they are the least likely to change
+ * between the queries.
  */
 function newestThatFit(entries: readonly KvEntry[]): ReadonlySet<KvEntry> {
   const fitting = new Set<KvEntry>();
