@@ -8,8 +8,8 @@
  *
  * 1. Before the fsync has returned, the batch may be absent, complete or torn. Recovery drops a torn batch.
  * 2. Between the fsync and the write to the sync marker, the batch is complete and the marker is one batch behind.
- * 3. After the write to the sync marker, the batch is complete. If the log later lost the batch, recovery would detect
- *    that.
+ * 3. After the write to the sync marker, the batch is complete. If the batch later disappears from the log, recovery
+ *    detects the loss, because the marker is then ahead of the log.
  *
  * After a failed write or fsync the storage rejects all calls: the kernel may have dropped the pages that it could not
  * write, and may report the next fsync as successful. The only exception is a write that failed because the disk was
@@ -86,8 +86,8 @@ export class FileStorage implements Storage {
   }
 
   /**
-   * Opens a directory that is damaged beyond repair: renames its files to `damaged-…`, and creates new files next to
-   * them.
+   * Opens a directory that is damaged beyond repair. Renames its files to `damaged-…`, and starts over with an empty
+   * log in the same directory.
    */
   static setAsideAndOpen(options: OpenOptions): Promise<FileStorage> {
     return FileStorage.#open(options, String(Math.floor(options.clock.wallMs())));
@@ -204,7 +204,7 @@ export class FileStorage implements Storage {
     };
   }
 
-  /** Returns the total size in bytes of the log entries up to `index`. */
+  /** Returns the total size in bytes of the log entries after the newest snapshot, up to `index`. */
   logBytesThrough(index: LogIndex): number {
     return this.#sizes.bytesThrough(index);
   }
@@ -232,8 +232,8 @@ export class FileStorage implements Storage {
       const rolled = await this.#wal.write(batch, this.#onSize);
       if (batch.hardState !== null) this.#hardStateBytes = hardStateBytes(batch.hardState);
       this.#syncMarker.note(this.#wal.note());
-      // The batch started a new segment, so older segments may now be deleted. Flush the sync marker, so that it does
-      // not keep referring to a batch in one of those segments.
+      // If the batch started a new segment, older segments may now be deleted. Flush the sync marker, so that the
+      // marker on disk does not refer to a batch in a deleted segment.
       if (rolled) await this.#syncMarker.flush();
     } catch (error) {
       throw this.#fail("write the log", error);
@@ -307,8 +307,8 @@ export class LogSizes {
   }
 
   /**
-   * Adds the entry at `index`, and drops any entries that it replaces. An entry at or before the base index replaces
-   * all counted entries, but is not counted itself.
+   * Adds the entry at `index`, and drops any entries that it replaces. If `index` is at or before the base index, all
+   * counted entries are dropped and the new entry is not counted.
    */
   append(index: LogIndex, bytes: number): void {
     if (index <= this.#baseIndex) return this.restart(this.#baseIndex);

@@ -1,13 +1,15 @@
 /**
- * Determines which entries a damaged log must have contained in its holes (the ranges that cannot be read), by
- * comparing it with other logs.
+ * A damaged log has holes: ranges that cannot be read. This module compares the damaged log with other logs to
+ * determine which entries were in the holes.
  *
  * This relies on two properties of Raft. First, two logs that contain an entry with the same index and term are
- * identical up to that entry (*Log Matching*, section 5.3 of the paper). Second, a leader only appends to its log, so
- * all entries of one term come from a single log, that of the term's leader. It follows that *if two logs each contain
- * an entry of the same term, at indexes i and j, they are identical up to min(i, j)*. {@link agreement} implements this
- * rule. The rule holds for any two logs that ever existed, whether they belong to two nodes or to one node at different
- * times.
+ * identical up to that entry (*Log Matching*, section 5.3 of the paper). Second, all entries of one term come from the
+ * log of that term's leader, and a leader only appends to its log.
+ *
+ * Suppose that log A has an entry at index i, log B has an entry at index j, and both entries have the same term. Then
+ * A matches the log of that term's leader up to i, and B matches it up to j. It follows that *A and B are identical up
+ * to min(i, j)*. {@link agreement} implements this rule. The rule holds for any two logs that ever existed, whether
+ * they belong to two nodes or to one node at different times.
  *
  * An index and a term identify one entry across the whole cluster, forever. So once the term at an index is known, the
  * entry can be fetched from any member that has an entry with that index and term.
@@ -53,7 +55,7 @@ export function agreement(one: readonly TermRun[], other: readonly TermRun[]): L
   return agreed;
 }
 
-/** The part of a log that is known for certain, as terms by index. */
+/** What is known for certain about one log: the terms of some of its entries, by index. */
 export class KnownLog {
   readonly #terms = new Map<LogIndex, Term>();
   /**

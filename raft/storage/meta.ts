@@ -1,35 +1,37 @@
 /**
- * The `meta` file holds the member id and cluster of a data directory. It is always rewritten as a whole: when the
- * directory is created, at each step of bootstrapping, and when the node joins a cluster. After that it changes only to
- * record a predecessor or successor of the cluster. If cluster B was recovered from a data directory or a backup of
- * cluster A, then A is B's *predecessor* and B is A's *successor*.
+ * The `meta` file holds the member id and cluster of a data directory. It is always written as a whole. It is written
+ * when the directory is created, at each step of bootstrapping, and when the node joins a cluster. Once the node has
+ * joined, the file changes only to record a predecessor or successor of the cluster. If cluster B was recovered from a
+ * data directory or a backup of cluster A, then A is B's *predecessor* and B is A's *successor*.
  *
- * Bootstrapping resembles Paxos (see `members/bootstrap.ts`). Each attempt is a numbered *round*. One member, the
- * *founder*, collects the others' *promises* to reject earlier rounds, and then proposes a *draft* of the new cluster.
+ * Bootstrapping resembles Paxos (see `members/bootstrap.ts`). Each attempt is a numbered *round*. The member that runs
+ * a round is its *founder*. The founder asks each other member for a *promise* to reject earlier rounds. It then
+ * proposes a *draft*: the id and the initial configuration of the new cluster.
  *
  * ```text
  * meta      = two identical halves, so that damage to one is harmless; each has a preamble, a record, an optional
  *             relations record, and zero padding up to a multiple of 4096 bytes
  * record    = [member id, cluster name, cluster id, file, round | null, draft | null, first entry | null]
  *               cluster id    "" if the node has not joined a cluster
- *               file          identity of this file, which differs in a copy; see `StorageFile.identity`
- * relations = [origin | null, successor id]            omitted if both are unknown; the first release (commit 88bbc65)
- *                                                      ignores this record
+ *               file          `StorageFile.identity` of this file when it was written; used to detect a copy
+ * relations = [origin | null, successor id]            omitted if there is no origin and no successor; the first
+ *                                                      release of Balsa (commit 88bbc65) ignores this record
  *               origin        the predecessors of this directory's cluster: `encoding/origin_codec.ts`
  *               successor id  the cluster that has superseded this directory's cluster; "" for none
  * round     = [number, founder's member id]            the latest bootstrap round for which this member made a promise
  * draft     = [round, cluster id, configuration]       the initial cluster state that a founder proposed to this member
  * ```
  *
- * Every record contains the id of its file (see `record.ts`). The ids of all files other than `meta` are derived from
- * the member id, so a file from another directory is never accepted.
+ * The member id also ties the other files to this directory. Every record header contains a file id (see `record.ts`),
+ * and in all files except `meta` that id is derived from the member id. So a file from another directory is never
+ * accepted.
  *
  * A crash while the file is being rewritten leaves either the old or the new file, and possibly also `meta.tmp`.
  *
  * When a directory is created, the log's first segment is made durable first. Then `meta.tmp` is written, fsynced and
- * renamed. So there are two cases if `meta` is missing. If the log holds only the batch that its first segment was
- * created with, the directory was never used, and it is created again. If the log holds more than that batch, `meta`
- * has been lost, and the directory counts as damaged.
+ * renamed. So there are two cases if `meta` is missing. If the log holds only its initial write, the directory was
+ * never used, and it is created again. If the log holds later writes too, `meta` has been lost, and the directory
+ * counts as damaged.
  *
  * @module
  */
@@ -93,8 +95,8 @@ export interface Meta {
   /** The draft that this member has stored, or null. */
   readonly draft: Draft | null;
   /**
-   * The cluster's first log entry, which holds the initial configuration. It is set if the node obtained the entry
-   * without replication from a leader, for example from the draft during bootstrap. Otherwise it is null.
+   * The cluster's first log entry, which holds the initial configuration. It is set if the node created the entry
+   * locally, for example from the draft during bootstrap. It is null if the node receives the entry from a leader.
    */
   readonly firstEntry: ConfigurationEntry | null;
   /**
@@ -103,8 +105,8 @@ export interface Meta {
    */
   readonly origin: ClusterOrigin | null;
   /**
-   * The id of the successor cluster, or "" if none is known. A member whose cluster has a successor waits instead of
-   * serving requests.
+   * The id of the successor cluster, or "" if none is known. If a successor is known, this member does not serve
+   * requests.
    */
   readonly successorId: string;
 }
@@ -152,8 +154,8 @@ export async function readMeta(fileSystem: FileSystem): Promise<FoundMeta> {
   } finally {
     file.close();
   }
-  // If the file has been truncated, its first half extends past the middle of the buffer. So the first half is decoded
-  // from the whole buffer.
+  // Decode the first half from the whole buffer instead of cutting the buffer in the middle. If the file has been
+  // truncated, the first half extends past the middle.
   const halves = [bytes, bytes.subarray(bytes.length / 2)].map((half) => decodeHalf(half, directory));
   const intact = halves.find((half) => typeof half !== "string");
   if (intact === undefined) throw corruptError(directory, metaName, 0, halves.join("; and "));
@@ -285,7 +287,7 @@ export class MetaFile {
    * the current content and returns the fields to change, or null to change nothing.
    */
   update(decide: (meta: Meta) => Partial<Meta> | null): Promise<void> {
-    // After `close`, another process may have opened the directory.
+    // Do not write after `close`, because another process may have opened the directory by then.
     if (this.#isClosed) {
       return Promise.reject(new StorageError("io", `Cannot change ${this.#fileSystem.directory}: it has been closed`));
     }

@@ -20,13 +20,16 @@
  *          32  payload, then zeros up to a multiple of 8
  * ```
  *
- * The checksum covers all other fields. If it omitted the length and type, a flipped bit could set a length to 0 and
- * silently end the log, or turn a hard state record into an entry without being noticed. Each record can be verified in
- * isolation, so a reader can search for intact records after a damaged one. This distinguishes damage from a write that
- * was interrupted by a crash: an interrupted write is never followed by intact records of a later batch.
+ * The checksum covers all other fields. If it omitted the length and type, a flipped bit in those fields would go
+ * unnoticed. Such a bit could end the log early by setting a length to 0, or turn a hard state record into an entry.
+ *
+ * Each record can be verified in isolation, so a reader can search for intact records after a damaged one. That search
+ * distinguishes damage from a write that a crash interrupted. The log is written in *batches*, and each batch is
+ * fsynced before the next one is written. So an interrupted write is never followed by intact records of a later batch.
  *
  * After a crash, any subset of the sectors written since the last fsync may have reached the disk. A durable record is
- * never overwritten with different bytes, except in the sync marker, which reuses its slots (see `sync_marker.ts`).
+ * never overwritten with different bytes, except in the sync marker file, which keeps overwriting the same three
+ * records (see `sync_marker.ts`).
  *
  * @module
  */
@@ -169,7 +172,10 @@ export class RecordWriter {
     return this.#checksum;
   }
 
-  /** Empties the buffer. The next records go to `position` in the file, after the record with `previousChecksum`. */
+  /**
+   * Empties the buffer. `position` is the file offset of the next record, and `previousChecksum` is the checksum of the
+   * record before that offset.
+   */
   start(position: number, previousChecksum: number): void {
     invariant(position % 8 === 0, `a record must start at a multiple of 8, not at ${position}`);
     this.#length = 0;

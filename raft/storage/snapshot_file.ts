@@ -8,9 +8,10 @@
  * footer   size of the snapshot in bytes (u64), number of blocks (u64)
  * ```
  *
- * `record.ts` describes the preamble and the records. Each record contains the checksum of the previous one, so the
- * footer's checksum depends on all records of the file. Blocks have a fixed size, so any offset can be located without
- * an index. Every read verifies the blocks that it touches.
+ * The directory id is the member id of the node that owns the data directory. `record.ts` describes the preamble and
+ * the records. Each record contains the checksum of the previous one, so the footer's checksum depends on all records
+ * of the file. Blocks have a fixed size, so any offset can be located without an index. Every read verifies the blocks
+ * that it touches.
  *
  * A crash cannot damage the file, because the file never changes once it has its final name (see `snapshot_store.ts`).
  *
@@ -83,8 +84,8 @@ export class SnapshotFileWriter {
   }
 
   /**
-   * Creates the snapshot file `name`. If the disk is full, this method removes the file again. If a later method fails,
-   * the caller must remove the file.
+   * Creates the snapshot file `name`. If the disk is full, this method removes the file again. If a later call on the
+   * returned writer fails, the caller must remove the file.
    */
   static async create(
     fileSystem: FileSystem,

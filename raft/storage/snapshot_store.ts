@@ -1,6 +1,6 @@
 /**
- * The snapshots of a data directory. The newest two are retained: if the newest is damaged, the older one and the log
- * still hold the state.
+ * The snapshots of a data directory. The newest two are retained: if the newest is damaged, the state can be rebuilt
+ * from the older one and the log.
  *
  * A snapshot is written to `snapshot-saving.tmp` (if this node took it) or `snapshot-receiving.tmp` (if it comes from a
  * leader). The file is fsynced, read back and verified. It is then renamed to `snapshot-INDEX-TERM.snap`, and the
@@ -56,7 +56,7 @@ export interface FoundSnapshots {
   readonly damaged: readonly DamagedSnapshot[];
 }
 
-/** Opens and verifies the newest two snapshots of a directory. Modifies no file. */
+/** Opens and verifies the snapshots of a directory, newest first, until two have proved intact. Modifies no file. */
 export async function openSnapshots(
   fileSystem: FileSystem,
   names: readonly string[],

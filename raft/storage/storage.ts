@@ -1,6 +1,6 @@
 /**
  * The interface to stable storage. It is used by the driver, which performs the I/O for the Raft core.
- * `file_storage.ts` implements it on a {@link FileSystem}.
+ * `file_storage.ts` implements the interface on a {@link FileSystem}.
  *
  * Failures are fatal: after a failed write the storage rejects all further calls, and the node stops. An fsync is never
  * retried, since the kernel may have dropped the dirty pages and reports the failure only once. The only failure that
@@ -104,8 +104,8 @@ export interface Storage extends AsyncDisposable {
   readSnapshotChunk(snapshot: EntryId, offset: number, maxBytes: number): Promise<SnapshotChunk | null>;
 
   /**
-   * Stores a snapshot chunk from a leader. A chunk of a different snapshot than the one being received restarts the
-   * transfer. A chunk is ignored if it would leave a gap, is a duplicate, or has a wrong checksum.
+   * Stores a snapshot chunk from a leader. If the chunk belongs to a different snapshot than the previous chunks, the
+   * transfer restarts. A chunk is ignored if it would leave a gap, is a duplicate, or has a wrong checksum.
    *
    * `source` identifies the sender, for instance by member id and term. Two nodes may encode the same snapshot
    * differently (a map in a different order, say), and mixing their chunks would produce a state that never existed. So
@@ -124,7 +124,7 @@ export interface Storage extends AsyncDisposable {
   /** Returns statistics for `status`. */
   status(): StorageStatus;
 
-  /** Returns the total size in bytes of the log entries up to `index`. */
+  /** Returns the total size in bytes of the log entries after the newest snapshot, up to `index`. */
   logBytesThrough(index: LogIndex): number;
 
   /** Waits for writes in flight, then releases files and the directory's lock. */

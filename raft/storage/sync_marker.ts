@@ -1,10 +1,12 @@
 /**
- * The sync marker: a file, separate from the log, that records the number of the last durable batch.
+ * The sync marker: a file, separate from the log, that records the number of the last durable batch. A *batch* is one
+ * write to the log, followed by one fsync.
  *
- * A log that lost its last batch looks exactly like one whose last write never finished. The sync marker distinguishes
- * the two: after the fsync of each batch, storage writes a record, called a *note*, to the marker. The batch is
- * acknowledged without waiting for that write. The marker is flushed (fsynced) on three occasions: {@link flushDelayMs}
- * after the first unflushed note, when the log starts a new segment, and on close.
+ * If the last batch of a log is missing or incomplete, there are two possible causes: the disk lost a durable batch, or
+ * a crash interrupted the write. The log looks the same in both cases, but the sync marker distinguishes them. After
+ * the fsync of each batch, storage writes a record, called a *note*, to the marker. The batch is acknowledged without
+ * waiting for that write. The marker is flushed (fsynced) on three occasions: {@link flushDelayMs} after the first
+ * unflushed note, when the log starts a new segment, and on close.
  *
  * ```text
  * sync marker = preamble, then three slots at offsets 512, 1024 and 1536; each slot holds one record:
@@ -15,16 +17,18 @@
  *
  * The valid slot with the highest batch number is the current one. The three slots rotate through three roles. One slot
  * holds the most recently flushed note and is left untouched, so that a torn write cannot destroy that note. A second
- * slot receives new notes. While the second slot is being flushed, the third slot receives new notes.
+ * slot receives new notes. When a flush starts, new notes go to the third slot instead, so that the note being flushed
+ * is not overwritten.
  *
  * After a process crash, the marker holds the last or second-to-last note. After a power failure, it holds the most
  * recently flushed note or a later one. So *if a log ends before the batch that the sync marker records, the log has
  * certainly lost acknowledged entries*.
  *
- * If the log does contain that batch, an incomplete batch after it is normally an unfinished write, and dropping it
- * loses nothing. One ambiguity remains. Suppose that a batch is acknowledged less than {@link flushDelayMs} before a
- * power failure, and that its note is lost. If that batch is also damaged, it looks like an unfinished write. So at
- * worst, the log loses the entries acknowledged since the last flush.
+ * If the log does contain the recorded batch, an incomplete later batch is normally an unfinished write, which can
+ * safely be dropped. One ambiguity remains. Suppose that a batch is acknowledged less than {@link flushDelayMs} before
+ * a power failure, and that its note never reaches the disk. If that batch is also damaged in the log, recovery
+ * mistakes it for an unfinished write and drops it. So at worst, the log loses the entries acknowledged since the last
+ * flush.
  *
  * A missing or damaged sync marker is recreated from the log.
  *
@@ -259,7 +263,7 @@ export class SyncMarker {
     this.#flushing = null;
   }
 
-  /** Closes the file, after flushing it if `flush` is true. The storage passes false if it has failed. */
+  /** Closes the file, after flushing it if `flush` is true. The storage passes false after a failed write or fsync. */
   async close(flush: boolean): Promise<void> {
     this.#timer?.cancel();
     this.#timer = null;

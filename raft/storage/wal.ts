@@ -24,32 +24,33 @@
  * batch.
  *
  * Each record stores the number of its batch and the checksum of the previous record, even if the previous record is in
- * another segment. It also stores a file id, which is a hash of the directory id, the segment number and the previous
- * segment's last checksum. Each commit record repeats the hard state, which costs only a few bytes. As a result, the
- * term and vote can be recovered from a log with a damaged range, as long as at least one batch after that range is
- * intact (see `damaged_log.ts`).
+ * another segment. Each record also stores a file id, which is a hash of the directory id, the segment number and the
+ * previous segment's last checksum. Each commit record repeats the hard state, which costs only a few bytes. As a
+ * result, the term and vote survive damage to the log, provided that at least one batch after the damage is intact (see
+ * `damaged_log.ts`).
  *
  * **Filler may follow the last batch.** Filler consists of 0xFE bytes up to the end of the file, and later batches
- * overwrite it. This preallocation saves a disk write, because an fsync of a growing file must also persist the new
- * size. The value 0xFE cannot be mistaken for the end of a batch, because no commit record ends with that byte. Nor can
- * it be mistaken for lost data, for which disks return zeros.
+ * overwrite it. A batch that overwrites filler does not grow the file, so its fsync needs no extra disk write to
+ * persist a new file size. Recovery strips all trailing 0xFE bytes. This never removes part of a complete batch,
+ * because no commit record ends with 0xFE. Nor does it hide lost data, which a disk returns as zeros.
  *
- * The first release of Balsa (commit 88bbc65) does not know about filler. It takes filler for a *torn tail* (the
- * remains of an interrupted write) and drops it. If the sync marker does not confirm the last batch, that release
- * consults the other members first, in case the supposed write was acknowledged. In any segment but the newest, that
- * release would report filler as damage. So filler is truncated before the next segment is started, and on close.
+ * The first release of Balsa (commit 88bbc65) does not know about filler. In the newest segment, that release mistakes
+ * filler for a *torn tail* (the remains of an interrupted write) and drops it. If the sync marker does not confirm the
+ * last batch, that release first asks the other members for the write that it believes to be torn. In older segments,
+ * it reports filler as damage. To stay readable by that release, the log truncates the filler before it starts the next
+ * segment, and on close.
  *
  * The effect of a crash depends on when it happens:
  *
- * - *While a batch is being written, before its fsync has returned*: any subset of its sectors may follow the last
- *   commit record. The batch was not acknowledged, so it is dropped unless it is complete. Bytes after the last valid
- *   commit record count as torn only if no intact record of a *later* batch follows them. Batch n+1 is written only
- *   after batch n is durable, so an intact record of batch n+1 proves that an unreadable batch n is damaged, not torn.
- *   For the very last batch, the log alone cannot distinguish damage from an unfinished write (see `sync_marker.ts`).
+ * - *While a batch is being written, before its fsync has returned*: any subset of its sectors may have reached the
+ *   disk. The batch was not acknowledged, so it is dropped unless it is complete. If recovery cannot read batch n, it
+ *   searches for an intact record of a *later* batch. A later batch is written only after batch n is durable, so such a
+ *   record proves that batch n is damaged. If there is no such record, batch n counts as torn. For the very last batch,
+ *   the log alone cannot distinguish damage from an unfinished write (see `sync_marker.ts`).
  * - *After the fsync*: the batch is complete.
  * - *After a write to a full disk* (`disk_space.ts`): part of the batch remains without its commit record, and forms a
- *   torn tail. The log truncates this tail. If the truncation fails, the node stops and leaves the tail in place. The
- *   retried batch may go to a new segment, and the truncation is made durable before that segment is started. Otherwise
+ *   torn tail. The log truncates this tail. If the truncation fails, the node stops and leaves the tail in place. If
+ *   the retried batch goes to a new segment, the log fsyncs the truncated file before it starts that segment. Otherwise
  *   a crash could bring the torn tail back in a segment that is no longer the newest, where it would count as damage.
  * - *While a segment is being created*: `wal-….tmp` remains, and is deleted on the next open. The preamble and opening
  *   batch are written and fsynced before the rename, so a segment with its final name always has its opening batch.
@@ -58,8 +59,8 @@
  *
  * `wal_recovery.ts` opens the log by these rules. It truncates a torn tail and fsyncs the file before anything is
  * written, so that no later recovery finds remains of that tail. If the sync marker does not confirm the fsync of the
- * last batch, recovery rewrites that batch in place and fsyncs it. This is necessary because, after a failed fsync, the
- * page cache may hold bytes that never reached the disk.
+ * last batch, recovery rewrites that batch in place and fsyncs it. An fsync alone would not suffice: after a failed
+ * fsync, the page cache may hold bytes that never reached the disk but are no longer marked dirty.
  *
  * @module
  */
@@ -99,9 +100,9 @@ const filler = new Uint8Array(64 * 1024).fill(fillerByte);
  */
 const longBatchBytes = 8 * 1024;
 /**
- * Preallocation starts once a segment reaches this multiple of `minimumSegmentBytes`. Preallocating earlier would be
- * wasteful, because with frequent snapshots the log rolls over while its segments are still small, and each rollover
- * discards the filler.
+ * Preallocation starts once a segment reaches this multiple of `minimumSegmentBytes`. With frequent snapshots, the log
+ * rolls over while its segments are still small. Each rollover discards the filler, so preallocating in small segments
+ * would be wasteful.
  */
 const preallocationThreshold = 4;
 /** Payload size, in bytes, at which an `entries` record is closed and a new one is started. */
@@ -197,7 +198,7 @@ export class Wal {
     return writeLog(fileSystem, directoryId, { number: 1, batch: 1 }, log);
   }
 
-  /** Opens a log that `recoverLog` has read and `repairTail` has repaired. */
+  /** Opens the log for writing. Call `recoverLog` and `repairTail` first. */
   static async open(
     fileSystem: FileSystem,
     directoryId: string,
@@ -247,7 +248,7 @@ export class Wal {
   }
 
   /**
-   * Makes the next batch start a new segment, so that old segments can be deleted. Does nothing if the current segment
+   * Requests a new segment for the next batch, so that old segments can be deleted. Does nothing if the current segment
    * is very small.
    */
   requestRoll(): void {
@@ -342,7 +343,7 @@ export class Wal {
     this.#offset = this.#end = preambleBytes + records.length;
     this.#advance(records, lastOf(entries) ?? base, opening.hardState);
     this.#isRollRequested = false;
-    // Segments before a restart of the log are obsolete.
+    // If the log starts over in this segment, all earlier segments are obsolete.
     if (header.restart) await this.#removeOldest(this.#segments.length - 1);
   }
 

@@ -63,7 +63,7 @@ export interface TornTail {
 export interface RecoveredLog {
   /** The newest run of segments with consecutive numbers. */
   readonly segments: readonly SegmentInfo[];
-  /** Older segments, left behind by an interrupted deletion. */
+  /** File names of older segments that remain because a crash interrupted their deletion. */
   readonly leftovers: readonly string[];
   /** The replayed log. */
   readonly image: LogImage;
@@ -148,9 +148,9 @@ function checkSyncMarker(
 }
 
 /**
- * Truncates a torn tail, rewrites the last batch if the sync marker does not confirm it, and makes the recovered log
- * durable. An unconfirmed batch may exist only in the page cache, because the process may have crashed before the
- * fsync. Without this repair, a later power failure could lose the batch.
+ * Truncates a torn tail and makes the recovered log durable. Also rewrites the last batch if the sync marker does not
+ * confirm that the batch was fsynced. The process may have crashed before the fsync, leaving the batch only in the page
+ * cache. Without the rewrite, a later power failure could lose the batch.
  */
 export async function repairTail(fileSystem: FileSystem, log: RecoveredLog): Promise<void> {
   const newest = log.segments[log.segments.length - 1];
@@ -338,8 +338,9 @@ class LogImage {
       const entry = readEntry(reader);
       const slot = entry.index - this.#base.index - 1;
       if (slot > this.#entries.length) return `entry ${entry.index} follows entry ${this.last?.index ?? 0}`;
-      // This entry overwrites one that was in a deleted segment, so the base moves back to the preceding index. The
-      // term at that index was also in a deleted segment, and is unknown.
+      // A negative slot means that this entry overwrites an entry from a deleted segment. The log now starts with this
+      // entry, so the base moves back to the index before it. The entry at that index was also in a deleted segment, so
+      // the term of the new base is unknown.
       if (slot < 0) this.#base = { index: entry.index - 1, term: null };
       this.#entries.length = Math.max(0, slot);
       this.#entries.push({ entry, bytes: reader.offset - start });
@@ -348,14 +349,15 @@ class LogImage {
   }
 
   /**
-   * Returns how the log relates to a snapshot. As in section 7 of the paper, entries after the snapshot's last entry
-   * are kept.
+   * Returns how the log relates to a snapshot. If the log contains the snapshot's last entry, the later entries are
+   * kept (section 7 of the Raft paper).
    */
   continuationOf(snapshot: SnapshotMeta): Continuation {
     const { index, term } = snapshot.last;
     if (index < this.#base.index) return { kind: "gap" };
-    // The base's term is unknown only if `append` moved the base back into deleted segments. Segments are deleted only
-    // once a snapshot covers them, so a snapshot that ends this early is too old for this log.
+    // The base's term is unknown only if `append` moved the base back to an entry of a deleted segment. That segment
+    // was deleted because some snapshot covered all of its entries. A snapshot that ends at the base is older than that
+    // snapshot, and cannot be used with this log.
     if (index === this.#base.index && this.#base.term === null) return { kind: "gap" };
     const slot = index - this.#base.index - 1;
     const termThere = slot < 0 ? this.#base.term : this.#entries[slot]?.entry.term;

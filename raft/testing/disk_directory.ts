@@ -3,9 +3,10 @@
  * failure.
  *
  * Writes are visible immediately, and durable after a sync. For each unsynced write, a file keeps the bytes that the
- * write replaced. A power failure undoes all unsynced writes, newest first, which restores the state of the last sync.
- * It then redoes some of the writes, because a disk may write unsynced data at any time. A redone write is either
- * whole, or torn at a 512-byte sector boundary, or torn at an arbitrary byte.
+ * write replaced. To simulate a power failure, the file first undoes all unsynced writes, newest first, which restores
+ * the contents at the last sync. The file then redoes some of those writes, because a real disk may persist unsynced
+ * data at any time. A redone write is either whole, or torn at a 512-byte sector boundary, or torn at an arbitrary
+ * byte.
  *
  * File names are durable only after the directory has been synced, even if the files themselves were synced.
  *
@@ -147,7 +148,10 @@ export class DiskDirectory {
     }
   }
 
-  /** Returns the files that a power failure would leave now. `survives` decides which unsynced changes are kept. */
+  /**
+   * Returns the files as they would be after a power failure now, without changing the directory. `survives` decides
+   * which unsynced changes are kept.
+   */
   afterPowerFailure(survives: Survives): Map<string, Uint8Array> {
     const names = new Map(this.#durableNames);
     for (const { change } of this.#pending) if (survives("name")) applyChange(names, change);
@@ -291,8 +295,8 @@ export class DiskFile {
   }
 
   /**
-   * Starts a sync, and returns a function that completes it. That function makes durable all changes that were made
-   * before the sync started, unless the power has failed in the meantime.
+   * Starts a sync, and returns a function that completes it. The sync covers only the changes made before it started.
+   * They become durable when the returned function is called, unless the power has failed in the meantime.
    */
   beginSync(): () => void {
     const covered = new Set(this.#pending);
@@ -345,7 +349,10 @@ export class DiskFile {
     return tally;
   }
 
-  /** Returns the bytes that a power failure would leave now. `survives` decides which unsynced changes are kept. */
+  /**
+   * Returns the contents as they would be after a power failure now, without changing the file. `survives` decides
+   * which unsynced changes are kept.
+   */
   afterPowerFailure(survives: Survives): Uint8Array {
     const file = new DiskFile();
     file.#put(0, this.#content.subarray(0, this.#size));
@@ -413,8 +420,8 @@ export class DiskFile {
   }
 
   /**
-   * Sometimes makes the new file size durable without the written bytes. The added range then contains zeros or
-   * garbage.
+   * With probability 0.5, extends the file to the end of the write without storing the written bytes. The added range
+   * contains zeros or garbage. This simulates a disk that persisted the new file size but not the data.
    */
   #growMaybe(change: PendingChange, random: SeededRandom): void {
     const end = change.offset + change.bytes.length;
@@ -444,10 +451,10 @@ export class DiskFile {
 }
 
 /**
- * Returns the parts of `dropped`, a change whose sync failed, that a power failure must still undo. `synced` are later
- * changes that have just become durable. Ranges that `synced` has overwritten are excluded, because data that a program
- * has written again and synced must survive. Undoing the returned parts leaves the file at the size that `synced` gave
- * it.
+ * `dropped` is a change whose sync failed, so a power failure must undo it. `synced` are later changes that have just
+ * become durable, so they must survive, even where they overlap `dropped`. Returns the parts of `dropped` that `synced`
+ * has not overwritten. When these parts are undone, the file keeps the size that it had after the last change in
+ * `synced`.
  */
 function stillLost(dropped: PendingChange, synced: readonly PendingChange[]): PendingChange[] {
   const size = synced.at(-1)?.sizeAfter;

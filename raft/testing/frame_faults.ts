@@ -14,7 +14,7 @@ import type { SeededRandom } from "./seeded_random.ts";
 /** The kind of a frame. Handshakes, keepalive pings and unknown frames are `other`. */
 export type FrameKind = "request" | "reply" | "other";
 
-/** Delays individual frames, so that later frames overtake them. */
+/** A delay for individual frames. Later frames may overtake a delayed frame. */
 export interface FrameDelay {
   /** Probability that a frame is delayed, in [0, 1]. */
   readonly probability: number;
@@ -92,12 +92,12 @@ export type FrameVerdict =
   };
 
 /**
- * A test's `FrameInterceptor` returns this instead of a verdict to hold a frame back until the test calls `deliver`.
+ * Holds a frame back until the test delivers it. A test's `FrameInterceptor` may return this instead of a verdict.
  */
 export interface HeldFrame {
   /** Distinguishes a held frame from a {@link FrameVerdict}. */
   readonly kind: "held";
-  /** Called immediately with the function that delivers the frame. */
+  /** The network calls this immediately. The test keeps `deliver`, and calls it later to deliver the frame. */
   readonly take: (deliver: () => void) => void;
 }
 
@@ -149,7 +149,7 @@ const arrayOfOne = 0x81;
 const replyCodes: ReadonlySet<number> = new Set([2, 4, 6, 8, 11]);
 
 /**
- * Returns the role (such as `peer`) that a connection's first frame announces, or null if that frame is not a `Hello`
+ * Reads the connection's role (such as `peer`) from its first frame. Returns null if that frame is not a `Hello`
  * handshake message.
  */
 export function roleOfHello(frame: Uint8Array): ConnectionRole | null {

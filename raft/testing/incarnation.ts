@@ -34,8 +34,8 @@ export class Incarnation {
   }
 
   /**
-   * False once the process has been killed. From then on, calls that the process makes to simulated devices must have
-   * no effect and never complete.
+   * False once the process has been killed. From then on, simulated devices must ignore calls from the process, and
+   * must never complete those calls.
    */
   get isAlive(): boolean {
     return this.#state !== "dead";

@@ -1,7 +1,7 @@
 /**
- * The linearizability checker. A history is linearizable if each call can be assigned an instant between its invocation
- * and its return, such that a sequential object executing the calls in that order gives the recorded results (Herlihy &
- * Wing 1990).
+ * The linearizability checker tries to assign each call an instant between its invocation and its return. Executing the
+ * calls one at a time, in the order of those instants, must give the recorded results. If such an assignment exists,
+ * the history is linearizable (Herlihy & Wing 1990).
  *
  * The history is split into *partitions*, by default one per key, and each partition is searched separately. A
  * *configuration* of the search is the set of calls linearized so far plus the resulting state of the object. A *step*
@@ -28,8 +28,7 @@ export interface CheckOptions {
    * takes 2 to 5 s and uses up to about 300 MB.
    *
    * If every write has a unique value, the search seldom needs more than a few steps per call. If many clients write
-   * the same few values to one key, or delete that key frequently, the number of orders to distinguish grows
-   * exponentially.
+   * the same few values to one key, or delete that key frequently, the number of configurations grows exponentially.
    */
   readonly maxSteps?: number;
   /** Time limit for the whole check, in milliseconds. Default: no limit. */
@@ -126,7 +125,8 @@ export function checkLinearizability(history: History, options: CheckOptions = {
 /**
  * Chooses the specification for the calls on one key. The key is treated as a lock if the calls include acquire, renew
  * or release, as a versioned register if they use versions, and as a plain register otherwise. `all` holds the calls on
- * all keys. If `all` contains a delete, the chosen specification lets a new key start at any version instead of at 1.
+ * all keys. If `all` contains a delete, a new key of a versioned register may start at any version instead of at 1,
+ * because the store never reuses the versions of a deleted key.
  */
 export function chooseSpecification(operations: readonly Operation[], all = operations): Specification {
   const functions = new Set(operations.map((operation) => operation.f));
@@ -208,8 +208,8 @@ class Partition {
   }
 
   /**
-   * Returns the longest prefix of this partition's history in which only `returns` calls have returned. Calls that are
-   * still open at that point get an unknown outcome.
+   * Returns a prefix of this partition's history. The prefix contains the first `returns` return events, and ends just
+   * before the next return event. Calls that are still open at that point get an unknown outcome.
    */
   prefix(returns: number): readonly Operation[] {
     const next = this.operations[returns];
@@ -322,8 +322,8 @@ function giveUp(partition: string, budget: Budget): Undecided {
 /**
  * Merges the linearizations of all partitions, by assigning an instant to each call and sorting by those instants. A
  * call's instant is its own invocation or the instant of the previous call in its partition's order, whichever is
- * later. That instant cannot be after the call's return, because the partition's order would then be invalid. Only
- * calls of the same partition can share an instant, and the stable sort keeps them in order.
+ * later. That instant is never after the call's return: if A precedes B in a valid order, A was invoked before B
+ * returned. Only calls of the same partition can share an instant, and the stable sort keeps them in order.
  */
 function mergeOrders(orders: readonly (readonly Operation[])[]): readonly Operation[] {
   const placed: { readonly operation: Operation; readonly line: number }[] = [];

@@ -1,9 +1,9 @@
 /**
  * Data structures for the search for a linearization of one partition (normally the operations on one key). A
  * *configuration* is the set of operations linearized so far plus the resulting state of the object. This module tracks
- * that set, the operations that may come next, and the configurations already visited. Memoizing visited configurations
- * is what makes the search feasible; Lowe 2017 ("Testing for linearizability", section 4) added this memoization to the
- * algorithm of Wing & Gong.
+ * which operations are linearized, which may be linearized next, and which configurations the search has visited.
+ * Memoizing visited configurations is what makes the search feasible; Lowe 2017 ("Testing for linearizability", section
+ * 4) added this memoization to the algorithm of Wing & Gong.
  *
  * @module
  */
@@ -13,9 +13,9 @@ export interface Timing {
   /** The position of each operation's invocation in the history. */
   readonly callPositions: readonly number[];
   /**
-   * The position of each operation's return. Completed operations come first, in ascending order; they are "required"
-   * and must be linearized. Operations with an unknown outcome follow in order of invocation; they are "optional", and
-   * their position is Infinity.
+   * The position of each operation's return. An operation is identified by its index in this array. Completed
+   * operations come first, in order of return. They are "required": a linearization must include them. Operations with
+   * an unknown outcome follow, in order of invocation. They are "optional", and their return position is Infinity.
    */
   readonly returnPositions: readonly number[];
 }
@@ -31,8 +31,8 @@ export class OpenOperations {
   readonly requiredCount: number;
   /**
    * The *frontier*: among the untaken required operations, the one that returns first. It is `requiredCount` if all
-   * required operations are taken. An operation that was invoked after the frontier operation returned cannot come
-   * next.
+   * required operations are taken. An operation can be taken next only if it was invoked before the frontier operation
+   * returned.
    */
   frontier = 0;
   /** Hash of the taken set; equal sets have equal hashes. */
@@ -49,9 +49,7 @@ export class OpenOperations {
   readonly #previous: Int32Array;
   readonly #requiredHead: number;
   readonly #optionalHead: number;
-  /**
-   * For each value of `frontier`, the index of the last word in `words` in which a required operation's bit can be set.
-   */
+  /** The result of {@linkcode lastRequiredWord} for each value of `frontier`. */
   readonly #reach: Int32Array;
 
   constructor(timing: Timing) {
@@ -119,8 +117,8 @@ export class OpenOperations {
   }
 
   /**
-   * Returns the index of the last word in `words` in which a required operation's bit can be set. The bits of required
-   * operations are all 1 before the frontier, and all 0 after this word.
+   * Returns the index of the last word in `words` that can contain a taken required operation, given the current
+   * frontier. The bits of required operations are all 1 before the frontier, and all 0 after the returned word.
    */
   lastRequiredWord(): number {
     return this.frontier < this.requiredCount ? this.#reach[this.frontier] ?? 0 : this.optionalWord - 1;
@@ -191,17 +189,20 @@ function randomWords(count: number): Int32Array {
   return words;
 }
 
-/** A set of operations that includes all operations before the frontier; see {@linkcode OpenOperations}. */
+/** The set of taken (linearized) operations, as a bitset; see {@linkcode OpenOperations}. */
 export interface TakenSet {
   /** Hash of the set. Equal sets have equal hashes. */
   readonly hash: number;
-  /** The lowest operation that is not in the set. */
+  /** The lowest-numbered required operation that is not in the set. All operations before it are in the set. */
   readonly frontier: number;
   /** The bits of the set. */
   readonly words: Int32Array;
   /** First word of the optional operations' bits. */
   readonly optionalWord: number;
-  /** Returns the last word in which the bit of a required operation can be set. It depends only on the frontier. */
+  /**
+   * Returns the index of the last word that can contain a taken required operation. The index depends only on the
+   * frontier.
+   */
   lastRequiredWord(): number;
 }
 
@@ -211,8 +212,8 @@ export interface TakenSet {
  */
 export class VisitedConfigurations {
   /**
-   * Packed configurations. Each consists of the state, the frontier, and the words of the taken set. Words that must be
-   * all ones or all zeros for that frontier are omitted.
+   * Packed configurations. Each consists of the state, the frontier, and the words of the taken set. The frontier
+   * implies that some words are all ones or all zeros; those words are omitted.
    */
   #arena = new Int32Array(1024);
   #arenaLength = 0;

@@ -324,7 +324,10 @@ function field(record: JsonRecord, fieldName: string, lineNumber: number): JsonV
   return value;
 }
 
-/** Reads a non-negative safe integer. 2^53 nanoseconds are 104 days, which is enough for a relative time. */
+/**
+ * Reads an integer from 0 to 2^53 - 1. For `time`, that range covers 104 days, which is enough for a relative
+ * timestamp.
+ */
 function count(record: JsonRecord, fieldName: "process" | "time", lineNumber: number): number {
   const value = field(record, fieldName, lineNumber);
   if (typeof value !== "number" || !Number.isSafeInteger(value) || value < 0) {
@@ -374,8 +377,8 @@ export interface CallDescription {
 }
 
 /**
- * A call in progress. Invoke exactly one of `ok`, `fail` and `info`, once. If none is invoked, the outcome counts as
- * unknown.
+ * A call in progress. Complete it at most once, with `ok`, `fail` or `info`. If it is never completed, its outcome
+ * counts as unknown.
  */
 export interface RecordedCall {
   /** The process number the call was given. */
@@ -394,8 +397,8 @@ export interface RecordedCall {
  * Records invocations and completions in the order in which they happen.
  *
  * A client (a `Clerk`) may have many calls in flight, but a process in a history may have only one. The recorder
- * therefore assigns the process numbers. Each call gets the lowest free number, and the number of a call that completed
- * with `info` is never reused.
+ * therefore assigns the process numbers. Each call gets the lowest free number. If a call completes with `info`, its
+ * number is never reused, because the call may still be running.
  *
  * @example
  * ```ts

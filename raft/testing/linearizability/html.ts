@@ -17,8 +17,8 @@ export interface DrawOptions {
 
 /**
  * Draws a history and its verdict, with one section per key, one lane per process and one bar per call. Bars are
- * numbered by their position in the linearization. If there is no linearization, the calls of the history's longest
- * linearizable prefix are numbered, and the first call whose result cannot be explained is red. Throws
+ * numbered by their position in the linearization. If the history is not linearizable, only its longest linearizable
+ * prefix is numbered. A red bar then marks the first call whose result cannot be explained. Throws
  * {@linkcode ModelError} in the same cases as the checker.
  *
  * @example
@@ -158,9 +158,9 @@ function columnsOf(operations: readonly Operation[]): Map<number, number> {
 }
 
 /**
- * Computes the linearization points. A call takes effect at its own invocation or at the instant at which the previous
- * call in `order` took effect, whichever is later. Points that share an instant are spread out between that instant and
- * the next event.
+ * Computes the linearization points. A call's point is at its own invocation or at the point of the previous call in
+ * `order`, whichever is later. If several points fall in the same column, they are spread out between that column and
+ * the next.
  */
 function pointsOf(order: readonly Operation[], columns: ReadonlyMap<number, number>): Map<number, Point> {
   const groups: { readonly column: number; readonly members: Operation[] }[] = [];

@@ -17,13 +17,16 @@ import { keyOf, type Model, ModelError, type Specification, specificationOf } fr
 export interface LockState {
   /** The holder's name; undefined if the lock is free. */
   readonly holder: string | undefined;
-  /** All future tokens are greater than this value. If `isExact` is true, this is the holder's token. */
+  /**
+   * The most recently issued fencing token, or a lower bound on it if `isExact` is false. All future tokens are greater
+   * than this value.
+   */
   readonly token: number;
   /** False while the holder's token is unknown because its `acquire` never returned; `token` is then a lower bound. */
   readonly isExact: boolean;
   /**
-   * Tokens above `token` that cannot be the holder's token, because a `renew` or `release` with them was refused. They
-   * are in ascending order. The list is empty if `isExact` is true.
+   * The values above `token` that have been ruled out as the holder's token, in ascending order. A value is ruled out
+   * when a `renew` or `release` with that value is refused. The list is empty if `isExact` is true.
    */
   readonly refused: readonly number[];
 }
@@ -67,8 +70,8 @@ export function lockModel(options: LockModelOptions = {}): Model<LockState, Lock
         ? acquire(state, input.holder, output, leasesExpire)
         : renewOrRelease(state, input, output, leasesExpire),
     stateKey: (state) => JSON.stringify([state.holder ?? null, state.token, state.isExact, state.refused]),
-    // A refused renewal or release is not read-only, because it can change the model's state: it rules out one value
-    // for the holder's unknown token, or shows that the lease has expired.
+    // A refused renewal or release is not read-only, because it can change the model's state. If the holder's token is
+    // unknown, the refusal rules out one possible value. A refusal can also show that the lease has expired.
     isReadOnly: (input, output) => output?.isDone === false && input.kind === "acquire",
     describe(input, output) {
       const argument = input.kind === "acquire" ? JSON.stringify(input.holder) : `token ${input.token}`;
@@ -120,8 +123,8 @@ function renewOrRelease(
   if (output.isDone) return isHeld ? [after] : [];
   if (!isHeld) return [state];
   const others = state.isExact ? [] : [withRefused(state, token)];
-  // The call may also have been refused although the token was the holder's, because the lease had expired. An expired
-  // lease stays expired, so the lock is free in that case.
+  // If leases expire, the refusal has another explanation: the token was the holder's, but the lease had expired. An
+  // expired lease stays expired, so the lock is free in that case.
   return leasesExpire ? [...others, { ...after, holder: undefined }] : others;
 }
 
