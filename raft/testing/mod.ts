@@ -7,7 +7,7 @@
  *
  * To simulate your own program, take its clock, randomness, sockets and files from the {@link Platform} of its
  * {@link SimulatedProcess}. Do not read a real clock; the simulation throws an error if you do. Do not depend on an
- * unspecified iteration order.
+ * unspecified iteration order, or the same seed may give different runs.
  *
  * @example A counter on three nodes that survives the loss of its leader
  * ```ts

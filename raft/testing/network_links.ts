@@ -16,9 +16,9 @@ import type { Trace } from "./trace.ts";
  * - `drop` silently loses everything, like a lossy middlebox or a disabled link in MIT 6.5840.
  * - `hold` delivers everything in order once the link is unblocked, like TCP retransmission.
  * - `reset` breaks existing connections and refuses new connections, like a firewall.
- * - `finish` is like `reset`, but affects only the connections that were opened in the blocked direction, and closes
- *   them gracefully, like a proxy that exits. If both directions are blocked, it looks to each side as if the other
- *   process had died.
+ * - `finish` closes connections gracefully and refuses new connections, like a proxy that exits. If the link from A to
+ *   B is blocked, only connections that A opens to B are affected. If both directions are blocked, each side sees the
+ *   same as if the other process had died.
  */
 export type BlockMode = "drop" | "hold" | "reset" | "finish";
 
@@ -112,8 +112,8 @@ export class NetworkLink {
   /** Overrides the network's bandwidth. */
   bytesPerSecond: number | null = null;
   /**
-   * The time at which the last byte queued so far departs, in milliseconds. All connections on this link share its
-   * bandwidth.
+   * The virtual time, in milliseconds, at which the link will have sent all queued bytes. All connections on this link
+   * share its bandwidth.
    */
   busyUntilMs = 0;
 
@@ -131,7 +131,7 @@ export class NetworkLink {
 
   /**
    * Returns how the link is blocked for one connection. `isOpener` is true if the connection was opened by the link's
-   * sending machine. The mode `finish` blocks only those connections.
+   * sending machine. The mode `finish` blocks a connection only if `isOpener` is true.
    */
   blockOf(isOpener: boolean): BlockMode | null {
     const { block } = this;
@@ -206,8 +206,8 @@ export interface NetworkProfile {
    */
   readonly framing: boolean;
   /**
-   * Number of bytes that the sending and receiving kernels buffer for a connection before the sender's
-   * `Socket.queuedBytes` grows.
+   * Combined size of the kernel's send and receive buffers for a connection, in bytes. Unread bytes beyond this size
+   * count toward the sender's `Socket.queuedBytes`.
    */
   readonly socketBufferBytes: number;
   /** Probability in [0, 1] that a read returns only 1 to 64 of the available bytes. */
@@ -282,7 +282,8 @@ export class NetworkCore {
   /** Counters of traffic and faults. */
   readonly counters: NetworkCounters = zeroCounters();
   /**
-   * The buffer in which all sockets pass received bytes to their handlers. It is overwritten when a handler returns.
+   * The receive buffer that all sockets share. A socket passes it to its handler, and overwrites it as soon as the
+   * handler returns.
    */
   readonly readBuffer = new Uint8Array(readBufferBytes);
   /** All open sockets, in the order of their creation. */

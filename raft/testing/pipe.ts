@@ -66,8 +66,8 @@ export class Pipe implements OpenPipe {
   #batch: Unit[] = [];
   #batchTurn = -1;
   /**
-   * Units held by a link that is blocked with `hold`, in order. As long as any unit is held, new arrivals are queued
-   * here too.
+   * The units that arrived while the link was blocked in `hold` mode, oldest first. Until they are delivered, later
+   * units are queued here too, which preserves the order.
    */
   #held: Unit[] = [];
   #isReleasing = false;
@@ -99,7 +99,7 @@ export class Pipe implements OpenPipe {
     return this.#writeTurn === this.#core.scheduler.eventsRun ? this.#turnBytes : 0;
   }
 
-  /** Bytes in transit, held, or not read yet. */
+  /** Number of bytes that are in transit, held back by a blocked link, or received but not read yet. */
   get unreadBytes(): number {
     return this.#unreadBytes;
   }
@@ -260,8 +260,8 @@ export class Pipe implements OpenPipe {
   }
 
   /**
-   * Drops the units if the link is blocked, and returns whether they were dropped. In `hold` mode the units are not
-   * dropped; instead, they are held back at their arrival time.
+   * Drops the units if the link is blocked, and returns whether they were dropped. A link in `hold` mode drops nothing:
+   * `#isHeldAtBlock` queues the units when they arrive.
    */
   #isLostAtBlock(units: readonly Unit[]): boolean {
     const block = this.#block;
@@ -300,7 +300,8 @@ export class Pipe implements OpenPipe {
   }
 
   /**
-   * Answers data that arrived at a closed socket with a reset, as TCP does. A machine without power sends nothing.
+   * Sends a reset back to the sender, as TCP does when data arrives at a closed socket. A machine without power sends
+   * nothing.
    */
   #bounce(): void {
     const back = this.#core.links.link(this.link.to.name, this.link.from.name);

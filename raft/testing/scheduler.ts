@@ -3,8 +3,8 @@
  *
  * All microtasks run before the next event, so a chain of promises takes no virtual time. Each event runs in its own
  * `setImmediate` callback, because the runtime drains the microtask queue between two such callbacks. The callbacks are
- * queued in batches for speed. An event costs 0.2 µs with batches of 64, compared with 0.7 µs if each event takes a
- * full turn of the real event loop.
+ * queued in batches for speed. With batches of 64, an event costs 0.2 µs. Without batches, each event would take a full
+ * turn of the real event loop and cost 0.7 µs.
  *
  * The scheduler never reads a real clock. A run therefore depends only on the scheduled events, which in turn depend
  * only on the seed.
@@ -89,7 +89,7 @@ export class Scheduler {
     return this.#queue.push(timeMs < this.#nowMs ? this.#nowMs : timeMs, callback);
   }
 
-  /** Makes the current or next run reject with `error`. Only the first failure counts. */
+  /** Fails the current or next run, which then rejects with `error`. Only the first failure counts. */
   fail(error: unknown): void {
     this.#failure ??= { error };
   }
@@ -216,7 +216,8 @@ export class EventQueue {
     const heap = this.#heap;
     let slot = heap.length;
     heap.push(event);
-    // Also stop at a parent with the same time: the new event has the largest sequence number, so it comes later.
+    // Sift the event up. It stays below a parent with the same time, because the new event has the largest sequence
+    // number.
     while (slot > 0) {
       const parentSlot = (slot - 1) >> 1;
       const parent = heap[parentSlot];

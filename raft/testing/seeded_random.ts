@@ -1,7 +1,7 @@
 /**
- * Random numbers from a seed, split into named streams. Each consumer has its own stream, so adding a consumer or
- * drawing more numbers does not affect the other consumers. As a result, a seed that once exposed a bug still
- * reproduces that bug.
+ * Random numbers from a seed, split into named streams. Each consumer has its own stream. If a code change adds a
+ * consumer or draws more numbers from one stream, the other streams stay the same. As a result, a seed that exposed a
+ * bug before the change still reproduces that bug.
  *
  * The generator is sfc32 ("small fast counting", Chris Doty-Humphrey, PractRand). It has 128 bits of state and uses
  * only 32-bit operations, so it gives the same numbers on every machine.

@@ -66,8 +66,8 @@ export const instantDiskProfile: DiskProfile = { ...defaultDiskProfile, sync: { 
 /**
  * The effect of a fault.
  *
- * - `error` makes the operation fail without effect. After a failed sync of a file, its unsynced changes stay visible,
- *   but the next power failure destroys them.
+ * - `error` fails the operation, which has no effect. If the operation is a file sync, the file's unsynced changes stay
+ *   visible, but the next power failure destroys them.
  * - `short` writes part of the data and then fails.
  * - `lost` does nothing and reports success.
  * - `misdirected` writes to another offset and reports success.
@@ -282,9 +282,9 @@ export class SimulatedDisk {
   }
 
   /**
-   * Executes an operation for a process. Calls `begin` immediately, which returns a function that finishes the
-   * operation. That function is called after the disk's latency, even if the process has died by then. The process gets
-   * the result only if it is alive.
+   * Executes an operation for a process. The operation has two steps. First, `begin` is called immediately and returns
+   * a completion function. Second, the completion function is called after the disk's latency, even if the process has
+   * died by then. The process gets the result only if it is alive.
    */
   operate<T>(
     incarnation: Incarnation,

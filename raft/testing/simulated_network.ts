@@ -25,7 +25,7 @@ import type { SeededRandom } from "./seeded_random.ts";
 import { ConnectAttempt, type ListeningPort, type PortDirectory } from "./simulated_socket.ts";
 import type { Trace } from "./trace.ts";
 
-/** The first port number that is assigned automatically, to a listener on port 0 or to an outgoing connection. */
+/** The first ephemeral port. Ephemeral ports are assigned to outgoing connections and to listeners on port 0. */
 const firstEphemeralPort = 49_152;
 
 /** The network between all simulated machines. */

@@ -66,7 +66,7 @@ export class ConnectAttempt {
     this.#dial();
   }
 
-  /** Cancels the attempt and makes it fail with `error`. Does nothing if the attempt has already completed. */
+  /** Cancels the attempt, which then fails with `error`. Does nothing if the attempt has already completed. */
   abort(error: unknown): void {
     if (this.#isOver) return;
     this.#end();
@@ -180,8 +180,9 @@ class SimulatedSocket implements Socket, PipeEnd, OpenSocket {
   }
 
   /**
-   * Number of written bytes that the simulated kernel has not accepted yet. The kernel accepts no bytes in the event
-   * loop turn in which they are written, and buffers at most `socketBufferBytes` that the receiver has not read.
+   * Number of written bytes that the simulated kernel has not accepted yet. Bytes written in the current event loop
+   * turn always count as queued. From the next turn on, the kernel accepts them, but it buffers at most
+   * `socketBufferBytes` of unread data.
    */
   get queuedBytes(): number {
     const pipe = this.#outgoing;
@@ -266,7 +267,7 @@ class SimulatedSocket implements Socket, PipeEnd, OpenSocket {
     if (this.#remoteEnd !== null && this.#incoming.length === 0) this.#finishNow(this.#remoteEnd);
   }
 
-  /** Moves as many bytes into the read buffer as one read would return. */
+  /** Simulates one read: moves received bytes into the read buffer, and returns their number. */
   #fillReadBuffer(): number {
     const buffer = this.#core.readBuffer;
     const { fragmentProbability } = this.#core.profile;

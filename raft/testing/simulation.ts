@@ -2,8 +2,9 @@
  * A simulation driven by one seed: virtual time, machines with disks, and a network between the machines. Each machine
  * runs one process, which can be killed, paused and restarted; the machine's disk and clock outlive the process.
  *
- * While a simulation runs, a guard makes every call to a real clock, timer or random number generator throw an error,
- * because a single such call would make the run nondeterministic. The error says what to use instead.
+ * A single call to a real clock, timer or random number generator would make a run nondeterministic. So while a
+ * simulation runs, a guard replaces these global functions with functions that throw an error. The error says what to
+ * use instead.
  *
  * @module
  */
@@ -32,7 +33,8 @@ export interface SimulationOptions {
   /** Whether the trace also records the events as human-readable lines. */
   readonly record?: boolean;
   /**
-   * Whether calls to real clocks, timers and random number generators throw while the simulation runs; true by default.
+   * If true (the default), calling a real clock, timer or random number generator throws an error while the simulation
+   * runs.
    */
   readonly guard?: boolean;
 }
@@ -104,8 +106,8 @@ export class Simulation implements SimulatedWorld, Disposable {
   }
 
   /**
-   * Runs until the promise that `main` returns has settled, and returns its value. Rejects with {@link SimulationError}
-   * after `timeoutMs` of virtual time (an hour by default), or if no event is left.
+   * Calls `main`, runs the simulation until `main` has finished, and returns the result of `main`. Rejects with
+   * {@link SimulationError} after `timeoutMs` of virtual time (an hour by default), or if no event is left.
    */
   async run<T>(main: () => Promise<T>, options: { readonly timeoutMs?: number } = {}): Promise<T> {
     const timeoutMs = options.timeoutMs ?? 3_600_000;

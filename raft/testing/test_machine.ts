@@ -43,18 +43,18 @@ import type { SeededRandom } from "./seeded_random.ts";
 import { Simulation } from "./simulation.ts";
 
 /**
- * Instruments `machine` so that it calls `onApplied` after each command, with the command's number and one digest that
- * covers the result and the whole state. If two replicas report different digests for the same command, they have
- * diverged.
+ * Instruments `machine` so that it calls `onApplied` after each command. The arguments are the command's sequence
+ * number, the command, and one digest that covers the result and the whole state. If two replicas report different
+ * digests for the same command, they have diverged.
  *
  * With some state machines, only the leader executes commands, and the replicas replay the changes that the leader
- * recorded. `onApplied` is then called after each batch of changes, with the number of the last command in the batch,
- * null as the command, and the id of the log entry as the fourth argument. The id is needed to tell batches apart,
- * because a batch without commands, such as a migration, has the same command number as the batch before it.
+ * recorded. `onApplied` is then called after each batch of changes. In that call, `number` belongs to the batch's last
+ * command, `command` is null, and `entry` is the id of the batch's log entry. `number` alone cannot identify a batch: a
+ * batch without commands, such as a migration, repeats the number of the previous batch.
  *
  * The digest of the state is computed from the bytes of a snapshot. This function also provides that digest as
- * `machine.digest()`. The node then compares the digest from when a snapshot was taken with the digest after restoring
- * that snapshot, which detects an incomplete restore immediately.
+ * `machine.digest()`. With that method, the node records a digest when it takes a snapshot, and checks the digest after
+ * it restores the snapshot. An incomplete restore is therefore detected immediately.
  */
 export function observe<Command, Result, Query, Answer>(
   machine: ServedMachine<Command, Result, Query, Answer>,
@@ -110,8 +110,9 @@ export interface MachineTest<State extends object, Commands extends Record<strin
   /** The program, as for `replicate()`. Its `effects` are replaced by functions that do nothing and succeed. */
   readonly machine: { readonly state: () => State; readonly commands: Commands } & ProgramOptions<NoInfer<State>>;
   /**
-   * The test of the previous version of the program. Each run first executes the previous test, and then deploys the
-   * new version one node at a time, so that `migrate` runs on the states that the previous version produces.
+   * The test of the previous version of the program. Each run first executes that test, and then deploys the new
+   * version one node at a time. The new version's `migrate` function is thus tested on states that the previous version
+   * really produces.
    */
   readonly previous?: PreviousMachineTest;
   /** Returns the next call. The function must take all its random choices from `random`. */
@@ -144,7 +145,7 @@ export interface ServedMachineTest<Command, Result, Query, Answer, Machine> exte
 export interface Applied {
   /**
    * The command's sequence number. It is null if the leader has executed the command speculatively, before the commit.
-   * Other replicas have no such execution, so its digest is not compared.
+   * Only the leader does that, so `digest` is then not compared between replicas.
    */
   readonly number: number | null;
   /** The id of the log entry, if the node has replayed the leader's changes. */
@@ -156,8 +157,8 @@ export interface Applied {
   /** Checks the invariant. */
   readonly invariantHolds: () => boolean;
   /**
-   * Why a timer's command or a migration was refused. The error is reported here because neither has a caller that
-   * would receive it.
+   * The error message if a migration, or a command run by a timer, was refused. Migrations and timers have no caller
+   * that could receive the error, so it is reported here.
    */
   readonly refusal?: string | null;
 }
@@ -168,7 +169,10 @@ export interface TestedNode {
   call(random: SeededRandom): Promise<unknown>;
   /** Resolves when the node has applied all acknowledged commands. */
   caughtUp(): Promise<unknown>;
-  /** Returns when each pending timer is due, in cluster time and in ascending order. */
+  /**
+   * Returns the due times of the pending timers in ascending order. They are in cluster time, which is the replicated
+   * clock of the state machine.
+   */
   dueTimes?(): number[];
 }
 
@@ -271,8 +275,8 @@ export function servedNodes<Command, Result, Query, Answer, Machine>(
 }
 
 /**
- * Calls `run` with the global clocks and random number generators replaced by simulated versions. This is needed
- * because commands may use these globals, yet the same seed must still give the same run.
+ * Replaces the global clocks and random number generators with simulated ones for the duration of the `run` callback.
+ * Commands may use these globals, and the real ones would make the simulation nondeterministic.
  */
 function withPlatform<Result>(platform: Platform, run: () => Result): Result {
   const { clock, random } = platform;
@@ -343,8 +347,8 @@ const maxRaftState = 4096;
 const callTimeoutMs = 1_000;
 
 /**
- * Maximum number of times that the clocks skip ahead at the end of a run to fire the pending timers. One skip is not
- * enough, because a timer may schedule further timers.
+ * At the end of a run, the clocks skip ahead so that the pending timers fire. This is the maximum number of skips. One
+ * skip is not enough, because a timer may schedule further timers.
  */
 const finalSkips = 3;
 
@@ -353,9 +357,9 @@ const shownFaults = 8;
 
 /**
  * Runs your state machine under power failures, killed processes and partitions, and compares the replicas after each
- * command and each snapshot restore. Rejects with a {@link MachineTestError} that names the seed, the faults and the
- * first command after which the replicas differ or the invariant fails. If a restore loses or misplaces data, the test
- * detects this even before the result of any command is affected.
+ * command and each snapshot restore. Rejects with a {@link MachineTestError} if the replicas differ or the invariant
+ * fails. The error names the seed, the faults and the first command that showed the problem. If a restore loses or
+ * misplaces data, the test detects this even before the result of any command is affected.
  */
 export function testMachine<Command, Result, Query, Answer, Machine>(
   test: ServedMachineTest<Command, Result, Query, Answer, Machine>,
@@ -389,7 +393,7 @@ function versionsOf<State extends object, Commands extends Record<string, Replic
 }
 
 class Run {
-  /** Starts a node with the version that is being tested. */
+  /** Starts a node with the program version that is being tested. */
   #startNode: StartNode | undefined;
   readonly #simulation: Simulation;
   readonly #random: SeededRandom;
@@ -455,8 +459,8 @@ class Run {
   }
 
   /**
-   * Moves all clocks ahead to `timeMs`. The nodes are down during the jump, because a running node would treat the jump
-   * as an error of its own clock.
+   * Moves all clocks ahead to `timeMs`. The nodes are down during the jump. A running node would treat the jump as a
+   * fault of its own clock, not as elapsed time.
    */
   async #skipTo(timeMs: number): Promise<void> {
     const byMs = timeMs - this.#simulation.process("n1").time.wallMs();

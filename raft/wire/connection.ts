@@ -53,8 +53,8 @@ export interface ConnectionTerms {
   /** Timeout for receiving one frame, in milliseconds. The connection is closed when this timeout expires. */
   readonly frameTimeoutMs: number;
   /**
-   * Minimum transfer rate, in bytes per millisecond. A frame that arrives at this rate or faster may exceed
-   * `frameTimeoutMs`. Infinity allows no extra time.
+   * Minimum transfer rate, in bytes per millisecond. Each `minBytesPerMs` bytes of a frame that arrive extend its
+   * timeout by 1 ms, so a frame that arrives at this rate never times out. With Infinity, the timeout is not extended.
    */
   readonly minBytesPerMs: number;
 }
@@ -79,8 +79,8 @@ export class Connection {
   #receivedBytes = 0;
   #timer: Timer;
   /**
-   * These three fields count the checks since bytes were last received, since bytes were last sent, and since the last
-   * frame other than a ping arrived.
+   * `#silentChecks` counts the checks since bytes were last received. `#unsentChecks` counts the checks since bytes
+   * were last sent. `#idleChecks` counts the checks since a frame other than a ping last arrived.
    */
   #silentChecks = 0;
   #unsentChecks = 0;
@@ -89,7 +89,7 @@ export class Connection {
   #slowChecks = 0;
   #slowFrame = -1;
 
-  /** Takes over a socket. Call this in the same event loop turn in which the socket was received. */
+  /** Takes over a socket. Call this in the event loop turn in which the socket was accepted or connected. */
   constructor(socket: Socket, clock: Clock, limits: WireLimits, handler: ConnectionHandler) {
     this.#socket = socket;
     this.#clock = clock;
@@ -143,7 +143,7 @@ export class Connection {
     this.#assembler.maxFrameBytes = terms.maxFrameBytes;
     this.#timer.cancel();
     const checkMs = terms.keepaliveMs / checksPerKeepalive;
-    // The sockets keep the process alive, not this timer.
+    // The timer is unreferenced: only the sockets should keep the process alive.
     this.#timer = SharedTimer.of(this.#clock, checkMs, "unref").add(() => this.#check(terms, checkMs));
   }
 

@@ -4,7 +4,7 @@
  * A connection declares its role in its first frame, the hello: "peer" for Raft messages, "member" for requests about
  * members and their logs, or "client". Each role has its own connection slots, so that clients cannot crowd out members
  * and operators. When all slots of a role are in use, a new connection replaces the connection that has been idle the
- * longest. As a result, connections that a program forgot to close do not lock out other clients.
+ * longest. As a result, leaked connections do not lock out other clients.
  *
  * @module
  */
@@ -23,8 +23,8 @@ export interface Slot {
   /** The remote host. */
   readonly host: string;
   /**
-   * When this connection last received a frame, as the value of a counter that all connections of the port share. The
-   * connection with the lowest value has been idle the longest.
+   * A logical timestamp of the last frame that this connection received. It comes from a frame counter that all
+   * connections of the port share. The connection with the lowest value has been idle the longest.
    */
   usedAt: number;
   /** Whether a request is being processed. Such a connection is not idle. */
@@ -136,8 +136,8 @@ export class ConnectionSlots {
     }
     const perAddress = Math.ceil(addressShare * maxConnections);
     if (!isLoopback(host) && (byHost.get(host)?.size ?? 0) >= perAddress) return { role, count: perAddress, host };
-    // Connections in the handshake may use the part of `maxConnections` that clients are not using, plus a quarter of
-    // `spareConnections`.
+    // The limit for connections that are still in the handshake is the number of free client slots plus a quarter of
+    // `spareConnections`, but at most `maxConnections`.
     const available = maxConnections - this.count("client") + Math.ceil(spareConnections / 4);
     const count = role === "new" ? Math.min(maxConnections, available) : maxConnections;
     return all.size >= count ? { role, count } : null;

@@ -1,5 +1,6 @@
 /**
- * The connecting side of the handshake: resolves the host, connects, sends a hello and checks the reply.
+ * The connecting side of the handshake: resolves the host, connects, sends the first frame (the "hello") and checks the
+ * reply. This whole sequence is called a dial.
  *
  * A host name may have several IP addresses. An established connection does not prove that an address works, because
  * the kernel accepts connections even for a frozen process. So further addresses are tried in parallel until one of
@@ -21,14 +22,15 @@ export interface DialTiming {
   /** Total timeout for the DNS lookup, connecting and the handshake. */
   readonly timeoutMs: number;
   /**
-   * If set, the DNS lookup has this timeout, and `timeoutMs` starts after the lookup. It lets a caller that does not
-   * retry wait longer for slow DNS. Without a retry, an answer that arrives after the timeout would never be used.
+   * If set, the DNS lookup has this timeout, and `timeoutMs` starts after the lookup. This option is for callers that
+   * dial only once. Such a caller has no second dial that could use a late DNS answer, so it needs to wait longer for
+   * the lookup.
    */
   readonly lookupTimeoutMs?: number | undefined;
   /**
-   * Interval at which an additional connection attempt is started, until one connects. The operating system resends the
-   * lost packets of an attempt less and less often, so a single long attempt would be slow to notice that a partition
-   * has healed.
+   * Interval between parallel connection attempts. New attempts are started until one connects. The operating system
+   * retransmits the SYN packet of an attempt with exponential backoff, so a single long attempt would be slow to notice
+   * that a partition has healed.
    */
   readonly reconnectMs?: number | undefined;
   /**
@@ -142,8 +144,8 @@ class Dialler {
       reason: new Set(reasons).size === 1
         ? reasons[0] ?? ""
         : reasons.map((reason, index) => `${reason} (at ${ips[index]})`).sort().join("; "),
-      // One closed port is enough: the other addresses may have failed only because this machine cannot use their IP
-      // version.
+      // The port counts as closed if any one address reports it closed. The other addresses may have failed only
+      // because this machine cannot use their IP version (IPv4 or IPv6).
       isPortClosed: !signal.aborted && failures.some(({ isPortClosed }) => isPortClosed),
     };
   }
@@ -196,16 +198,17 @@ class Dialler {
       onAbort();
       return await outcome;
     }
-    // A node keeps only the newest connection from each peer. If two IP addresses lead to the same node, the older
-    // connection could finish its handshake first and be chosen, and the node would then close it in favour of the
-    // newer one. So a peer closes its older handshake before it starts another.
+    // A peer runs only one handshake at a time, and closes the older connection before it sends another hello. The
+    // reason is that the remote node keeps only the newest connection from each peer. Suppose that two IP addresses
+    // lead to the same node, and that the older handshake finishes first. This side would keep the older connection,
+    // but the remote node would close it when the newer hello arrives.
     const isExclusive = hello.role === "peer";
     if (isExclusive) this.#latest?.connection.close("no answer to the hello");
     this.#latest = { connection, outcome };
     connection.send(encodeHello(hello));
     const result = await outcome;
-    // If a newer handshake is in progress, wait for it before reporting this failure. The report makes `race` try the
-    // next address at once, and that attempt would close the newer handshake.
+    // If a newer handshake is in progress, wait for it before reporting this failure. As soon as `race` sees a failure,
+    // it tries the next address, and that attempt would abort the newer handshake.
     if (isExclusive && result.kind === "unreachable" && this.#latest !== null) await this.#latest.outcome;
     return result;
   }
@@ -247,8 +250,8 @@ function checkHelloReply(item: Uint8Array, address: string, hello: Hello, connec
 }
 
 /**
- * A dial timeout that doubles after each dial that timed out, so that a slow link or a slow name server delays a
- * connection but does not prevent it.
+ * A dial timeout that doubles whenever a dial times out. A slow link or a slow name server can therefore delay a
+ * connection, but not prevent it.
  */
 export class GrowingTimeout {
   readonly #minMs: number;
@@ -266,8 +269,8 @@ export class GrowingTimeout {
   }
 
   /**
-   * Whether a dial that failed after `tookMs` has timed out. 90% of the timeout is enough, because timers may fire
-   * slightly early.
+   * Whether a failed dial counts as timed out, given that it took `tookMs`. It does if it took at least 90% of the
+   * timeout, because timers may fire slightly early.
    */
   isUsedUp(tookMs: number): boolean {
     return tookMs >= 0.9 * this.#timeoutMs;

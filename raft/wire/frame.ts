@@ -19,19 +19,20 @@
  * clients and 1.5 s between peers. Each side closes the connection if nothing has arrived for twice that interval. A
  * ping has no reply.
  *
- * After the handshake, every item except a ping ends in a checksum. The TCP checksum is not enough, because it has only
- * 16 bits and is recomputed by every device that rewrites packets. An undetected bit flip would become part of the
- * replicated log.
+ * After the handshake, every item ends in a checksum, except for pings and numbered pings (see below). The TCP checksum
+ * is not enough, because it has only 16 bits and is recomputed by every device that rewrites packets. An undetected bit
+ * flip would become part of the replicated log.
  *
  * There are no error frames after the handshake. The receiver closes the connection if a frame is too large, takes too
- * long to arrive, is outside the strict CBOR subset, or is not allowed for the sender's role. Between peers, a frame
- * may take 3 s to arrive. On other connections it may take 30 s, plus 1 s per 50 kB.
+ * long to arrive, is outside the strict CBOR subset that `encoding/cbor.ts` defines, or is not allowed for the sender's
+ * role. Between peers, a frame may take 3 s to arrive. On other connections it may take 30 s, plus 1 s per 50 kB.
  *
  * The receiver checks the declared length against the limit first. It allocates memory only for the bytes that have
  * arrived, never for the declared length.
  *
- * Between peers, long messages are split into parts, so that short messages can be sent in between and need not wait.
- * Parts and numbered pings are used only if the other side's handshake announces version {@link partsVersion} or later:
+ * Peers use two more kinds of frame. A "part" carries a fragment of a long message, so that short messages can be sent
+ * between the fragments and need not wait. A "numbered ping" is a ping that the receiver echoes. A node sends these
+ * frames only if the other side's handshake announces version 5 (`partsVersion`) or later:
  *
  * ```text
  * part          = [offset, length, bytes data, checksum]     one part of a message's item
@@ -70,13 +71,13 @@ export function isPing(item: Uint8Array): boolean {
 
 const emptyHeader = new Uint8Array(frameHeaderBytes);
 
-/** Prepares `writer` for the item of a frame. {@link finishFrame} completes it. */
+/** Starts a frame in `writer`. The caller then writes the item and calls {@link finishFrame}. */
 export function startFrame(writer: CborWriter): void {
   writer.reset();
   writer.raw(emptyHeader);
 }
 
-/** Returns a copy of the frame whose item was written since {@link startFrame}. */
+/** Completes the frame that {@link startFrame} began: fills in the length prefix, and returns a copy of the frame. */
 export function finishFrame(writer: CborWriter): Uint8Array {
   const frame = writer.finishIn(framePool);
   putLength(frame, frame.length - frameHeaderBytes);
@@ -230,8 +231,8 @@ export class FrameAssembler {
 }
 
 /**
- * Appends the checksum as the last element of the item that starts at `start`. The checksum covers all preceding bytes
- * of the item.
+ * Appends a checksum as the last element of an item, which is a CBOR array. `start` is the item's offset in `writer`.
+ * The checksum covers all preceding bytes of the item.
  */
 export function writeChecksum(writer: CborWriter, start: number): void {
   writer.integer(crc32(writer.view().subarray(start)));
@@ -306,7 +307,10 @@ export class PartAssembler {
     this.#maxBytes = maxBytes;
   }
 
-  /** Adds a part. Returns the item once it is complete, otherwise null. Throws {@link CborError} if the part is malformed. */
+  /**
+   * Adds a part. Returns the message's item once all parts have arrived, otherwise null. Throws {@link CborError} if
+   * the part is malformed.
+   */
   add(part: Uint8Array): Uint8Array | null {
     const reader = new CborReader(part);
     reader.expectArray(4);

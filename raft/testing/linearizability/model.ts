@@ -1,7 +1,7 @@
 /**
- * A model is the sequential object that the checker compares a concurrent history against (Herlihy & Wing 1990, section
- * 2.2, "sequential specification"). The models are in `register_model.ts`, `versioned_model.ts`, `lock_model.ts` and
- * `store_model.ts`.
+ * A model describes how an object behaves if its calls run one at a time. The linearizability checker compares a
+ * concurrent history with a model (Herlihy & Wing 1990, section 2.2, "sequential specification"). The models are in
+ * `register_model.ts`, `versioned_model.ts`, `lock_model.ts` and `store_model.ts`.
  *
  * @module
  */
@@ -29,13 +29,13 @@ export interface Model<State, Input, Output> {
   /** The state before the first call. */
   initial(): State;
   /**
-   * Returns the states that are possible after the call runs in `state` and returns `output`. The array is empty if
-   * that result is impossible.
+   * Runs a call in `state`, and returns the possible next states. The array is empty if the call cannot have the result
+   * `output` in `state`.
    */
   step(state: State, input: Input, output: Output | undefined): readonly State[];
   /**
-   * Returns an identifier for the state. Two states have the same identifier if and only if no later call can
-   * distinguish them.
+   * Returns an identifier for the state. Two states must have the same identifier if and only if they behave the same
+   * in all later calls.
    */
   stateKey(state: State): string | number;
   /**
@@ -82,7 +82,7 @@ export function keyOf(operation: Operation): string {
 // Helpers for key versions in model states. A model may not know a key's version until a result reveals it. Such a
 // version is called "open", and is stored as a negated lower bound: -3 means "3 or higher".
 
-/** Returns a key's version after one more write. Writing a missing key (version 0) gives -1, that is, "1 or higher". */
+/** Returns a key's version after one more write. For a missing key (version 0), the result is -1: "1 or higher". */
 export function versionAfter(version: number): number {
   return version > 0 ? version + 1 : version - 1;
 }

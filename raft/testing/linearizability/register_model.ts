@@ -101,8 +101,8 @@ function text(operation: Operation, value: JsonValue, what: string): string {
 }
 
 /**
- * Reads the old value from the result of an append. A bare string is rejected as ambiguous: it could be the old value,
- * or it could be the argument, which Jepsen repeats in the result.
+ * Reads the old value from the result of an append, which must be `{"old": …}`. A bare string is rejected as ambiguous:
+ * it could be the old value, but Jepsen histories repeat the argument as the result.
  */
 function old(operation: Operation, result: JsonValue): string {
   if (typeof result === "object" && result !== null && "old" in result && typeof result.old === "string") {

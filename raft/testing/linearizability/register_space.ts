@@ -1,11 +1,12 @@
 /**
- * The search space of a register, with lookahead. The reads reveal which values must occur, so most wrong orders of
- * writes are pruned as soon as they are tried, rather than when a later read disagrees.
+ * The search space for checking the linearizability of a register (see `search.ts`), with lookahead. The reads reveal
+ * which values must occur, so most wrong orders of writes are pruned as soon as they are tried, rather than when a
+ * later read disagrees.
  *
- * An "observed value" is a value that some call in the history returned. The register's value matters only if it is a
- * prefix of an observed value, because appends can only extend it. Each such prefix is a "live" state. All other values
- * are merged into one state, `hidden`, in which no read can match until a put or delete replaces the value. Merging
- * them does not change any verdict.
+ * An "observed value" is a value that some call in the history returned. Appends can only extend the register's value.
+ * So the current value can lead to an observed value only if it is a prefix of that observed value. Each such prefix is
+ * a "live" state. All other values are merged into one state, `hidden`, in which no read can match until a put or
+ * delete replaces the value. This merging does not affect whether a history is found linearizable.
  *
  * An operation is "taken" once the search has added it to the linearization, and "untaken" until then.
  *
@@ -56,8 +57,8 @@ export class RegisterSpace implements SearchSpace {
   /** See {@linkcode Derivation.neededBy}. */
   readonly #neededBy: Int32Array;
   /**
-   * Whether the history's writes cannot produce some observed value in any order, which makes the history
-   * non-linearizable.
+   * True if some observed value cannot result from any order of the history's writes. The history is then not
+   * linearizable.
    */
   readonly #isImpossible: boolean;
   /** For each observed value, the number of untaken operations that returned it. */
@@ -106,8 +107,9 @@ export class RegisterSpace implements SearchSpace {
   }
 
   /**
-   * If a write has an unknown outcome and always leads to the hidden state, it cannot affect any read, because another
-   * write must replace the value before the next read.
+   * Whether any result could reveal that an operation with an unknown outcome took effect. This is false for a write
+   * that always leads to the hidden state. No read matches that state, so a put or delete would have to overwrite the
+   * write before the next read.
    */
   canMatter(operation: number): boolean {
     const call = this.#calls[operation];
@@ -137,8 +139,9 @@ export class RegisterSpace implements SearchSpace {
     const { low, high } = this.#state(after);
     const needed = this.#neededBy[operation] ?? -1;
     if (needed >= 0 && (needed < low || needed >= high) && this.#isStillToBeSeen(needed, operation)) return true;
-    // Appends can no longer produce a value that starts with the old state but not with the new state. If an untaken
-    // operation must still observe such a value, another untaken put or delete must set the register to a prefix of it.
+    // Consider an observed value that starts with the old state but not with the new state. Appends alone can no longer
+    // produce this value. If an untaken operation must still observe the value, some untaken put or delete must first
+    // reset the register to a prefix of the value. Without such a put or delete, the move is hopeless.
     if (this.#emptySources > (this.#isEmptySource(operation) ? 1 : 0)) return false;
     const left = this.#state(before);
     for (let value = left.low; value < left.high; value++) {
@@ -149,14 +152,16 @@ export class RegisterSpace implements SearchSpace {
   }
 
   /**
-   * Two kinds of move from the hidden state back to the hidden state make it unnecessary to try alternatives.
+   * Whether the search can commit to a move and skip all alternatives. A move takes `operation` and then every matching
+   * read. It must start and end in the hidden state, and `operation` must be of one of two kinds.
    *
-   * The first is an operation that always leads to the hidden state. Here it changes nothing, whereas later it might
-   * destroy a value that a read needs.
+   * The first kind always leads to the hidden state. Taken now, such an operation changes nothing. Taken later, it
+   * might destroy a value that a read needs.
    *
-   * The second is a put or delete, if all reads that could observe its value can be taken right after it. Suppose that
-   * a linearization has this write and its reads at a later position. No other operation observes the register between
-   * that write and the next put or delete, so the linearization stays valid if the write and its reads are moved here.
+   * The second kind is a put or delete. Because the move ends in the hidden state, it has taken all reads that could
+   * observe the written value. Suppose that a valid linearization has this write and its reads at a later position. No
+   * other operation observes the register between the write and the next put or delete. So moving the write and its
+   * reads to the current position keeps the linearization valid.
    */
   isSureMove(before: number, operation: number, after: number): boolean {
     if (before !== hidden || after !== hidden) return false;
@@ -173,8 +178,8 @@ export class RegisterSpace implements SearchSpace {
     const { low, high, length } = this.#state(state);
     const observes = this.#observes[operation] ?? -1;
     if (call.observed !== undefined) {
-      // A prefix sorts before its extensions. The register therefore holds exactly the observed value if that value is
-      // the first in the state's range and is as long as the state's prefix.
+      // Check that the register holds exactly the observed value. A prefix sorts before its extensions, so the observed
+      // value must be the first in the state's range. It must also have the same length as the state's prefix.
       if (state === hidden || observes !== low || call.observed.length !== length) return [];
     }
     if (call.kind === "get") return [state];
@@ -244,7 +249,7 @@ interface ValueRange {
   readonly high: number;
 }
 
-/** The distinct values that reads observed, sorted by code unit so that the values with a given prefix form a range. */
+/** The distinct observed values. They are sorted by code unit, so values with a common prefix are adjacent. */
 class ObservedValues {
   /** The sorted values. */
   readonly values: readonly string[];
@@ -304,9 +309,9 @@ interface RegisterWrite {
 /** The result of {@linkcode deriveValues}. */
 interface Derivation {
   /**
-   * For each operation, the index of the longest observed value that certainly cannot be produced without the
-   * operation, or -1. An operation is taken only once. So if the state after the operation is not a prefix of that
-   * value, the value can no longer be produced.
+   * For each operation, the index of the longest observed value that is known to require the operation, or -1. The
+   * search takes each operation only once. So the state after the operation must be a prefix of that value, or else the
+   * value can no longer be produced.
    */
   readonly neededBy: Int32Array;
   /** Whether some observed value cannot be produced at all. */
@@ -327,8 +332,8 @@ function deriveValues(
   const table = new WriteTable(writes);
   const neededBy = new Int32Array(operationCount).fill(-1);
   let isImpossible = false;
-  // The lengths of the prefixes that were already processed. If the current value is a prefix of the value from the
-  // previous iteration, the two share their prefixes, so the set is kept to avoid repeating the work.
+  // The lengths of the prefixes that were already processed. The set is kept if the current value is a prefix of the
+  // previous iteration's value. The two values then share their prefixes, which need not be processed twice.
   let passed = new Set<number>();
   for (let index = observed.values.length - 1; index >= 0; index--) {
     const value = observed.values[index] ?? "";

@@ -6,12 +6,12 @@
  * operations taken so far, together with the resulting state. An operation may be taken next if it was invoked before
  * the earliest return among the untaken operations. The search differs from Porcupine in two ways:
  *
- * - A read whose result matches the state is taken immediately, without branching. This loses no solution: a
- *   linearization that takes the read later stays valid if the read is moved here, because a read changes nothing and
- *   all operations that must precede the read are already taken.
- * - An operation with an unknown outcome has no return, and may be taken at any time or never. Such an operation is
- *   called optional, and a completed operation is called required. The search succeeds once all required operations are
- *   taken. It skips an optional operation that would not change the state.
+ * - A read whose result matches the state is taken immediately, without branching. This loses no solution. Suppose that
+ *   a valid linearization takes the read later. Moving the read to the current position keeps the linearization valid,
+ *   because a read changes nothing and its real-time predecessors are already taken.
+ * - An operation with an unknown outcome never returned. It may be taken at any time after its invocation, or never.
+ *   Such an operation is called optional, and a completed operation is called required. The search succeeds once all
+ *   required operations are taken. It skips an optional operation that would not change the state.
  *
  * @module
  */
@@ -21,9 +21,9 @@ import { OpenOperations, type Timing, VisitedConfigurations } from "./configurat
  * The search's view of one partition. States and operations are small integers, so they are cheap to compare and
  * memoize for any model. Operation `i` is the i-th operation that the space was created with.
  *
- * `canMatter` and the methods after it let a space prune the search by using knowledge of the modeled object, as the
- * register's space does. The generic space of `specificationOf` prunes only reads and interchangeable operations.
- * Pruning may discard valid linearizations, but never all of them.
+ * The methods from `canMatter` onwards prune the search. An implementation can use its knowledge of the modeled object
+ * for this, as `RegisterSpace` does. The generic implementation in `model.ts` prunes only reads and interchangeable
+ * operations. Pruning may discard valid linearizations, but must leave at least one if any exists.
  */
 export interface SearchSpace {
   /** The state before the first operation. */
@@ -48,20 +48,21 @@ export interface SearchSpace {
   /** Called when the search backtracks and removes the last operation. */
   untake(operation: number): void;
   /**
-   * Returns the canonical form of `state`. States that the untaken operations cannot tell apart may share a canonical
-   * form, so that the search explores only one of them.
+   * Returns the canonical form of `state`. Several states may share a canonical form if no untaken operation can
+   * distinguish them. The search then explores only one of these states.
    */
   settle(state: number): number;
   /** Whether some untaken operation becomes impossible once `operation` leads from `before` to `after`. */
   isHopeless(before: number, operation: number, after: number): boolean;
   /**
-   * Whether the search can skip all alternatives to a move, because none of them can succeed if this move fails. The
-   * move starts in the state `before`, takes `operation` and then every matching read, and ends in the state `after`.
+   * Whether the search can commit to a move and skip all alternatives. The move starts in the state `before`, takes
+   * `operation` and then every matching read, and ends in the state `after`. Return true only if the move is at least
+   * as good as every alternative: if any alternative leads to a linearization, this move does too.
    */
   isSureMove(before: number, operation: number, after: number): boolean;
 }
 
-/** Numbers the distinct keys, starting at 0. Returns the assigned number for each element of `keys`. */
+/** Returns a group number for each key. Equal keys get the same number: `["a", "b", "a"]` gives `[0, 1, 0]`. */
 export function groupEqual(keys: readonly string[]): Int32Array {
   const groups = new Map<string, number>();
   return Int32Array.from(keys, (key) => {
@@ -101,7 +102,8 @@ interface Frame {
   /** Length of the linearization before the operation that led here. */
   readonly mark: number;
   /**
-   * The lowest index of this frame's candidates. `nextCandidate`, the index of the next one to try, counts down to it.
+   * The index at which this frame's candidates start in the search's candidate arrays. `nextCandidate` is the index of
+   * the next candidate to try, and counts down to `firstCandidate`.
    */
   readonly firstCandidate: number;
   nextCandidate: number;
@@ -214,12 +216,14 @@ class Search {
   }
 
   /**
-   * Collects the candidates. They are stored in reverse order, because they are tried from last to first. If the
-   * untaken operation that returns earliest is a read, the completed writes that produce that read's result are tried
-   * first. The other completed operations follow in order of return. Operations with an unknown outcome are tried last.
+   * Collects the candidates. They are stored in reverse order, because they are tried from last to first. The order of
+   * trial depends on the frontier, which is the untaken operation that returns earliest.
    *
-   * If several twins may come next, only the twin that returns first is tried. A linearization that takes another twin
-   * here stays valid if the two twins swap places.
+   * If the frontier is a read, the search first tries the completed writes that produce the read's result. Next it
+   * tries the other completed operations, in order of return. It tries operations with an unknown outcome last.
+   *
+   * If several twins may come next, only the twin that returns first is tried. This loses no solution: if a
+   * linearization takes another twin here, swapping the two twins gives another valid linearization.
    */
   #collectCandidates(state: number): void {
     const groups = new Set<number>();

@@ -1,9 +1,10 @@
 /**
  * The model of a store with many keys, for calls that read or change several keys atomically: ranges, counts and
- * transactions. If every call is on a single key, the versioned register is equivalent and much faster to check.
+ * transactions. If every call is on a single key, use `versioned_model.ts`, which is equivalent and much faster to
+ * check.
  *
- * In this model, the `key` field of a call in the history names a whole store, not a key. The keys within that store
- * appear in the call's argument.
+ * Each call in a history has a `key` field, which identifies the object that the call operates on. In this model, that
+ * object is a whole store. The keys within the store appear in the call's argument.
  *
  * | function | argument | result |
  * |---|---|---|
@@ -104,8 +105,8 @@ function isSilent(input: StoreInput): boolean {
 }
 
 /**
- * One assumption about the state that a call ran in. There can be two, because a transaction's comparison with an open
- * version may be either true or false.
+ * One possible interpretation of the state before a call. A transaction can have two interpretations, because a
+ * comparison with an open version may be either true or false.
  */
 interface Reading {
   /** The state, with each open version replaced by the version that the call returned or compared against. */
@@ -130,7 +131,10 @@ function readingsOf(state: StoreState, input: StoreInput, output: StoreOutput | 
   return [{ before: withVersions(state, new Map(observed)), holds: true }];
 }
 
-/** Returns the state with each open version replaced by the key's version in `versions`, if the two are compatible. */
+/**
+ * Returns a copy of the state in which open versions are replaced by the actual versions from `versions`. An open
+ * version stays open if the actual version is missing or below the lower bound.
+ */
 function withVersions(state: StoreState, versions: ReadonlyMap<string, number>): StoreState {
   return state.map((entry) => {
     const [key, value, version] = entry;

@@ -32,8 +32,8 @@ export interface VersionedState {
   /** The value; "" if the key is missing. */
   readonly value: string;
   /**
-   * The version, or 0 if the key is missing. An open version is stored as minus the number of writes since the key was
-   * created. That number is a lower bound: -3 means "3 or higher".
+   * The version, or 0 if the key is missing. An open version is stored as a negated lower bound: -3 means "3 or
+   * higher". The lower bound is the number of writes to the key, starting with the write that created it.
    */
   readonly version: number;
 }
@@ -56,7 +56,7 @@ export interface VersionedOutput {
 
 const outcomes: readonly VersionedOutcome[] = ["ok", "versionMismatch", "noKey", "maybe"];
 
-/** Returns the model in which a new key has the version `first`, where -1 is the open version "1 or higher". */
+/** Returns a model. `first` is the version of a new key: exactly 1, or -1 for the open version "1 or higher". */
 const modelWith = (first: 1 | -1): Model<VersionedState, VersionedInput, VersionedOutput> => ({
   name: "versioned register",
   partitionKey: keyOf,
@@ -111,7 +111,8 @@ export const versionedSpecification: Specification = specificationOf(versionedMo
 export const storeVersionedSpecification: Specification = specificationOf(modelWith(-1));
 
 /**
- * Returns the state with the version that a result reported, or an empty array if the state cannot have that version.
+ * Applies the `version` from a call's result to the state. Returns an array with the updated state, or an empty array
+ * if the state cannot have that version.
  */
 function withVersion(state: VersionedState, version: number | undefined): readonly VersionedState[] {
   if (version === undefined) return [state];
