@@ -34,8 +34,8 @@ const changesFormat = 3;
 
 const thresholds = defineThresholds("sessionSnapshot", {
   /**
-   * Once a session frame reaches this size in bytes, a new frame is started. This keeps each frame below the limit on
-   * the number of items in a CBOR value.
+   * Once a session frame reaches this size in bytes, a new frame is started. A frame is one CBOR value, and the number
+   * of items in a value is limited.
    */
   frameBytes: { normal: 32 * 1024, tiny: 8 },
 });
@@ -43,7 +43,7 @@ const thresholds = defineThresholds("sessionSnapshot", {
 /** Returns the first frame of a snapshot. */
 export function headFrame({ sequence, clusterTimeMs, count, tokens: table, lastId }: SnapshotHead): Uint8Array {
   const tokens = table.toCbor();
-  // A state without tokens or speculative entries is written in the format of the releases that predate those features.
+  // Use the oldest format that can hold the state, so that earlier releases can read the snapshot if possible.
   const [version, more] = lastId > 0
     ? [changesFormat, [tokens, lastId]]
     : tokens.length > 0
@@ -125,8 +125,8 @@ export function* sessionFrames<Result>(
 }
 
 /**
- * Encodes a result. If encoding fails, returns an empty array. A result that cannot be encoded has already made its
- * request fail. It stays in the session, so throwing here would make every later snapshot fail, too.
+ * Encodes a result. If encoding fails, returns an empty array. The client's request has already failed in that case,
+ * but the result stays in the session. If this function threw, every later snapshot would fail, too.
  */
 function encodeResult<Result>(result: Result | null, shape: Shape<Result>, writer: CborWriter): Uint8Array {
   writer.reset();
@@ -138,7 +138,7 @@ function encodeResult<Result>(result: Result | null, shape: Shape<Result>, write
   return writer.view();
 }
 
-/** Decodes a stored result; null if it was lost. */
+/** Decodes a stored result. Returns null for an empty byte string, which stands for a lost result. */
 export function decodeResult<Result>(field: CborValue, shape: Shape<Result>): Result | null {
   if (!(field instanceof Uint8Array)) throw new ShapeError("a result must be a byte string");
   if (field.length === 0) return null;

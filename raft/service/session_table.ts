@@ -1,9 +1,10 @@
 /**
  * The session table, which deduplicates retried commands (Raft thesis, section 6.3).
  *
- * A client opens a session by sending an `open` command. Each later command carries the session's id, a serial number,
- * and the lowest serial number whose result the client has not received. Serial numbers start at 1. The table keeps the
- * results from that lowest number on, so a retried command gets the stored result instead of running again.
+ * A client opens a session by sending an `open` command. Each later command carries the session's id and a serial
+ * number, starting at 1. It also carries `lowestSerial`, the lowest serial number for which the client has no result
+ * yet. The table keeps the results from `lowestSerial` on, so a retried command gets the stored result instead of
+ * running again.
  *
  * The table depends only on the log, so all replicas expire the same sessions at the same command. All times are in
  * cluster time, which is the latest timestamp of any applied log entry. Sessions expire when they have been idle for
@@ -139,8 +140,8 @@ export class Session<Result> {
 
   /**
    * Stores the result of `serial`, which must be at least `lowestSerial`. The session stores at most one result per
-   * serial number. A log entry from release 13b5482 may execute a serial number twice. The session then keeps the
-   * result that a replica of that release would return, so that all replicas give the same answer.
+   * serial number. A log entry from release 13b5482 may execute the same command twice, which gives two results. The
+   * session then keeps the result that release 13b5482 would return, so that old and new replicas give the same answer.
    */
   keep(serial: number, result: Result): void {
     if (this.#serial === serial) return;
@@ -288,7 +289,7 @@ export class SessionTable<Result> {
 
   /**
    * Adds a session that {@link freeze} saved, and makes it the most recently used session. Throws a {@link ShapeError}
-   * if given values that {@link freeze} could not have returned.
+   * if the session is a duplicate or out of order, or if a serial number is out of order or out of range.
    */
   load(
     session: Pick<Session<Result>, "id" | "lastActiveMs" | "lowestSerial">,

@@ -33,12 +33,12 @@ export interface ServiceStatus {
   readonly clusterName: string;
   /** The cluster's id. It is empty if the node is not in a cluster. */
   readonly clusterId: string;
-  /** The node's Raft id, which is stored in its data directory. A new directory gets a new id under the same name. */
+  /** The node's Raft id, which is stored in its data directory. With a new directory, the node gets a new id. */
   readonly memberId: string;
   /**
    * The node's state, normally "running". It is "waiting" if the node is not a member of a cluster yet, and "stopped"
    * or "failed" if the node no longer participates. It is "diverged" if the node stopped because its data differs, or
-   * may differ, from that of the other nodes.
+   * may differ, from the other nodes' data.
    */
   readonly state: string;
   /** Why the node is waiting and what to do next, as a message for operators; empty if it is not waiting. */
@@ -140,7 +140,7 @@ export function statusToCbor(status: ServiceStatus): CborValue {
   return { ...status, peers: status.peers.map(({ id, connected, address }) => [id, connected, address]) };
 }
 
-/** Values for properties that a node of an earlier release does not send. */
+/** Default values for missing properties. A node of an earlier release does not send all properties. */
 const defaults: ServiceStatus = {
   id: "",
   clusterName: "",
@@ -198,7 +198,10 @@ interface AskStatusOptions {
   readonly clusterName: string;
   /** Timeout in milliseconds. It applies separately to connecting and to waiting for the answer. */
   readonly timeoutMs: number;
-  /** A separate timeout for the DNS lookup, in milliseconds. By default, it is part of the time to connect. */
+  /**
+   * A separate timeout for the DNS lookup, in milliseconds. By default, the lookup counts towards the timeout for
+   * connecting.
+   */
   readonly lookupTimeoutMs?: number | undefined;
   /** Aborts the request. */
   readonly signal: AbortSignal;

@@ -1,6 +1,6 @@
 /**
- * Access tokens, which define the rights of callers. They are part of every replicated machine's state, so all nodes
- * have the same tokens, and a call is authorized against the same version of the state on which it runs.
+ * Access tokens, which define the rights of callers. The tokens are part of the replicated state, so all nodes have the
+ * same tokens. A node authorizes each call against the tokens in its own replica.
  *
  * A token is a string, `NAME.SECRET`. The secret is 256 random bits in hexadecimal. The cluster stores only the SHA-256
  * hash of the secret, and the command that adds a token contains only that hash. While a cluster has no tokens, every
@@ -135,7 +135,7 @@ export function exposureProblem(addresses: readonly string[], tls: TlsOptions | 
 
 /**
  * Creates a token for the cluster at `addresses`. Returns the token as `NAME.SECRET`, and the command that adds the
- * token. If validation fails, returns the problem instead.
+ * token. If the token is invalid, or sending it to `addresses` is unsafe, returns only the problem.
  */
 export function newToken(
   token: Token,
@@ -200,7 +200,7 @@ export class TokenTable {
     return { problem, tokens };
   }
 
-  /** Returns the presented token if the table has it, or null. */
+  /** Returns the stored token with the presented name and hash, or null if there is none. */
   find({ name, hash }: PresentedToken): Token | null {
     const token = this.#tokens.get(name);
     return token !== undefined && timingSafeEqual(bytesOf(token.hash), bytesOf(hash)) ? token : null;
@@ -250,7 +250,7 @@ export class TokenTable {
     if (token === undefined) return `there is no token ${name}`;
     const isLastAdmin = [...this.#tokens.values()].every((other) => other === token || !other.admin);
     if (token.admin && isLastAdmin && this.size > 1) {
-      return `${name} is the last token with the right admin; remove the others first, or make another one`;
+      return `${name} is the last token with the right admin; remove all other tokens first, or add another admin token`;
     }
     this.#tokens.delete(name);
     return null;

@@ -4,9 +4,9 @@
  * chunks form a snapshot (`raft/node/state_machine.ts`) of the state at the time of the first request. The chunks of a
  * partial view come from `ServedMachine.excerpt`.
  *
- * Opening a view is cheap, because its bytes are encoded on demand. But until the node releases the view, values that
- * are overwritten or deleted stay in memory. So a node holds only a few views, and releases idle ones. Each chunk is
- * sent only once, so a client that misses one must start over.
+ * Opening a view is cheap, because its bytes are encoded on demand. But an open view keeps old values in memory after
+ * they have been overwritten or deleted. So a node holds only a few views, and releases idle ones. Each chunk is sent
+ * only once, so a client that misses one must start over.
  *
  * @module
  */
@@ -48,8 +48,8 @@ interface ViewsOptions<Query> {
   /** Generates view ids, so that no client accidentally uses another client's view. */
   readonly random: Random;
   /**
-   * Takes a view of the current state, or of the part that a query selects. Returns null if the query is not one that
-   * selects a part of the state.
+   * Takes a view of the current state, or of the part that a query selects. Returns null if this kind of query cannot
+   * select a part of the state.
    */
   readonly take: (query: Query | undefined) => TakenView | null;
 }
@@ -157,8 +157,8 @@ const readChunk: BodyReader<Reply<ViewChunk>> = replyReader((reader) => {
   return { view: reader.unsigned(), isLast: reader.boolean(), bytes: reader.bytes() };
 });
 
-// The client side, which fetches a view from one node. It prefers a follower, because the leader's only work is then to
-// confirm that the follower is up to date.
+// The client side, which fetches a view from one node. The client prefers a follower, to spare the leader. The leader
+// then only has to confirm that the follower is up to date.
 
 /** The options of {@link fetchView}. */
 interface FetchOptions {
@@ -178,8 +178,8 @@ interface FetchOptions {
   /** Aborts the fetch. */
   readonly signal?: AbortSignal | undefined;
   /**
-   * Returns the request for the next chunk of a partial view (see `excerptRequest`). The id 0 opens a new view. A node
-   * that does not support partial views is asked for the whole state instead.
+   * Returns the request for the next chunk of a partial view (see `excerptRequest`). The id 0 opens a new view. If a
+   * node does not support partial views, the client asks it for the whole state.
    */
   readonly excerpt?: (view: number) => BodyWriter;
 }

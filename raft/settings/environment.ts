@@ -1,5 +1,6 @@
 /**
- * Reads a node's options from the `BALSA_*` environment variables, with the names, syntax and checks of `balsa node`.
+ * Reads a node's options from the `BALSA_*` environment variables. The names, syntax and validation are the same as for
+ * the `balsa node` command.
  *
  * @module
  */
@@ -26,12 +27,12 @@ export interface EnvNodeOptions extends NodeOptions {
 }
 
 const requiredNames = ["id", "listen", "data"];
-/** The numeric settings, in which `10_000` is read as 10000. Other settings, such as a name, keep such text as is. */
+/** The numeric settings. In these, `10_000` is read as 10000. In other settings, such as a name, it stays `10_000`. */
 const numericNames = ["maxConnections", "maxRaftState", "upgradeAfter", "backupEvery", "backupKeep"];
 
 /**
  * Returns a node's options from the variables that `balsa node` reads: `BALSA_ID`, `BALSA_LISTEN`, `BALSA_DATA`,
- * `BALSA_PEERS` or `BALSA_JOIN`, and so on. An option whose variable is unset is left out. The node logs its events if
+ * `BALSA_PEERS` or `BALSA_JOIN`, and so on. If a variable is unset, its option is omitted. The node logs its events if
  * `BALSA_LOG_LEVEL` or `BALSA_LOG_FORMAT` is set. Throws a {@link NodeOptionsError} that names the invalid variable.
  *
  * @example Variables from an object instead of the process
@@ -83,7 +84,7 @@ function flagsFrom(env: Readonly<Record<string, string | undefined>>): Flags {
   throw new UsageError(`Cannot start a node: set ${missing.join(", ")} in the environment`);
 }
 
-/** Replaces the flags in a message with their variables. */
+/** Replaces each flag in a message with its environment variable, such as `--tls-ca` with `BALSA_TLS_CA`. */
 function withVariables(message: string): string {
   const names = settingNames.map(dashed);
   return message.replace(/--([a-z-]+)/g, (flag, name) => names.includes(name) ? variableOf(name) : flag);

@@ -10,7 +10,7 @@ import { UsageError } from "./usage_error.ts";
 export class Flags {
   readonly #given: ReadonlyMap<string, unknown>;
 
-  /** `given` is an object of option values by camel-case name, as the command-line parser produces it. */
+  /** `given` is the output of the command-line parser: an object that maps camel-case option names to values. */
   constructor(given: unknown) {
     this.#given = new Map(typeof given === "object" && given !== null ? Object.entries(given) : []);
   }
@@ -39,8 +39,9 @@ export class Flags {
   }
 
   /**
-   * Returns the value of an option that names a directory to create. Throws if the user's shell left a `~` or a
-   * variable in the path unexpanded, as in `--data=~/data`, unless a directory with that literal name exists.
+   * Returns the value of an option that names a directory to create. Throws if the path contains a `~` or a variable
+   * that the shell did not expand, as in `--data=~/data`. Such a path is accepted only if it already exists under that
+   * literal name.
    */
   directory(name: string): string {
     const path = this.needed(name);
@@ -93,7 +94,7 @@ export class Flags {
   }
 }
 
-/** Converts an option's camel-case name, such as `maxRaftState`, to its flag without the leading dashes. */
+/** Converts an option's camel-case name to its flag name: `maxRaftState` becomes `max-raft-state`. */
 export function dashed(name: string): string {
   return name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
 }
@@ -102,7 +103,7 @@ export function dashed(name: string): string {
 export interface Scale {
   /** The size of each unit in the scale's smallest unit. For example, `s` is 1,000 in a scale of milliseconds. */
   readonly units: Readonly<Record<string, number>>;
-  /** The unit of a number without a suffix. */
+  /** The unit of a *plain number*, which is a number without a suffix. */
   readonly plain: string;
   /** Example amounts for error messages. */
   readonly examples: string;
@@ -126,8 +127,8 @@ const sizes = {
 /** Durations in milliseconds; a plain number means milliseconds. */
 export const milliseconds: Scale = { units: times, plain: "ms", examples: "500ms, 5s or 2m" };
 /**
- * Durations, converted to milliseconds. A plain number means seconds. This scale is for options in which a plain number
- * must keep that meaning for compatibility.
+ * Durations, converted to milliseconds. A plain number means seconds. Use this scale for options that must keep reading
+ * plain numbers as seconds, for compatibility.
  */
 export const seconds: Scale = { units: times, plain: "s", examples: "30s or 2m" };
 /** Durations in days. */

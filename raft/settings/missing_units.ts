@@ -1,5 +1,5 @@
 /**
- * Warnings about plain numbers (numbers without a unit) that were probably meant in a larger unit. For example,
+ * Warns about a plain number (a number without a unit) if the user probably had a larger unit in mind. For example,
  * `--upgrade-after 60` means 60 ms, but the user probably meant 60 s. Such numbers stay valid, because scripts rely on
  * them.
  *
@@ -23,7 +23,10 @@ const doubts = {
   maxRaftState: ["B", "MiB", 1_000],
 } as const satisfies Record<string, Doubt>;
 
-/** Returns the warning, if any, about the value `text` of the option `kind`. `what` names the option in the message. */
+/**
+ * Checks `text`, which is the value of the option `kind`. Returns one warning or none. `what` is the name of the option
+ * as the warning shows it.
+ */
 export function missingUnit(what: string, text: string, kind: keyof typeof doubts): string[] {
   const [plain, meant, below] = doubts[kind];
   const number = Number(text.replaceAll("_", ""));

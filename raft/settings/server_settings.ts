@@ -18,7 +18,9 @@ export interface ServerSettings {
   readonly listen: string;
   /** See `NodeOptions.advertise`. */
   readonly advertise?: string | undefined;
-  /** The address of each node of a new cluster, including this node, keyed by name. Cannot be combined with `join`. */
+  /**
+   * For a new cluster: maps the name of each node, including this one, to its address. Cannot be combined with `join`.
+   */
   readonly peers?: Readonly<Record<string, string>> | undefined;
   /** Addresses of nodes of a running cluster, `HOST:PORT`. Cannot be combined with `peers`. */
   readonly join?: readonly string[] | undefined;

@@ -16,7 +16,7 @@ export interface SettingValue {
   readonly written: string;
 }
 
-/** A `name = value` pair of a file. */
+/** A `name = value` pair in a settings file. */
 export interface Assignment extends SettingValue {
   readonly name: string;
   /** The number of the line on which the pair starts. */
@@ -147,7 +147,7 @@ const tomlRules: QuoteRules = {
 };
 const envRules: QuoteRules = { escapes: { ...common, $: "$" }, hasEscapedApostrophe: true, name: ".env files" };
 
-/** Reads the string that `quote` opens at the start of `source`. */
+/** Reads the quoted string at the start of `source`. `quote` is the string's opening delimiter. */
 function readQuoted(source: string, quote: string, rules: QuoteRules, fail: Fail): Quoted {
   const isTriple = quote.length === 3;
   let text = "";

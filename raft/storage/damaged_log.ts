@@ -3,28 +3,31 @@
  *
  * The log is written in *batches*: groups of records that share one fsync and end with a *commit record* (`wal.ts`). A
  * separate file, the *sync marker*, records the number of the last batch that was fsynced, but may lag behind. Each
- * record has its own checksum and the number of its batch, so the reader can continue past damage. It determines:
+ * record has its own checksum and the number of its batch, so the reader can continue past damage. The reader
+ * determines two things:
  *
  * - *Which batches were durable.* A batch was durable if the sync marker records that batch or a later one, if the
  *   batch is complete, or if it is the first batch of a segment. It was also durable if a record of a later batch
- *   exists, because batch n + 1 is written only after batch n is durable. Bytes may follow the last batch that is known
- *   to be durable. If the sync marker records exactly that batch, these bytes are an unfinished write. Otherwise they
- *   are *uncertain*: they may have been acknowledged, and may hold a term and a vote.
- * - *Which entries are still valid after a hole.* A hole is an unreadable part of the log. It may hide a batch that
- *   truncated the log at any index, so the entries read before the hole are set apart as a *former* log, and reading
- *   continues with an empty log. A later commit record or the sync marker supplies the last entry, term and vote. Each
- *   former log is then compared with the final log, using Raft's Log Matching property (`known_log.ts`). The entries of
- *   a former log are valid up to the last index at which the two logs provably agree.
+ *   exists, because batch n + 1 is written only after batch n is durable. The log may contain more bytes after the last
+ *   batch that is known to be durable. If the sync marker records exactly that batch, the extra bytes are an unfinished
+ *   write. Otherwise the extra bytes are *uncertain*: they may have been acknowledged, and may hold a term and a vote.
+ * - *Which entries are still valid after a hole.* A hole is an unreadable part of the log. A batch inside the hole may
+ *   have truncated the log at any index, so the entries before the hole may no longer be valid. The reader sets them
+ *   aside as a *former* log, and continues with an empty log. A later commit record or the sync marker supplies the
+ *   last entry, term and vote. Each former log is then compared with the final log, using Raft's Log Matching property
+ *   (`known_log.ts`). The entries of a former log are valid up to the last index at which the two logs provably agree.
  *
- * If the last hole hides the end of the log or hides the term and vote, the missing entries cannot be identified and
- * the directory cannot be repaired: see `raft/members/`.
+ * Sometimes neither a commit record after the last hole nor the sync marker supplies the log's last entry, term and
+ * vote. The missing entries then cannot be identified, and the directory cannot be repaired: see
+ * `raft/members/open_storage.ts`.
  *
  * Reading modifies no file. Once no entry is missing, {@link writePatchedLog} replaces the log. It writes the whole log
  * to a new segment, `wal-….tmp`, fsyncs and renames that file, and fsyncs the directory. The new segment skips one
  * number: after segment 7 comes segment 9. Recovery reads only the newest run of consecutive segments (`wal.ts`), so
  * after the rename it ignores the old segments. A crash before the rename leaves the damaged log unchanged, and the
- * repair starts over. A crash after the rename leaves the patched log, and possibly the old segments. Old segments that
- * were not yet renamed to `damaged-…` are deleted on the next open.
+ * repair starts over. A crash after the rename leaves the patched log, and possibly the old segments. The repair may
+ * rename the old segments to `damaged-…`, to keep them for the operator. Any old segment that still has its original
+ * name is deleted on the next open.
  *
  * @module
  */
@@ -78,7 +81,7 @@ export interface DamagedLog {
   readonly hardState: HardState;
   /** The id of the log's last entry. The entry itself may be missing. */
   readonly last: EntryId;
-  /** The entries that the log certainly contained, as indexes and terms. */
+  /** The indexes and terms of the entries that were certainly in the log. */
   readonly log: KnownLog;
   /**
    * The log as it was before each hole (unreadable part). These logs are kept separately because a hole may hide a
@@ -92,8 +95,8 @@ export interface DamagedLog {
   /** Number of the last batch that was durable. */
   readonly lastBatch: number;
   /**
-   * Whether bytes after the last durable batch may have been acknowledged: they look like an unfinished write, but the
-   * sync marker does not confirm that the write was unfinished.
+   * Whether the bytes after the last durable batch may have been acknowledged. They look like an unfinished write. But
+   * unless the sync marker confirms this, they could also be a finished write that was damaged later.
    */
   readonly isTailUncertain: boolean;
   /** The locations where records are missing. */
@@ -140,8 +143,8 @@ async function readOrThrow(fileSystem: FileSystem): Promise<DamagedLog | null> {
   const end = replay.end(syncMarker);
   if (end === null) return null;
   const { log, former, entries } = replay;
-  // The snapshot's last entry was committed, so treat it as one more log, with a single entry. Comparing the logs then
-  // shows whether the damaged log contained that entry.
+  // The snapshot's last entry is part of the committed log. Represent the committed log by that single entry, and
+  // compare it with the other logs. The comparison shows whether the damaged log contained that entry.
   const { index, term } = snapshot.last;
   const committed = KnownLog.of(index === 0 ? [] : [{ term, first: index, last: index }], index);
   propagateTerms([log, ...former, committed]);
@@ -231,8 +234,9 @@ class RecordFinder {
   }
 
   /**
-   * Returns a segment's file id, which every record of the segment carries, or null if it is unknown. The id is taken
-   * from the segment's header, derived from the previous segment, or taken from the sync marker.
+   * Returns a segment's file id, which every record of the segment carries, or null if it is unknown. There are three
+   * sources, in order of preference: the segment's header, the last checksum of the previous segment, and the sync
+   * marker.
    */
   #fileId(number: number, bytes: Uint8Array): Uint8Array | null {
     const first = readRecord(bytes, preambleBytes, preambleBytes, null);
@@ -335,8 +339,8 @@ export function missingEntries(
   const { index, term } = snapshot.last;
   const missing: [LogIndex, LogIndex][] = [];
   if (last.index <= index) return missing;
-  // The later entries can be kept only if the log continues the snapshot. So the snapshot's last entry also counts as
-  // missing, unless the log is known to have contained it.
+  // The entries after the snapshot can be kept only if the log contained the snapshot's last entry, with the same term.
+  // Until that is known, the entry at that index also counts as missing.
   const from = index > 0 && log.terms.get(index) !== term ? index : index + 1;
   for (let at = from; at <= last.index; at++) {
     const known = log.terms.get(at);

@@ -17,9 +17,10 @@
  * All files except the lock consist of records: see `record.ts`.
  *
  * The state is the newest intact snapshot plus the entries after it. If the log contains the snapshot's last entry,
- * with the same term, the later entries are kept. If the log ends earlier or has a different term at that index, the
- * snapshot came from a leader and the node crashed before it could reset the log. In that case, opening resets the log.
- * If there is a gap between the snapshot and the start of the log, entries are missing and opening fails.
+ * with the same term, the later entries are kept. But the log may also end before the snapshot's last entry, or have a
+ * different term at its index. This means that the node received the snapshot from a leader, and crashed before it
+ * could reset the log. The log is then reset when the directory is opened. If there is a gap between the snapshot and
+ * the start of the log, entries are missing and opening fails.
  *
  * @module
  */
@@ -50,8 +51,8 @@ export interface OpenOptions {
   /** The name of the cluster that the directory must belong to. */
   readonly clusterName: string;
   /**
-   * The member id for a new directory. An existing directory keeps its stored id, which must contain the same node name
-   * as `newMemberId`.
+   * The member id for a new directory. An existing directory keeps its stored id. A member id includes the node's name,
+   * and the name must be the same in the stored id and in `newMemberId`.
    */
   readonly newMemberId: NodeId;
   /** The clock for timers and latency measurements. */
@@ -60,8 +61,8 @@ export interface OpenOptions {
   readonly metrics?: NodeMetrics;
   /**
    * If true, opening fails with the code "uncertain" when the last write is torn and may have been acknowledged. The
-   * caller can then try to recover the write from other members. A single-member cluster has no choice but to drop the
-   * write.
+   * caller can then try to recover the write from other members. If false, the write is dropped, which is the only
+   * option in a single-member cluster.
    */
   readonly refusesUncertainTail?: boolean;
   /**
@@ -70,8 +71,8 @@ export interface OpenOptions {
    */
   readonly acceptsCopy?: boolean;
   /**
-   * If true, no node can open the created directory until {@link finishRestoring} is called. The files of an earlier,
-   * interrupted restore are deleted.
+   * Set this to restore a backup into the directory. No node can then open the directory until {@link finishRestoring}
+   * is called. The files of an earlier, interrupted restore are deleted.
    */
   readonly isRestoring?: boolean;
   /** Segment sizes of the log. Only tests need to change the defaults. */
@@ -149,8 +150,8 @@ export async function openDirectory(
       onSyncMarkerFailure,
     );
     const snapshots = new SnapshotStore(fileSystem, meta.memberId, found.intact);
-    // Rewrite the meta file of an accepted copy, so that the directory no longer counts as a copy. Also rewrite the
-    // file if one of its two redundant halves is damaged.
+    // If the directory is a copy (see `acceptsCopy`), rewrite the meta file, so that the directory counts as the
+    // original from now on. Also rewrite the file if one of its two redundant halves is damaged.
     if (foundMeta.isCopy || !foundMeta.isWhole) await writeMeta(fileSystem, meta);
     const entries: readonly Entry[] = state.suffix.map(({ entry }) => entry);
     return {
@@ -172,7 +173,7 @@ export async function openDirectory(
   }
 }
 
-/** Name of the file that marks a directory whose restore from a backup is incomplete. */
+/** Name of a marker file. It exists while the restore of a backup into the directory is incomplete. */
 export const restoringName = "restoring";
 
 /** Marks a directory as being restored, and deletes the leftovers of an interrupted restore. */
@@ -268,9 +269,9 @@ function checkOwner(meta: Meta, { fileSystem, clusterName, newMemberId }: Owner)
 }
 
 /**
- * Returns the error for a copied directory. A copy lacks the votes and acknowledgements that the original recorded
- * later, so running a node on the copy could lose acknowledged writes. This is true even if the copy's configuration
- * has no other member, because members may have joined after the copy was made.
+ * Returns the error for a copied directory. The original may have recorded votes and entries after the copy was made.
+ * The copy lacks them, so running a node on the copy could lose acknowledged writes. This is true even if the copy's
+ * configuration has no other member, because members may have joined after the copy was made.
  */
 function copyError(directory: string, { memberId }: Meta): StorageError {
   const name = nameOf(memberId);
@@ -377,7 +378,7 @@ async function cleanUpAfterCrash(
 }
 
 /**
- * Prefix of the names of files that were set aside: the node ignores them, but keeps them for the operator.
+ * File name prefix for files that are *set aside*. The node ignores such files, but keeps them for the operator.
  */
 export const damagedPrefix = "damaged-";
 /** Name of the lock file. It is the only file that is never set aside, because it is in use. */

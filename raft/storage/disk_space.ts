@@ -6,8 +6,8 @@
  * relies on them, and it overwrote no durable bytes. So storage removes the partial write, by truncating the log
  * (`wal.ts`) or deleting the new file, and retries later.
  *
- * A failed *fsync* is fatal, even with ENOSPC (which delayed allocation makes possible): the kernel may have dropped
- * the dirty pages and may report the next fsync as successful.
+ * An *fsync* can also fail with ENOSPC, if the file system delays allocation. But a failed fsync is always fatal,
+ * because the kernel may have dropped the dirty pages and may report the next fsync as successful.
  *
  * @module
  */

@@ -70,7 +70,7 @@ export interface SnapshotReport {
   readonly isIntact: boolean;
 }
 
-/** The repair that the node can make to a damaged directory when it next starts. */
+/** How the node can repair a damaged directory on its next start. */
 export interface RepairReport {
   /** The entries that other members must supply, as inclusive ranges. Empty if all entries are readable. */
   readonly missing: readonly (readonly [LogIndex, LogIndex])[];
@@ -78,7 +78,7 @@ export interface RepairReport {
   readonly last: EntryId;
   /** The term and vote that are known for certain. */
   readonly hardState: HardState;
-  /** Whether acknowledged entries may have followed `last`. See {@link DamagedLog.isTailUncertain}. */
+  /** Whether the log may have held acknowledged entries after `last`. See {@link DamagedLog.isTailUncertain}. */
   readonly isTailUncertain: boolean;
 }
 
@@ -147,7 +147,10 @@ async function lock(fileSystem: FileSystem): Promise<Disposable> {
 class Examination {
   readonly #fileSystem: FileSystem;
   readonly #names: readonly string[];
-  /** The problems found so far. The remedy for damage is filled in at the end, because it depends on all files. */
+  /**
+   * The problems found so far. Most get their remedy only when the examination ends, because the remedy depends on the
+   * state of all files.
+   */
   readonly #problems: (Omit<DirectoryProblem, "remedy"> & Partial<DirectoryProblem>)[] = [];
   #meta: Meta | null = null;
 

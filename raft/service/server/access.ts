@@ -6,11 +6,12 @@
  * Other callers without a token have full access only while the cluster has no tokens. Every client may request the
  * status and the member list.
  *
- * **A node checks a call against the tokens in the replicated state on which the call runs.** A query is checked when
- * it is answered. A command is checked by the leader, once the leader has applied all entries from before its term. So
- * an acknowledged token change applies to every later write, and to every later read except a stale read. A lagging
- * node checks a stale read against its own copy of the tokens, so it may accept a token that has been removed. But its
- * data lags just as much, so the answer contains nothing that was written after the removal.
+ * **The tokens are part of the replicated state, so a node checks a call against its own replica.** A query is checked
+ * when it is answered. A command is checked by the leader, once the leader has applied all entries from before its
+ * term. So an acknowledged token change applies to every later write, and to every later read except a stale read. A
+ * lagging node checks a stale read against its own copy of the tokens, so it may accept a token that has been removed.
+ * But the node's data lags as much as its tokens do, so the answer contains nothing that was written after the token
+ * was removed.
  *
  * @module
  */
@@ -103,8 +104,8 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
       const refusal = this.#checkCommand(command);
       return refusal === null ? served.submit(command, entry, callback) : callback({ kind: "done", result: refusal });
     }
-    // Refuse here instead of leaving that to `served`. The node might become the leader in the meantime, and `served`
-    // would then run the command unchecked.
+    // A follower must not pass the command to `served` and rely on `served` to refuse it. The node might become the
+    // leader in the meantime, and `served` would then run the command unchecked.
     if (!isLeader && !node.isElecting) {
       return callback({ kind: "notDone", reason: "notLeader", leader: node.activeLeader });
     }
@@ -127,8 +128,9 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
   }
 
   /**
-   * Returns a refusal if the caller lacks `right`, otherwise null. `items` are the commands or queries whose keys must
-   * be within the token's prefix. If `items` is null, the prefix is not checked. A null element accesses no keys.
+   * Returns a refusal if the caller lacks `right`, otherwise null. `items` are the caller's commands or queries. If the
+   * token has a key prefix, every key that they access must start with that prefix. If `items` is null, the prefix is
+   * not checked. A null element accesses no keys.
    */
   authorize(right: Right, items: readonly (Command | Query | null)[] | null): Refusal | null {
     const message = this.#denialOf(right, items);
@@ -195,8 +197,8 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
   }
 
   /**
-   * Returns the keys and key prefixes that an item accesses. Returns an empty array if they cannot be determined, in
-   * which case every token with a prefix is refused.
+   * Returns the keys and key prefixes that an item accesses. Returns an empty array if the keys cannot be determined.
+   * The item is then refused if the caller's token has a prefix.
    */
   #scopeOf(item: Command | Query): readonly string[] {
     try {
@@ -208,7 +210,7 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
 
   /**
    * Adds authorization to views, which are point-in-time copies of the state. A view of the whole state is a backup, so
-   * it requires the `admin` right. A view that is limited by a query requires the same rights as that query.
+   * it requires the `admin` right. A query can select a partial view, which requires the same rights as that query.
    */
   #checkedViews(views: Pick<Views<Query>, "first" | "next">): Pick<Views<Query>, "first" | "next"> {
     const refusalOf = (query: Query | undefined): Refusal | null =>

@@ -15,20 +15,21 @@
  *
  * Every replica, including the leader, replays the changes. `id` is a random number. `after` is the id of the previous
  * entry, and so identifies the state on which the leader computed the changes. A counter would not work as an id,
- * because a leader computes entry n + 1 before entry n is committed. If entry n were lost and another entry got the
- * same number, entry n + 1 would be replayed on the wrong state.
+ * because a leader computes entry n + 1 before entry n is committed. If entry n were never committed, a different entry
+ * could get the number n. Entry n + 1 would then be replayed on the wrong state.
  *
- * **Exactly-once execution is enforced here**, using only the state and the entry. An entry takes effect if `after` is
- * the id of the last entry that took effect, and none of the new entry's commands has run before
- * ({@link matchesSessions}). Otherwise the entry is *void*: it changes nothing on any replica, and the leader runs the
- * entry's commands again. So even a leader with an outdated view of the state cannot make a command take effect twice.
+ * **Exactly-once execution is enforced here**, using only the state and the entry. An entry takes effect if two
+ * conditions hold. First, its `after` must be the id of the last entry that took effect. Second, none of its commands
+ * may have run before ({@link matchesSessions}). Otherwise the entry is *void*: it changes nothing on any replica, and
+ * the leader runs the entry's commands again. So even a leader with an outdated view of the state cannot make a command
+ * take effect twice.
  *
  * A leader that ran release 13b5482 could put the same command into one entry of kind 5 twice. Such an entry still
  * takes effect, because its changes were acknowledged to clients. Replicas only report the duplicate.
  *
  * An entry from before cluster version 4 contains commands that every replica executes. Executing them makes the
- * leader's copy outdated. So replicas then reset the id of the last entry to 0, and later changes take effect only
- * after another `begin` entry.
+ * leader's copy outdated. So the replicas then reset their stored id of the last entry to 0, which no `after` matches.
+ * Entries with changes are therefore void until the next `begin` entry.
  *
  * @module
  */
@@ -183,8 +184,9 @@ export function hasRun(sessions: KnownSessions, session: number, serial: number)
 }
 
 /**
- * Whether an entry is consistent with the sessions. None of the commands that it executes may have run before. Also, a
- * batch without results means that the leader rejected the batch, so {@link isAccepted} must reject it here, too.
+ * Whether an entry's batches are consistent with this replica's sessions. If a batch has results, no command with a
+ * result may have run before. If a batch has no results, the leader rejected it, and {@link isAccepted} must reject it
+ * on this replica, too.
  *
  * A batch with results passes even if its session has expired since the leader ran the batch. That is safe: the session
  * still existed when the leader checked it, so the leader skipped any command that had run before.

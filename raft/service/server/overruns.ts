@@ -1,27 +1,28 @@
 /**
- * Keeps a slow command from deposing one leader after another.
+ * Prevents a slow command from causing one election after another.
  *
  * Only the leader runs commands, on a speculative copy of the state (`speculation.ts`). A *task* is a piece of the
  * application's code that runs on this copy: a client's command, a timer or a migration. While a task runs, the leader
  * sends no heartbeats. A run that outlasts the election timeout is an *overrun*: the leader is probably deposed before
  * it can commit the result, and the next leader gets the same task. The log cannot record an overrun, because the node
- * is no longer the leader when the run ends. So each node lists its own overruns in its status, and leaders ask for
- * them.
+ * is no longer the leader when the run ends. So each node lists its own overruns in its status, and a leader requests
+ * the status of the other voters. The leader follows three rules:
  *
- * 1. A leader runs nothing on a new speculative copy until a majority of the voters have reported their overruns. A
- *    node drops its copy after an overrun. To create a new copy it must commit an entry, which a deposed leader cannot
- *    do.
- * 2. A task that has overrun on this node, or on two others, is refused. The refusal is its result, and goes through
- *    the log like any other. So a refused task has not taken effect, and never will.
- * 3. A task that has overrun on one other node waits until the remaining voters have reported, because one of them may
- *    be running it right now. Then the task gets a second run: the first run may have been slow only because its host
- *    was paused.
+ * 1. A leader runs nothing on a new speculative copy until a majority of the voters have reported their overruns. After
+ *    an overrun, the leader drops its copy, and must commit an entry to create a new one. A deposed leader cannot
+ *    commit, so it runs no further tasks.
+ * 2. The leader refuses a task if the task has overrun on the leader itself or on two other nodes. The refusal is the
+ *    task's result, and goes through the log like any other result. So a refused task has not taken effect, and never
+ *    will.
+ * 3. If a task has overrun on exactly one other node, the leader waits until the remaining voters have reported,
+ *    because one of them may be running the task right now. If no voter reports a second overrun, the leader runs the
+ *    task again. The first run may have been slow only because its host was paused.
  *
  * So a task normally overruns at most twice, on two different nodes. With up to four voters, every majority includes
- * one of those two nodes, so there is no third run. With five voters, the other three can start a third run while the
- * two nodes are still blocked. A task can also run again if a node restarts, which erases its overruns, or if the
- * leader stops waiting for a silent voter. None of this affects exactly-once execution, which `changes_entry.ts`
- * enforces.
+ * one of those two nodes, so the next leader learns of the task and does not run it a third time. With five voters, the
+ * other three can start a third run while the two nodes are still blocked. A task can also run again if a node
+ * restarts, which erases its overruns, or if the leader stops waiting for a silent voter. None of this affects
+ * exactly-once execution, which `changes_entry.ts` enforces.
  *
  * @module
  */
@@ -66,7 +67,7 @@ export class Overruns {
     this.#options = options;
   }
 
-  /** Whether no overrun is known, so that no task needs a check. */
+  /** Whether this node knows of no overruns. If so, tasks can run without being checked. */
   get isEmpty(): boolean {
     return this.#own.size + this.#reported.size === 0;
   }
@@ -96,12 +97,12 @@ export class Overruns {
   }
 
   /**
-   * Reports a slow run, and returns whether it was an overrun. `id` identifies the task. It is null for a task without
-   * an identity, whose overrun is then not listed.
+   * Reports a slow run, and returns whether it was an overrun. `id` identifies the task. If the task has no id, `id` is
+   * null, and this node's status does not list the overrun.
    */
   record(id: string | null, name: string, durationMs: number): boolean {
     const { clock, electionTimeoutMs, emit } = this.#options;
-    // Round the duration so that repeated events have equal messages, which are reported only once a minute.
+    // Events with equal messages are reported only once a minute. Round the duration so that the messages are equal.
     const roundedMs = Number(durationMs.toPrecision(durationMs < 1000 ? 1 : 2));
     emit?.(
       "commandSlow",
@@ -138,7 +139,8 @@ export class Overruns {
     };
     const update = (): void => {
       if (pending === 0 || (this.#missingAnswers <= 0 && this.#reported.size === 0)) return this.stop();
-      // A silent voter may be running a reported task, which will take about as long as the reported overrun did.
+      // A voter that has not answered may be blocked by a task that has already overrun on another node. Wait long
+      // enough for such a run, which will take about as long as that overrun did.
       const limitMs = Math.min(2 * (electionTimeoutMs + longestMs), maxSurveyMs);
       this.#timer?.cancel();
       this.#timer = clock.after(startedMs + limitMs - clock.monotonicMs(), giveUp);
@@ -174,7 +176,8 @@ export class Overruns {
 }
 
 /**
- * Returns the overruns in a voter's status. Returns none if the list is malformed, or missing as in earlier releases.
+ * Returns the overruns in a voter's status. Returns none if the list is malformed or missing. Earlier releases do not
+ * send the list.
  */
 function overrunsIn(figures: Figures | null): (readonly [id: string, durationMs: number])[] {
   try {

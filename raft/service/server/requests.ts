@@ -3,9 +3,9 @@
  *
  * Any node can hold a long-poll query until an answer is available. Before the query starts waiting, a leader must
  * confirm that this node has applied everything that was committed when the query arrived. So a partitioned node delays
- * a client by at most one long poll: the node gets no confirmation for the client's next query and refuses it, and the
- * client tries another node. An answer that is already available needs no confirmation from a leader, because it comes
- * from committed state.
+ * a client by at most one long poll. When the client sends its next query, the node gets no confirmation and refuses
+ * the query. The client then tries another node. An answer that is already available needs no confirmation from a
+ * leader, because it comes from committed state.
  *
  * @module
  */
@@ -23,7 +23,7 @@ import { chunkReply, type ViewChunk, type Views } from "../views.ts";
 import type { BodyWriter } from "../../wire/rpc.ts";
 import { failWith, type RpcServerConnection } from "../../wire/rpc_server.ts";
 
-/** The backend that serves requests. It is either a replicated machine or a part of a machine, such as a shard. */
+/** The backend that serves requests. It is either a replicated state machine or a part of one, such as a shard. */
 export interface Served<Command, Result, Query, Answer> {
   /** The machine on this node. */
   readonly machine: Pick<ServedMachine<Command, Result, Query, Answer>, "protocol" | "waiting">;
@@ -112,7 +112,7 @@ function view<Command, Result, Query, Answer>(
     respond("kind" in chunk ? refusalToCbor(chunk) : chunkReply(chunk));
   const fail = (error: unknown): void => respond(failWith(error));
   if (id !== 0) return void views.next(id, query).then(reply, fail);
-  // The linearizable read makes the view include everything acknowledged before the request.
+  // Do a linearizable read first, so that the view includes every write that was acknowledged before the request.
   read(served, [], "linearizable", respond, () => void views.first(query).then(reply, fail));
 }
 
@@ -146,9 +146,9 @@ function execute<Command, Result, Query, Answer>(
 }
 
 /**
- * Returns why a request must be refused at the current cluster version, or null. A command that needs a later cluster
- * version normally makes the leader raise the version. But if clients can do without the command (`hasFallback`), it is
- * refused instead, so that a downgrade stays possible.
+ * Returns why a request must be refused at the current cluster version, or null. If a command needs a later cluster
+ * version, the leader normally raises the version. But if clients have a fallback for the command (`hasFallback`), the
+ * leader refuses the command and keeps the version, so that a downgrade stays possible.
  */
 function prematureIn<Command, Result, Query, Answer>(
   command: SessionCommand<Command>,

@@ -44,9 +44,9 @@ import { type Kinds, tolerantNumber } from "../../encoding/arguments.ts";
 export interface ServiceRules<Command, Query>
   extends Partial<Pick<AccessOptions<Command, unknown, Query, unknown>, "tokens" | "rights">> {
   /**
-   * Time, in milliseconds, for which all members must have supported speculative execution before the cluster uses it.
-   * In speculative execution, only the leader runs commands (`speculation.ts`). This option is ignored for a machine
-   * whose commands run on every replica. Defaults to 0.
+   * Delay before the cluster switches to speculative execution, in milliseconds. The delay starts once all members
+   * support speculative execution, in which only the leader runs commands (`speculation.ts`). This option is ignored
+   * for a machine whose commands run on every replica. Defaults to 0.
    */
   readonly upgradeAfterMs?: number | undefined;
   /**
@@ -150,8 +150,8 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
     options: ServiceOptions,
     rules: ServiceRules<Command, Query> = {},
   ): Promise<Service<Command, Result, Query, Answer>> {
-    // `running` lets the leader create speculative entries, and `repeat` replays them. A machine with only `repeat`
-    // needs `SpeculativeSessions` too, because its log may contain such entries.
+    // The leader uses `machine.running` to create speculative entries, and replicas use `machine.repeat` to replay
+    // them. A machine with only `repeat` needs `SpeculativeSessions` too, because its log may contain such entries.
     const isSpeculative = machine.running !== undefined || machine.repeat !== undefined;
     const sessions: AnySessions<Command, Result, Query, Answer> = isSpeculative
       ? new SpeculativeSessions(machine)
@@ -251,8 +251,8 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
   }
 
   /**
-   * The id of the node's cluster, and whether that cluster is the successor of another cluster. A successor was
-   * restored from a backup or recovered from a data directory.
+   * The id of the node's cluster, and whether that cluster is the successor of another cluster. A successor is a
+   * cluster that was created from the other cluster's backup or data directory.
    *
    * @internal
    */
@@ -311,10 +311,10 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
   }
 
   /**
-   * Runs a command that does not come from a client on the leader's speculative state. Resolves to its result once that
-   * is committed, or to null if the command was refused or its outcome is unknown. Call this only if the cluster
-   * version allows speculative execution. An older cluster would put the command itself into the log, and this method
-   * does not encode the command.
+   * Runs an internal command (one that no client sent) on the leader's speculative state. Resolves to the result once
+   * the command's entry is committed, or to null if the command was refused or its outcome is unknown. Call this only
+   * if the cluster version allows speculative execution. At an older version, the log must contain the encoded command.
+   * This method does not encode the command, so the log would get an empty entry.
    *
    * @internal
    */
@@ -344,9 +344,10 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
   }
 
   /**
-   * The addresses at which this process reaches its own node. The bound address is not enough with TLS, because the
-   * certificate may name only the advertised host. A wildcard address such as 0.0.0.0 is enough, because the host name
-   * check is skipped for it.
+   * The addresses at which this process reaches its own node. Normally this is only the address on which the node
+   * listens. With TLS, the advertised address comes first, because the certificate may name only the advertised host.
+   * The exception is a node that listens on a wildcard address such as 0.0.0.0, for which clients skip the host name
+   * check.
    *
    * @internal
    */
@@ -394,8 +395,8 @@ export type ServiceOptions =
   & NodeOptions
   & {
     /**
-     * The access token for the clients that this node creates. They need it only if no certificate identifies them as a
-     * node; see `TokensClient`.
+     * The access token for the clients that this node creates. These clients need a token only if they do not connect
+     * with a node's certificate; see `TokensClient`.
      */
     readonly token?: string | undefined;
   }

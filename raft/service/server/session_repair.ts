@@ -1,12 +1,12 @@
 /**
- * Repairs the sessions in a snapshot that a node of release 13b5482 wrote after executing a command twice. Such
- * sessions are damaged in one of two ways:
+ * Repairs the client sessions in a snapshot. A node of release 13b5482 could execute a command twice. In the snapshots
+ * that the node wrote afterwards, the sessions are damaged in one of two ways:
  *
  * - A session lists one serial number twice, with both results.
- * - A session declares more results than it lists. The snapshot writer interleaves a flat array of numbers (each
- *   session's header fields and serial numbers) with an array of results, and the wrong count made it lose its place.
- *   From there on it put results between the wrong numbers, omitted the last results, and padded the snapshot with
- *   zeros and empty results.
+ * - A session declares more results than it lists. The snapshot writer reads two flat arrays: one of numbers (each
+ *   session's header fields and serial numbers), and one of results. It relies on the declared count to interleave
+ *   them. After a wrong count, the writer put results between the wrong numbers, omitted the last results, and padded
+ *   the snapshot with zeros and empty results.
  *
  * In both cases all numbers are present and in order. The results are also in order, but the last results may be
  * missing. The repair separates numbers from results and pairs them up again. A command whose result was omitted still
@@ -21,8 +21,8 @@ import { decodeResult, type SnapshotHead } from "../session_snapshot.ts";
 import { maxOutstanding, type SessionTable } from "../session_table.ts";
 
 /**
- * Loads the fields of all session frames into `sessions`, and returns the ids of the sessions that had a duplicate. If
- * the fields are damaged in any other way, returns an empty array; the caller must discard `sessions`.
+ * Loads the fields of all session frames into `sessions`, and returns the ids of the sessions in which a command ran
+ * twice. If the fields are damaged in any other way, returns an empty array; the caller must discard `sessions`.
  */
 export function repairSessions<Result>(
   fields: readonly CborValue[],
@@ -41,8 +41,9 @@ export function repairSessions<Result>(
       const kept = new Map<number, Result | null>();
       for (let listed = 0; listed < declared; listed++) {
         const [serial = 0, next = -1] = numbers.slice(at, at + 2);
-        // `declared` may be too high, so `serial` may really be the id of the next session. Only an id is followed by a
-        // timestamp, that session's `lastActiveMs`.
+        // `declared` may be too high, so `serial` may really be the id of the next session. The following number
+        // distinguishes the two cases: a session id is followed by a timestamp (`lastActiveMs`), and a serial number is
+        // not.
         const isNextSession = next >= lastActiveMs && next <= clusterTimeMs;
         if (isNextSession || serial < lowestSerial || serial >= lowestSerial + maxOutstanding) break;
         kept.set(serial, decodeResult(results.next().value ?? new Uint8Array(), shape));

@@ -1,6 +1,6 @@
 /**
- * Implements exactly-once execution by wrapping a machine and remembering the results of clients' commands. The results
- * are part of the state, so they are included in snapshots and present on all replicas.
+ * Implements exactly-once execution by wrapping a state machine and remembering the results of clients' commands. The
+ * results are part of the state, so they are included in snapshots and present on all replicas.
  *
  * The snapshot format is described in `service/session_snapshot.ts`.
  *
@@ -59,8 +59,8 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
   /** The sequence number. It increases with every command executed and every session opened. */
   #sequence = 0;
   /**
-   * Cluster time (taken from the timestamps of log entries) of the last command. It never decreases, even if this state
-   * is a shard that moves to a Raft group whose clock is behind.
+   * Cluster time of the last command, taken from the timestamps of log entries. This state may be a shard, which can
+   * move to a Raft group whose clock is behind. Even then, the time never decreases.
    */
   #clusterTimeMs = 0;
 
@@ -99,8 +99,8 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
   }
 
   /**
-   * Advances the sequence number to at least `sequence`, so that the numbers up to it are never issued. For example,
-   * commands that were lost in a disaster recovery may have used them.
+   * Advances the sequence number to at least `sequence`, so that the numbers up to it are never issued. For example, a
+   * disaster recovery can lose commands, and clients may still hold the numbers of those commands.
    */
   skipTo(sequence: number): void {
     this.#sequence = Math.max(this.#sequence, sequence);
@@ -122,8 +122,9 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
   }
 
   /**
-   * See `StateMachine.timeStepped`. The time of a shard that came from another Raft group may already be past `fromMs`.
-   * Its deadlines are then postponed only by the rest of the jump.
+   * See `StateMachine.timeStepped`. When cluster time jumps from `fromMs` to `toMs`, deadlines are postponed by the
+   * size of the jump. But if this state is a shard that came from another Raft group, its own time may already be past
+   * `fromMs`. Deadlines are then postponed only by the difference between that time and `toMs`.
    */
   timeStepped(fromMs: number, toMs: number): void {
     if (this.inner.postpone === undefined || toMs <= this.#clusterTimeMs) return;
@@ -162,7 +163,7 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
     }
   }
 
-  /** Advances cluster time to that of an entry, expires idle sessions, and returns the current cluster time. */
+  /** Advances cluster time to an entry's timestamp, expires idle sessions, and returns the current cluster time. */
   protected advanceTime(clusterTimeMs: number): number {
     if (clusterTimeMs > this.#clusterTimeMs) this.#clusterTimeMs = clusterTimeMs;
     this.#sessions.expire(this.#clusterTimeMs);
@@ -285,8 +286,8 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
   }
 
   /**
-   * Replaces the inner machine's state. This is the last step of a restore that can throw, so a failed restore leaves
-   * the sessions unchanged.
+   * Replaces the inner machine's state. No later step of a restore can throw, and the sessions are replaced only after
+   * this step. So a failed restore leaves the sessions unchanged.
    */
   protected finishRestore(inner: Restoring, head: SnapshotHead): void {
     inner.end(head.sequence, 0);

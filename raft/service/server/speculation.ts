@@ -43,7 +43,8 @@ const thresholds = defineThresholds("leaderRuns", {
   maxEntries: { normal: 16, tiny: 1 },
   /**
    * Interval, in milliseconds, at which the speculative copy is compared with the committed state and recreated. A new
-   * copy shares memory with the committed state, so recreating it frees the data that changes have duplicated.
+   * copy shares its memory with the committed state, but data that changes afterwards is stored twice. Recreating the
+   * copy frees the duplicates.
    */
   renewMs: { normal: 10_000, tiny: 50 },
 });
@@ -55,22 +56,22 @@ const thresholds = defineThresholds("leaderRuns", {
 const maxMs = 5;
 /**
  * Once the commands of an entry have run for this many milliseconds, even the current request is cut short, and its
- * remaining commands go into a later entry. This limit is higher than `maxMs`, because the client needs another round
- * trip to get the remaining results.
+ * remaining commands go into a later entry. This limit is higher than `maxMs`, because splitting a request costs the
+ * client another round trip to get the remaining results.
  */
 const splitAfterMs = 20;
 
-/** After a request has been in this many void entries, it gets an entry to itself. */
+/** After a request has been in this many void entries, it no longer shares an entry with other requests. */
 const isolateAfterRuns = 2;
 /** Maximum number of times that a request runs. If its entry is void every time, the request is refused. */
 const maxRuns = 8;
 
-/** Interval, in milliseconds, at which the leader checks whether its state is known to match that of the majority. */
+/** Polling interval, in milliseconds, while the leader waits to learn that a majority has the same state as it does. */
 const agreementMs = 5;
 
 /** Interval, in milliseconds, between checks of whether all members support speculative entries. */
 const versionCheckMs = 5_000;
-/** Maximum time, in milliseconds, for which requests wait for the result of the first of those checks. */
+/** Maximum time, in milliseconds, that requests wait for the result of the first version check. */
 const firstCheckTimeoutMs = 200;
 
 type ClientCommand<Command> = Extract<SessionCommand<Command>, { readonly kind: "batch" | "plain" }>;
@@ -119,8 +120,8 @@ export interface SpeculativeExecutorOptions<Command, Result, Query, Answer> {
   /** Emits events for operators. */
   readonly emit: OpenedRaft["tell"];
   /**
-   * How long all members must have supported speculative entries before the leader proposes the first such entry, in
-   * milliseconds.
+   * Delay before the leader proposes the first speculative entry, in milliseconds. The delay starts once all members
+   * support speculative entries.
    */
   readonly upgradeAfterMs: number;
 }
@@ -275,8 +276,8 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
   }
 
   /**
-   * Compares the speculative copy with the committed state and recreates the copy. This is impossible while entries are
-   * in flight, in which case the method returns false.
+   * Compares the speculative copy with the committed state and recreates the copy. Does nothing and returns false while
+   * entries are in flight, because the copy is then ahead of the committed state.
    */
   #renew(speculative: SpeculativeState<Command, Result>): boolean {
     if (this.#entries > 0) return false;
@@ -317,13 +318,14 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
       else if (isFull || this.#isInFlight(position)) later.push(request);
       else if (commands.length === 0) callback({ kind: "done", result: { kind: "results", results: [] } });
       else {
-        // If the session seems to have expired, do not say so yet: this leader may have been deposed without knowing
-        // it, and its sessions may be outdated. Propose a batch without results, which the replicas verify.
+        // If the session seems to have expired, do not report that to the client yet. This leader may have been deposed
+        // without knowing it, so its sessions may be outdated. Propose the request without results. When the replicas
+        // apply the entry, they check whether the session has really expired.
         const results = isAccepted(known, position) ? this.#runAll(speculative, request, size) : [];
         const [ran, rest] = split(request, results.length);
         isFull ||= rest !== null || request.runs >= isolateAfterRuns;
         // If the request was split, its remaining commands must run before any other request of this client. The reply
-        // omits their results, which the client will request later.
+        // omits the results of the remaining commands, and the client requests those results later.
         if (rest !== null && position.session > 0) later.push(rest);
         size.commands += commands.length;
         batches.push({ ...ran.position, results });
@@ -339,8 +341,9 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
 
   /**
    * Starts an entry by letting the machine make the changes that must precede any command, such as a migration. Returns
-   * false if no command may run now. That is the case if another node may still be running the migration, if the
-   * machine reports a problem, or if it made changes, which are proposed as an entry of their own.
+   * false if no command may run now. There are three such cases: another node may still be running the migration; the
+   * machine reports a problem; or the machine made changes. In the last case, this method proposes the changes as a
+   * separate entry.
    */
   #prepare(speculative: SpeculativeState<Command, Result>): boolean {
     const { replica: { node: { clusterVersion } }, overruns, clock } = this.#options;
@@ -456,8 +459,8 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
       const results = outcome.kind === "done" && outcome.result.kind === "changes" ? outcome.result.results : undefined;
       // If this entry did not take effect, later entries from the same copy will be void, so drop the copy.
       if (!results && this.#speculative === speculative) this.#speculative = null;
-      // An entry without requests comes from #prepare. If the log refuses it, refuse the waiting requests, too.
-      // Otherwise they would trigger the same entry again at once, in an endless loop.
+      // An entry without requests comes from #prepare. If Raft rejects that entry, refuse the waiting requests, too.
+      // Otherwise the leader would immediately prepare the same entry for them again, in an endless loop.
       if (taken.length === 0 && outcome.kind === "notDone") this.#refuseAll(outcome);
       for (const [at, request] of taken.entries()) {
         if (results) request.callback(outcomeOf(results[at] ?? []));
@@ -544,8 +547,8 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
   }
 
   /**
-   * Proposes the commands themselves rather than their changes. Stops before the first command that some replicas
-   * cannot execute. The client resends the remaining commands.
+   * Proposes the commands themselves rather than their changes. If some replicas cannot execute one of the commands,
+   * proposes only the commands before it. The client resends the remaining commands.
    */
   #proposeCommands({ position, command, entry, callback }: Request<Command, Result>): void {
     const { sessions: { inner, known, commandCodec }, replica } = this.#options;
@@ -562,8 +565,8 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
 }
 
 /**
- * Returns an id for a task (a command, timer or migration) that is the same on every leader. Returns null if there is
- * none, as for a command without a session.
+ * Returns the id of a task (a command, timer or migration). The id is the same on every leader. Returns null if the
+ * task has no id, for example if it is a command without a session.
  */
 function idOf(task: RunTask | null, session: number, serial: number): string | null {
   return task === null ? null : task.id ?? (session === 0 ? null : `call ${session}.${serial}`);
@@ -586,8 +589,8 @@ function split<Command, Result>(
     ...request,
     position: { ...position, endSerial: firstSerial },
     command: { ...command, commands: command.commands.slice(0, count) } as ClientCommand<Command>,
-    // Report a refusal as "unknown". The client would take a refusal to mean that no command of the request was
-    // executed, but the second part may still run.
+    // If the first part is refused, report the outcome as "unknown". To the client, a refusal means that no command of
+    // the request was executed, but the second part may still run.
     callback: (outcome) => callback(isRefusal(outcome) ? { kind: "unknown", reason: "timeout" } : outcome),
   };
   const rest: Request<Command, Result> = {

@@ -1,9 +1,9 @@
 /**
- * The replica's side of speculative execution (`speculation.ts`). It applies the entries that `changes_entry.ts`
- * defines, which hold the changes of commands that ran only on the leader.
+ * The replica's side of speculative execution (`speculation.ts`). Commands run only on the leader, which writes their
+ * changes to the log as *speculative entries* (`changes_entry.ts`). This module applies those entries.
  *
  * It also handles the upgrade from an older cluster version, in which the log holds the commands themselves and every
- * replica executes them. These are called *old commands* here.
+ * replica executes them. Commands in such a log are called *old commands* here.
  *
  * @module
  */
@@ -108,8 +108,8 @@ export class SpeculativeSessions<Command, Result, Query, Answer>
     }
     this.#lastId = id;
     this.skipTo(context.sequence);
-    // Request a snapshot that covers the old commands. Otherwise a restart would execute them again, possibly with
-    // another version of the application, and these changes would be replayed on a different state.
+    // Request a snapshot that covers the old commands. Without it, a restarted node would execute them again, possibly
+    // with another version of the application. The node could then replay this entry's changes on the wrong state.
     this.snapshotDue = this.#ranIndex;
     return batches.map(({ session: number, firstSerial, lowestSerial, results }) => {
       const session = number === 0 || results.length === 0 ? null : table.find(number, lowestSerial, nowMs);
