@@ -7,7 +7,7 @@
  * - {@link ShardServer}, {@link ShardController} and {@link ShardClerk}: the store, sharded over several groups of servers.
  * - {@link MembersClient} changes a cluster's members; {@link TokensClient} manages its access tokens.
  *
- * **This module is the stable API**, and all that most programs need. `@balsa/balsa/raft`, `@balsa/balsa/kv` and
+ * **This module is the stable API.** Most programs need nothing else. `@balsa/balsa/raft`, `@balsa/balsa/kv` and
  * `@balsa/balsa/testing` are low-level entry points, for custom state machines, platforms and tools.
  *
  * @example Three servers, and a Clerk

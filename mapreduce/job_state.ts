@@ -1,9 +1,9 @@
 /**
- * A job in the coordinator's state: its tasks, their order, and the outcomes of their attempts. The code is
- * deterministic, because the caller passes in the time.
+ * A job in the coordinator's state: its tasks, their order, and the outcomes of their attempts. An attempt is one
+ * execution of a task by one worker. The code is deterministic, because the caller passes in the time.
  *
- * Map tasks come first, then reduce tasks, then the one task that publishes the output. If a reduce task finds that a
- * map task's files are missing, that map task is executed again before any further reduce task starts.
+ * Map tasks come first, then reduce tasks, then the one task that publishes the output. If a reduce task cannot find
+ * the output files of a map task, that map task is executed again before any further reduce task starts.
  *
  * @module
  */
@@ -42,7 +42,7 @@ import { truncate } from "../raft/encoding/truncate.ts";
 class TaskState {
   /** Number of attempts so far; they are numbered from 1. */
   attempts = 0;
-  /** The worker that holds the lease on attempt {@link attempts}; "" for none. */
+  /** The worker that holds the lease for the latest attempt; "" if the task is not leased. */
   worker = "";
   /**
    * When the lease expires, in cluster time (the clock that the log replicates). It is only meaningful while a worker
@@ -51,14 +51,20 @@ class TaskState {
   leaseUntilMs = 0;
   /** The number of the winning attempt, from 1 to {@link attempts}. It is 0 while no attempt has completed. */
   winner = 0;
-  /** Number of attempts that lost their lease because the worker exited or went silent, or the attempt was stuck. */
+  /**
+   * Number of attempts that lost their lease. An attempt loses its lease if its worker exits or goes silent, or if the
+   * attempt is stuck (makes no progress).
+   */
   losses = 0;
   /**
    * Whether the task's counters were added to the job's counters. They are added only once, even if a map task is
    * executed again.
    */
   isCounted = false;
-  /** The numbers of the attempts that have thrown an error or were aborted as stuck, in ascending order. */
+  /**
+   * The attempt numbers of all failed attempts, in ascending order. An attempt fails if it throws an error, or if its
+   * worker aborts it for lack of progress.
+   */
   readonly failed: number[] = [];
 
   /** Whether an attempt has completed, so that the task's output exists. */
@@ -124,7 +130,8 @@ const maxShownTasks = 64;
  * items.
  */
 export function maxParameters({ maps, reduces }: JobSpec): number {
-  // A task takes 8 items plus its failed attempts; a counter or a parameter takes 3; 64 covers the other fields.
+  // A task takes 8 CBOR items, plus one per failed attempt. A counter or a parameter takes 3 items. All other fields
+  // together take at most 64 items.
   const otherItems = (maps + reduces + 1) * (8 + maxFailures) + 3 * maxCounters + 64;
   return Math.floor((maxItems - otherItems) / 3);
 }
@@ -204,8 +211,8 @@ export class JobState {
   }
 
   /**
-   * Renews an attempt's lease, or releases the task if the attempt is stuck (it has made no progress for a whole lease
-   * period). Returns whether the attempt's result is still wanted.
+   * Renews an attempt's lease. If the attempt is stuck (it has made no progress for a whole lease period), releases the
+   * lease instead, so that another worker can claim the task. Returns whether the attempt's result is still wanted.
    */
   renew(id: AttemptId, isStuck: boolean, nowMs: number): boolean {
     const state = this.#tasks[id.task][id.index];
@@ -218,7 +225,9 @@ export class JobState {
     return true;
   }
 
-  /** Records a complete attempt. Returns whether it is the winner. */
+  /**
+   * Records that an attempt has completed. Returns whether it is the winner: the first attempt at its task to complete.
+   */
   complete(id: AttemptId, counters: Counters): boolean {
     const state = this.#tasks[id.task][id.index];
     if (state === undefined || id.attempt > state.attempts || this.isOver) return false;
@@ -230,7 +239,7 @@ export class JobState {
     return true;
   }
 
-  /** Records an attempt whose code has thrown or was terminated. */
+  /** Records that an attempt has failed: the job's code threw an error, or the worker terminated the attempt. */
   failed(id: AttemptId, message: string): void {
     const state = this.#tasks[id.task][id.index];
     if (state === undefined || state.isDone || this.isOver) return;
@@ -352,7 +361,7 @@ export class JobState {
 
   /**
    * Takes the lease away from the task's current attempt, so that another worker can claim the task. Fails the job once
-   * this has happened to the task `maxLosses` times.
+   * the task has lost `maxLosses` leases.
    */
   #releaseLost(task: TaskKind, index: number, state: TaskState, reason: string): void {
     const name = taskName({ task, index });

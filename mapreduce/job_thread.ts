@@ -29,12 +29,13 @@ export type ThreadReport =
   | { readonly kind: "missing"; readonly map: number; readonly mapAttempt: number; readonly message: string }
   /** The job's code has terminated the thread. */
   | { readonly kind: "exited"; readonly message: string }
-  /** The thread was asked to stop. */
+  /** The thread confirms a request to stop. */
   | { readonly kind: "stopped" };
 
 /**
  * Time allowed for a thread to confirm that it has stopped, in milliseconds. If the thread does not confirm in time,
- * the whole worker process must exit, so the timeout must be long enough for a thread that is merely starved of CPU.
+ * the whole worker process must exit. So the timeout is generous: a thread that is merely starved of CPU must be able
+ * to meet it.
  */
 const stopTimeoutMs = 5000;
 
@@ -57,7 +58,7 @@ export class JobThread {
     port1.onmessage = ({ data }) => this.#reported(data);
     this.#worker = new Worker(script, { type: "module", name: job });
     this.#worker.onerror = (event) => {
-      event.preventDefault(); // Otherwise the error would terminate this thread, too.
+      event.preventDefault(); // Otherwise the error would terminate the main thread, too.
       this.#reported({ kind: "exited", message: event.message });
     };
     const start: ThreadStart = { port: port2, memory: this.progress.memory, bufferBytes };

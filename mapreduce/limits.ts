@@ -42,23 +42,23 @@ export const maxWorkers = 1024;
  */
 export const defaultLeaseMs = 10_000;
 /**
- * Minimum lease duration, in milliseconds. It must outlast a few elections, because otherwise a leader change would
- * expire every lease.
+ * Minimum lease duration, in milliseconds. A lease must outlast a few Raft elections, because otherwise a leader change
+ * would expire every lease.
  */
 export const minLeaseMs = 500;
 /**
- * Number of lease periods without progress after which an attempt is aborted. Until then, the attempt keeps running and
- * may still finish before the attempt that replaced it.
+ * A worker aborts an attempt (one execution of a task) after this many lease periods without progress. The task is
+ * already reassigned after one such period, but the stuck attempt keeps running and may still finish first.
  */
 export const stuckLeases = 3;
 /**
- * Maximum number of attempts at one task that throw an error or are aborted for lack of progress. The job fails when a
- * task reaches this number.
+ * Maximum number of failed attempts per task. An attempt fails if it throws an error or is aborted for lack of
+ * progress. The job fails when a task reaches this number.
  */
 export const maxFailures = 3;
 /**
- * Maximum number of times that a task is taken away from a worker that has exited, gone silent or made no progress. The
- * job fails when a task reaches this number. This is higher than {@link maxFailures}, because a worker can die for
+ * Maximum number of lost leases per task. A worker loses its lease if it exits, goes silent or makes no progress. The
+ * job fails when a task reaches this number. The limit is higher than {@link maxFailures}, because a worker can die for
  * reasons unrelated to the job.
  */
 export const maxLosses = 20;

@@ -48,7 +48,10 @@ export async function runMapTask(grant: TaskGrant, files: readonly string[], too
   output.finish((reduce) => runPath(settings.workDirectory, id.index, id.attempt, reduce));
 }
 
-/** Calls the job's map function with a file or with each of its lines, and passes all resulting pairs to `sink`. */
+/**
+ * Calls the job's `map` function with the contents of a file, or its `mapLine` function with each line of the file.
+ * Passes all resulting pairs to `sink`.
+ */
 export async function mapFile(
   { job, context, progress }: Pick<TaskTools, "job" | "context" | "progress">,
   inputDirectory: string,
@@ -76,7 +79,8 @@ export async function mapFile(
 }
 
 /**
- * Passes all pairs to `sink`. Returns null if that completed synchronously, or a promise if the pairs must be awaited.
+ * Passes all pairs to `sink`. Returns null if the pairs were available synchronously. Otherwise returns a promise that
+ * resolves after the last pair.
  */
 function takePairs(pairs: KeyValues | Promise<KeyValues>, sink: PairSink): Promise<void> | null {
   if (pairs instanceof Promise || !isSynchronous(pairs)) return takeLater(pairs, sink);

@@ -2,8 +2,8 @@
  * Merges runs into one sorted sequence. A run is a file of groups in key order, and a group is a key with some of its
  * values (see `run_file.ts`).
  *
- * Groups with equal keys appear in the order in which their runs are listed. So the order of a key's values does not
- * depend on how the input was divided into runs.
+ * Groups with equal keys are merged in the order in which the caller lists their runs. So the order of a key's values
+ * does not depend on how the input was divided into runs.
  *
  * @module
  */

@@ -1,9 +1,8 @@
 /**
  * MapReduce on Raft. Any number of worker processes execute a user's `map` and `reduce`. The coordinator that assigns
- * the tasks is a replicated state machine, so a job survives the failure of the coordinator node that is the Raft
- * leader.
+ * the tasks is a replicated state machine, so a job continues even if the coordinator's Raft leader fails.
  *
- * A job is a module that exports those functions; `job.ts` has a complete example. Run a job with
+ * A job is a module that exports `map` and `reduce`; `job.ts` has a complete example. Run a job with
  * `balsa mapreduce run`, or from code as shown below.
  *
  * @example A coordinator, a worker and a job in one program

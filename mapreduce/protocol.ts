@@ -1,9 +1,10 @@
 /**
- * The commands from workers and users to a coordinator, and their results. Each command or result is a CBOR map with a
- * `kind` field. A worker sends only a few commands a second, so readable names matter more than a compact encoding.
+ * The commands that workers and users send to a coordinator, and the results of those commands. Each command or result
+ * is a CBOR map with a `kind` field. A worker sends only a few commands a second, so readable names matter more than a
+ * compact encoding.
  *
- * Every command is idempotent, so it can be retried when its outcome is unknown: a worker that repeats its request for
- * a task gets the task that it already holds, and reporting the same outcome twice has no further effect.
+ * Every command is idempotent, so it can be retried when the reply is lost. If a worker repeats its request for a task,
+ * it gets the task that it already holds. If it reports the outcome of a task twice, the second report has no effect.
  *
  * @module
  */
@@ -96,7 +97,7 @@ export type JobSettings = {
   readonly job: string;
   /** URL of the job's module. */
   readonly module: string;
-  /** SHA-256 of the module's file, so that all tasks use the same code; "" if unknown. */
+  /** SHA-256 of the module's file; "" if unknown. Workers check the hash, so that all tasks run the same code. */
   readonly moduleHash: string;
   /** The base directory of relative input paths. */
   readonly inputDirectory: string;
@@ -148,7 +149,7 @@ export type Command =
   | { readonly kind: "renew"; readonly id: AttemptId; readonly isStuck: boolean }
   /** The attempt is complete, with these counters. */
   | { readonly kind: "complete"; readonly id: AttemptId; readonly counters: Counters }
-  /** The job's code has thrown, or was terminated because it was stuck. */
+  /** The attempt has failed: the job's code threw an error, or the worker terminated it for lack of progress. */
   | { readonly kind: "fail"; readonly id: AttemptId; readonly message: string }
   /** The worker has exited, possibly during a task. */
   | { readonly kind: "gone"; readonly worker: string; readonly message: string }
@@ -165,7 +166,8 @@ export type TaskGrant = {
   readonly settings: JobSettings;
   /**
    * Which outputs this task reads. For a reduce task, `sources[i]` is the number of the winning attempt of map task i.
-   * For the publish task, it is that of reduce task i. The list is empty for a map task.
+   * For the publish task, `sources[i]` is the number of the winning attempt of reduce task i. The list is empty for a
+   * map task.
    */
   readonly sources: readonly number[];
 };

@@ -3,8 +3,8 @@
  * its final name. If a reduce task was executed several times, the file comes from the attempt that completed first.
  *
  * The task is idempotent: any worker can restart it after any step, and several workers may execute it concurrently. So
- * a file that is not found may simply have been moved already, but it may also be lost. To tell these cases apart, the
- * task checks after the moves that all files are in the destination directory.
+ * if a file is not found, another execution may have moved it already, or the file may be lost. To tell these cases
+ * apart, the task first tries all moves, and then checks that every file is in the destination directory.
  *
  * @module
  */
@@ -13,7 +13,10 @@ import { JobError } from "./errors.ts";
 import { outputName, reduceDirectory, resultDirectory, syncDirectory } from "./inputs.ts";
 import type { TaskGrant } from "./protocol.ts";
 
-/** Resolves when the whole output is durable under its final name. Rejects with {@link JobError} if it cannot be published. */
+/**
+ * Resolves when the whole output is durable under its final name. Rejects with {@link JobError} if the output cannot be
+ * published.
+ */
 export async function runPublishTask(grant: TaskGrant): Promise<void> {
   const { outputDirectory } = grant.settings;
   const names = grant.sources.map((_, reduce) => outputName(reduce));

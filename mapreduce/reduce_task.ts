@@ -1,7 +1,7 @@
 /**
- * Executes a reduce task: merges the runs (files of sorted key/value pairs) that the map tasks have written for it, and
- * calls the job's reduce function for each key. Only one block of each run is in memory at a time, regardless of the
- * number of pairs.
+ * Executes a reduce task: merges its input runs, and calls the job's reduce function for each key. A run is a file of
+ * sorted key/value pairs, and each map task writes one run for each reduce task. Only one block of each run is in
+ * memory at a time, regardless of the number of pairs.
  *
  * An output file has one line per key, in ascending key order: the key, a tab, and the result of `reduce`.
  * {@link runSequential} computes the same lines in one process, and serves as the reference implementation.
@@ -62,7 +62,7 @@ async function reduceGroups(groups: Generator<Group>, tools: TaskTools, output: 
     const { key } = current.value;
     const result = reduceChecked(job.reduce, key, valuesOf(key), context);
     output.line(key, typeof result === "string" ? result : await result);
-    // Skip the values that the function has not read.
+    // Skip any values of this key that the reduce function has not read.
     while (!current.done && current.value.key === key) current = groups.next();
     progress.step();
   }

@@ -1,6 +1,6 @@
 /**
  * A run is a file of keys in ascending order (by UTF-16 code units, as JavaScript compares them), each with a list of
- * values. A key together with its list is called a group. If a key has many values, they are split over several
+ * values. A key together with its list is called a group. If a key has many values, the values are split over several
  * consecutive groups. Consecutive equal values are run-length encoded, because many jobs emit "1" for each key.
  *
  * ```text
@@ -23,8 +23,8 @@ import { JobError, MissingRunError } from "./errors.ts";
 import { blockCharacters, maxBlockBytes, maxPairCharacters } from "./limits.ts";
 
 /**
- * Approximate limit on how many numbers (lengths and counts) a block holds. It bounds the memory used by blocks of very
- * short values.
+ * Approximate limit on how many numbers (lengths and counts) a block holds. Without this limit, a block of very short
+ * values could collect a huge list of numbers before it reaches `blockCharacters`.
  */
 const blockNumbers = 16 * 1024;
 
@@ -45,7 +45,10 @@ export function* eachValue({ values, times }: Group): Generator<string> {
   }
 }
 
-/** Writes a run. All calls are synchronous: the files are small or in the page cache, and promises would cost more. */
+/**
+ * Writes a run. All I/O is synchronous: the files are small or in the page cache, so asynchronous I/O would only add
+ * overhead.
+ */
 export class RunWriter {
   readonly #file: Deno.FsFile;
   readonly #payload = new ByteBuffer();
@@ -234,8 +237,8 @@ export class RunReader implements Disposable {
 }
 
 /**
- * Maximum size of a buffer that is kept for reuse, so that a single huge pair does not occupy memory until the task
- * ends.
+ * Maximum size of a buffer that is kept for reuse. Without this limit, the buffer for a single huge pair would occupy
+ * memory until the task ends.
  */
 const maxKeptBytes = 1024 * 1024;
 /**
@@ -245,8 +248,8 @@ const maxKeptBytes = 1024 * 1024;
 const stepBytes = 32 * 1024;
 
 /**
- * A reusable buffer for one block at a time. Typed arrays live outside the heap, and V8 is slow to free them: with a
- * new array for each block of a file, a worker would hold about a hundred unused blocks.
+ * A reusable buffer for one block at a time. Typed arrays live outside the heap, and V8 is slow to free them. If each
+ * block got a new array, about a hundred unused arrays would be waiting for garbage collection in each worker.
  */
 export class ByteBuffer {
   #bytes: Uint8Array<ArrayBuffer> = new Uint8Array();

@@ -49,7 +49,7 @@ export type JobStatus = {
   readonly attempts: number;
   /** Number of attempts that were retries of a task. */
   readonly repeated: number;
-  /** Number of attempts whose task was taken away because the worker exited, went silent or made no progress. */
+  /** Number of attempts that lost their lease on a task, because the worker exited, went silent or made no progress. */
   readonly lost: number;
   /** Number of attempts that have thrown an error or were aborted for lack of progress. */
   readonly failed: number;

@@ -82,7 +82,10 @@ function consoleOf(id: AttemptId): Console {
   return new Console({ stdout: stream, stderr: stream, colorMode: false });
 }
 
-/** Reports the job's calls of `Deno.exit` and its uncaught errors to the worker that has started this thread. */
+/**
+ * Installs handlers that notify the worker's main thread when the job's code calls `Deno.exit` or has an uncaught
+ * error.
+ */
 function serve(thread: TaskThread): void {
   const exit = Deno.exit;
   // Deno.exit would otherwise terminate this thread without a report to the worker.
@@ -90,7 +93,7 @@ function serve(thread: TaskThread): void {
     thread.report({ kind: "exited", message: `the job's code has called Deno.exit(${code ?? ""})` });
     return exit(code);
   };
-  // Report unhandled rejections, and errors thrown in the job's timers, as failures of the task.
+  // Fail the task if a promise rejection is unhandled, or if a timer callback of the job throws.
   globalThis.addEventListener("unhandledrejection", (event) => {
     event.preventDefault();
     thread.report({ kind: "fail", message: truncate(errorText(event.reason), maxMessageCharacters) });

@@ -3,8 +3,9 @@
  *
  * The job's code runs in a separate thread, and each job gets a new thread. The worker holds a lease on its task, and
  * its main thread renews the lease as long as the task makes progress. If an attempt (one execution of the task) makes
- * no progress for a whole lease period, it keeps running, but another worker starts a second attempt at the task. The
- * first attempt to complete wins. After a few more lease periods the stuck attempt is aborted.
+ * no progress for a whole lease period, the coordinator lets another worker start a second attempt. The stuck attempt
+ * keeps running. The first attempt to complete wins. If the stuck attempt makes no progress for a few more lease
+ * periods, its worker aborts it.
  *
  * @module
  */
@@ -35,8 +36,8 @@ export interface WorkerOptions extends CoordinatorClientOptions {
   /** Whether to return when no job is running, instead of waiting for the next one. */
   readonly exitWhenIdle?: boolean;
   /**
-   * The module that a job's thread runs. It must call `runTaskThread`. Set this option if the program is bundled into
-   * one file, because the default, `task_thread.ts`, then does not exist as a separate file.
+   * The module that a job's thread runs. It must call `runTaskThread`. The default is `task_thread.ts`. Set this option
+   * if the program is bundled into one file, because a bundle has no separate `task_thread.ts`.
    */
   readonly threadScript?: URL;
   /** Called with a description of each event, for logging. It must not throw. */
@@ -60,10 +61,10 @@ const ownThreadScript = new URL("./task_thread.ts", import.meta.url);
 type Outcome = ThreadReport | { readonly kind: "unwanted" } | { readonly kind: "stuck" };
 
 /**
- * Executes tasks until the signal is aborted or, if `job` or `exitWhenIdle` is set, until no job is running. Rejects
- * with `CoordinatorUnreachableError` if no coordinator answers for `timeoutMs`. Rejects with {@link StuckError} if the
- * job's code blocks its thread, so that the thread cannot be terminated. After a `StuckError`, exit the process and
- * start a new one.
+ * Executes tasks until `options.signal` is aborted. With `job`, also returns once that job has finished. With
+ * `exitWhenIdle`, also returns when no job is running. Rejects with `CoordinatorUnreachableError` if no coordinator
+ * answers for `timeoutMs`. Rejects with {@link StuckError} if the job's code blocks its thread, so that the thread
+ * cannot be terminated. After a `StuckError`, exit the process and start a new one.
  */
 export async function runWorker(options: WorkerOptions): Promise<void> {
   workerCheck.assert("runWorker()", options);
@@ -142,8 +143,8 @@ class Tasks implements AsyncDisposable {
   }
 
   /**
-   * Reports the outcome to the coordinator, and terminates the thread if the attempt failed. Returns whether the
-   * attempt won.
+   * Reports the outcome to the coordinator. Then terminates the job's thread, unless the outcome is "complete" or
+   * "missing". Returns whether this attempt won, that is, completed before any other attempt at the task.
    */
   async #report(grant: TaskGrant, outcome: Outcome): Promise<boolean> {
     const { id } = grant;
@@ -190,7 +191,10 @@ async function discard({ id: { task, index, attempt }, settings: { workDirectory
   await Deno.remove(directory, { recursive: true }).catch(() => {}); // Leftovers are removed when the job ends.
 }
 
-/** Keeps an attempt's lease alive: reports progress, or the lack of it, three times per lease period. */
+/**
+ * Renews an attempt's lease three times per lease period. Each renewal tells the coordinator whether the attempt is
+ * stuck.
+ */
 class Lease implements Disposable {
   /** Resolves when the attempt must stop, because its result is no longer wanted or it was stuck for too long. */
   readonly lost: Promise<Outcome>;
@@ -228,7 +232,7 @@ class Lease implements Disposable {
       if (silentMs >= stuckLeases * leaseMs) return this.#lost.resolve({ kind: "stuck" });
       this.#client.command({ kind: "renew", id, isStuck: silentMs >= leaseMs }).then((result) => {
         if (result.kind === "noted" && !result.isWanted) this.#lost.resolve({ kind: "unwanted" });
-      }, () => {}); // Errors are ignored here, because the final report is awaited and gets the same error.
+      }, () => {}); // Ignore errors: if the problem persists, reporting the attempt's outcome fails too.
     });
   }
 }

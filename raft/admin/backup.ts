@@ -12,18 +12,18 @@
  * complete and durable.
  *
  * **Restoring creates a new cluster.** One node gets a data directory whose log starts with the snapshot, under a new
- * cluster id. That node is the only voter. The other names in its `--peers` are recorded as learners, which are
- * placeholders for nodes that do not exist yet. Those nodes need no restore: they start as usual, with empty
- * directories. Each of them joins automatically, receives the state from the first node, and is promoted to a voter.
- * Only the node whose name sorts first can be restored, since two restored nodes would form two clusters at the same
- * addresses.
+ * cluster id. That node is the only voter. The other nodes in its `--peers` do not exist yet, and are recorded as
+ * learners. Those nodes need no restore: they start as usual, with empty directories. Each of them joins automatically,
+ * receives the state from the first node, and is promoted to a voter. If two nodes were restored, they would form two
+ * clusters at the same addresses. To prevent that, only the node whose name sorts first can be restored.
  *
  * The backup includes client sessions, so deduplication still works: if a client retries a command that was executed
  * before the backup, the new cluster does not execute the command again. Leases and locks keep their original expiry
  * times.
  *
- * A restore creates the marker file `restoring` first and deletes it last, so a crash during a restore leaves the
- * marker behind. No node opens a directory that has the marker, and the next restore starts over in that directory.
+ * The first step of a restore creates the marker file `restoring`, and the last step deletes it. So a crash during a
+ * restore leaves the marker behind. A node refuses to open a directory that has the marker, but a new restore accepts
+ * that directory and starts over.
  *
  * @module
  */
@@ -115,7 +115,7 @@ export async function saveBackup(
 
 /** A state to be saved. */
 export interface SavedState extends Pick<BackupInfo, "clusterName" | "clusterId"> {
-  /** The bytes of a snapshot. May throw a `FetchError`, in which case the state is requested again. */
+  /** The bytes of a snapshot. If reading them throws a `FetchError`, {@link saveState} requests the state again. */
   readonly chunks: AsyncIterable<Uint8Array>;
 }
 
@@ -310,8 +310,8 @@ export async function restoreBackup({ info, chunks }: Backup, options: RestoreOp
   const memberId = mintMemberId(id, random);
   const others = Object.keys(peers).filter((name) => name !== id).map((name) => mintMemberId(name, random));
   const addresses = new Map([memberId, ...others].map((member) => [member, peers[nameOf(member)] ?? ""]));
-  // The backup does not record which cluster version its state requires. So use the highest version that this release
-  // supports.
+  // The backup does not record which cluster version (see `core/version.ts`) its state requires. So use the highest
+  // version that this release supports.
   const configuration = simpleConfiguration([memberId], others, {
     addresses,
     formerAddresses: [],
@@ -345,9 +345,9 @@ export async function restoreBackup({ info, chunks }: Backup, options: RestoreOp
 }
 
 /**
- * Yields the bytes of a snapshot for a new cluster. The snapshot contains the sequence number from which session ids,
- * lease ids and fencing tokens are taken. That number is advanced past any number that the former cluster may have
- * issued since the backup, so that none is issued twice.
+ * Yields the bytes of a snapshot for a new cluster. The snapshot contains the counter that generates session ids, lease
+ * ids and fencing tokens. The former cluster may have issued more of these after the backup was saved. This function
+ * advances the counter past all of them, so that the new cluster does not issue them again.
  */
 async function* forNewCluster(chunks: AsyncIterable<Uint8Array>, nowMs: number): AsyncGenerator<Uint8Array> {
   const { header, chunks: machine } = await openSnapshot(chunks);

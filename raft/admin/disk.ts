@@ -57,10 +57,10 @@ export interface DirectoryChoice {
 }
 
 /**
- * Chooses the directory from which to recover a cluster. The log that ends in the latest term has every entry committed
- * in earlier terms (Raft paper, section 5.4.1), even if other logs are longer. If several logs end in that term, the
- * longest of them contains the others. Returns an error message instead if no directory is intact, or if the
- * directories belong to different clusters.
+ * Chooses the directory from which to recover a cluster. The best log is the one whose last entry has the highest term,
+ * even if other logs are longer. That log contains every entry that was committed in an earlier term (Raft paper,
+ * section 5.4.1). If several logs end in that term, the longest of them contains the others. Returns an error message
+ * if no directory is intact, or if the directories belong to different clusters.
  */
 export function chooseDirectory(reports: readonly DirectoryReport[]): DirectoryChoice | string {
   const intact = reports.flatMap((report) => report.state === null ? [] : [{ report, state: report.state }]);
@@ -121,9 +121,10 @@ export interface DecidedDirectory {
 }
 
 /**
- * Lets a node start from a copy of its data directory, which a node normally refuses. By calling this function, the
- * operator confirms that the copy is the node's newest state, and that no process uses the original or another copy. If
- * the node is the only member of its cluster, the copy becomes a new cluster.
+ * Lets a node start from a copy of its data directory. A node normally refuses a copy, because the copy may lack votes
+ * and entries that the node has acknowledged since. By calling this function, the operator confirms that the copy is
+ * the node's newest state, and that no process uses the original or another copy. If the node is the only member of its
+ * cluster, the copy becomes a new cluster.
  */
 export async function adoptDataDirectory(
   directory: string,
@@ -131,17 +132,17 @@ export async function adoptDataDirectory(
 ): Promise<DecidedDirectory> {
   await using storage = await openOffline(directory, "adopt", platform);
   const { others } = storage.decided;
-  // The copy lists no other members, but some may have joined after it was made. Use a new cluster id, so that those
-  // members do not accept votes from the copy.
+  // The copy lists no other members, but members may have joined after the copy was made. Use a new cluster id, so that
+  // such members treat the copy as a foreign node and do not count its votes.
   if (others.length === 0) await startSingleNodeCluster(storage.opened, platform.random);
   else await storage.opened.meta.update(({ successorId }) => successorId === "" ? null : { successorId: "" });
   return storage.decided;
 }
 
 /**
- * Turns a stopped node's directory into a single-node cluster with a new cluster id, after a majority of disks has been
- * lost. Keeps all entries of the node's log; entries that only other nodes had are lost. The change is one atomic
- * write: a crash leaves either the old cluster or the new one.
+ * Turns a stopped node's directory into a single-node cluster with a new cluster id. Use it when a majority of the
+ * members have lost their disks. Keeps all entries of the node's log; entries that only other nodes had are lost. The
+ * change is one atomic write: a crash leaves either the old cluster or the new one.
  */
 export async function recoverDataDirectory(
   directory: string,
@@ -172,9 +173,9 @@ async function startSingleNodeCluster(
   const address = before.addresses.get(memberId) ?? "";
   await meta.update(() => ({
     clusterId: mintClusterId(random),
-    // `origin` lists the clusters that the new cluster replaces. The old cluster may already have a successor, created
-    // by an earlier restore or recovery. List that successor too, because the operator has chosen this directory
-    // instead.
+    // `origin` lists the clusters that the new cluster replaces. An earlier restore or recovery may already have
+    // replaced the old cluster with a successor. The new cluster replaces that successor too, because the operator has
+    // now chosen to continue from this directory.
     origin: originFrom([...meta.meta.origin?.formerIds ?? [], meta.meta.clusterId, meta.meta.successorId]),
     successorId: "",
     firstEntry: {

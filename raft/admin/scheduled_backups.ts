@@ -1,7 +1,8 @@
 /**
  * Scheduled backups. A backup's name consists of the cluster id and the backup's due time. The due time is a multiple
- * of the backup interval since the Unix epoch, and is therefore the same on all servers. Servers that share a directory
- * save each backup only once, and a restarted server skips a backup that already exists.
+ * of the backup interval since the Unix epoch, and is therefore the same on all servers. A server skips a backup whose
+ * file already exists. So servers that share a directory do not repeat each other's backups, and a restart causes no
+ * extra backup.
  *
  * Several clusters may share a directory, too. A file belongs to the cluster whose id is in its header, regardless of
  * the file name. The scheduler never saves one cluster's state under the name of another cluster, and never deletes
@@ -9,7 +10,7 @@
  *
  * The directory is often a network mount, which can hang. A hung file system call occupies a thread of the runtime's
  * I/O pool, and the Raft log needs the same pool for fsync. To avoid exhausting the pool, a process makes only one call
- * at a time in each directory, and waits for that call instead of retrying.
+ * at a time in each directory, and if that call hangs, the process waits for it instead of retrying.
  *
  * @module
  */
@@ -31,7 +32,7 @@ export interface BackupSchedule {
   readonly keep?: number | undefined;
 }
 
-/** Describes the fields of the server option `backups`, for checking their types at run time. */
+/** The field types of the server option `backups`. They are checked at run time. */
 export const backupsKind: Kind = new OptionsCheck<BackupSchedule>(invalidNodeOption, {
   directory: "string",
   everyMs: "number",
@@ -81,7 +82,10 @@ export class BackupScheduler {
   readonly #random: Random;
   readonly #everyMs: number;
   readonly #closing = new AbortController();
-  /** Between checks of the directory, this timer starts the next check. During a check, it reports a stall. */
+  /**
+   * This timer has two uses. Between checks of the directory, it starts the next check. During a check, it fires if the
+   * check stalls, and reports the stall.
+   */
   #timer: Timer | null = null;
   #checking: Promise<void>;
   /** The newest intact backup. */
@@ -147,15 +151,15 @@ export class BackupScheduler {
     const clock = this.#clock;
     const dueMs = Math.floor(clock.wallMs() / this.#everyMs) * this.#everyMs;
     const due = backupName(cluster, dueMs);
-    // A backup that is dated in the future was saved with a wrong clock, and ranks as the oldest. The exception is the
-    // next scheduled backup, because a server whose clock is slightly ahead may already have saved it.
+    // A backup with a future date comes from a server with a wrong clock, so it is sorted as the oldest backup. The
+    // next scheduled backup is an exception: a server whose clock is only slightly ahead may already have saved it.
     const next = backupName(cluster, dueMs + this.#everyMs);
     const rank = (name: string): string => name > next ? "" : name;
     const newestFirst = (a: string, b: string): number => rank(a) < rank(b) ? 1 : rank(a) > rank(b) ? -1 : 0;
     await createDirectory(directory);
     const node = encodeURIComponent(this.#options.id);
     const partial = `${directory}/saving-${cluster}-${node}`;
-    // The second path is the name that earlier releases gave to a partial backup; it lacks the cluster id.
+    // Delete what an interrupted save left behind. Earlier releases used the second path, which lacks the cluster id.
     for (const path of [partial, `${directory}/saving-${node}`]) await deletePartial(path, cluster);
     const found = await this.#ownBackups(cluster);
     await this.#findNewest(found.sort(newestFirst));
@@ -166,8 +170,8 @@ export class BackupScheduler {
       this.#service.tell?.("backupSaved", `saved ${directory}/${due}`);
       await this.#deleteOld([...new Set([due, ...found])].sort(newestFirst));
     }
-    // If several servers share the directory, jitter makes one of them save the next backup first. The other servers
-    // then usually find that backup and skip their own.
+    // If several servers share the directory, the jitter staggers their checks. The first server saves the next backup,
+    // and the other servers usually find that file and skip their own save.
     const jitterMs = this.#random.next() * Math.min(maxJitterMs, this.#everyMs / 10);
     return Math.min(maxCheckIntervalMs, dueMs + this.#everyMs - clock.wallMs() + jitterMs);
   }
@@ -197,7 +201,8 @@ export class BackupScheduler {
 
   /**
    * Returns the names of this cluster's backups. In earlier releases, another cluster's state was sometimes saved under
-   * this cluster's name. This method renames such a file, so that it is not counted, deleted or restored by accident.
+   * this cluster's name. This method renames such a file, so that neither the scheduler nor an operator mistakes it for
+   * a backup of this cluster.
    */
   async #ownBackups(cluster: string): Promise<string[]> {
     const { directory } = this.#schedule;
@@ -253,7 +258,7 @@ export function validateSchedule({ directory, everyMs = 1_000, keep = 1 }: Backu
   if (!(Number.isInteger(keep) && keep >= 1)) fail(`\`backups.keep\` is ${keep}; it must be a positive integer`);
 }
 
-/** Deletes the files that an interrupted save to `path` left behind, if they belong to this cluster. */
+/** Cleans up after an interrupted save to `path`. Deletes only files that belong to this cluster. */
 async function deletePartial(path: string, cluster: string): Promise<void> {
   for (const file of [path, `${path}.tmp`]) {
     if (await clusterIdOfBackup(file).catch(() => null) === cluster) await rm(file, { force: true });

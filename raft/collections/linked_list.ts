@@ -15,11 +15,10 @@ export interface Linked<Item> {
 /**
  * An insertion-ordered list that can remove any item in constant time.
  *
- * It is used instead of a Set to reduce garbage collection. A Set that is used as a queue repeatedly allocates a new
- * hash table, and each discarded table still references its own items and the table that replaced it. So the discarded
- * tables form a chain. Once one of them is promoted to V8's old generation, the rest of the chain and all its items
- * stay alive until the next full collection. With a Set and a thousand calls in flight, garbage collection took half of
- * a client's time.
+ * Compared with a Set, the list causes less garbage collection. When a Set serves as a queue, V8 keeps replacing its
+ * hash table. Each discarded table still references its items, and also the next table. So the discarded tables form a
+ * chain. Once one of them is promoted to V8's old generation, the rest of the chain and all its items stay alive until
+ * the next full collection. With a Set and a thousand calls in flight, garbage collection took half of a client's time.
  */
 export class LinkedList<Item extends Linked<Item>> {
   #oldest: Item | null = null;

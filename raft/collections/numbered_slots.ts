@@ -1,8 +1,8 @@
 /**
  * A ring buffer that maps ascending numbers to items. It suits items that are removed roughly in insertion order.
  *
- * It is used instead of a Map because it creates no garbage. A Map that is used as a queue repeatedly replaces its hash
- * table. Each discarded table keeps its old items and the next table alive, which makes garbage collection slow.
+ * Unlike a Map, the ring buffer creates no garbage. When a Map serves as a queue, V8 keeps replacing its hash table.
+ * Each discarded table keeps its old items and the next table alive, which makes garbage collection slow.
  *
  * @module
  */
@@ -15,9 +15,7 @@ const minSlots = 16;
  * lowest and highest number.
  */
 export class NumberedSlots<Item> {
-  /**
-   * The item with number n is stored at index n modulo the length, which is a power of two. Empty slots are undefined.
-   */
+  /** Item number n is stored at index `n % #slots.length`. The length is a power of two. Empty slots are undefined. */
   #slots: (Item | undefined)[] = new Array(minSlots).fill(undefined);
   /** All items have numbers in [#first, #end). Unless the buffer is empty, there is an item with number #first. */
   #first = 0;

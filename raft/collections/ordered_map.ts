@@ -1,11 +1,11 @@
 /**
  * An ordered map with string keys. A consistent view can be taken at any time in O(1).
  *
- * It is a copy-on-write B-tree. Each node carries the owner token of the map that created it, and a map changes a node
- * in place only if the node carries the map's current token. Taking a view hands the current root to the view and gives
- * the map a new token. The map then owns no node, so a later write copies each node on its path once, and shares all
- * other nodes with the view. A view never changes; once it is dropped, the garbage collector frees the nodes that only
- * the view referenced.
+ * It is a copy-on-write B-tree. Each map has an owner token, and stamps that token on the nodes that it creates. A map
+ * *owns* the nodes that carry its current token, and changes only those nodes in place. Taking a view hands the current
+ * root to the view and gives the map a new token. The map then owns no node. A later write first copies any node on its
+ * path that the map does not own. All other nodes remain shared with the view. A view never changes; once it is
+ * dropped, the garbage collector frees the nodes that only the view referenced.
  *
  * Deletion is top-down. Before a deletion descends into an underfull node, it merges that node with a sibling or
  * rebalances the two. As a result, no node below the root becomes empty, and deletion needs no second pass.
@@ -79,14 +79,14 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
   #owner: Owner = {};
   #root: Node<Item> = { isLeaf: true, owner: this.#owner, keys: [], values: [] };
   #size = 0;
-  /** Passes a result of the last node split to the parent: the separator key between the two resulting nodes. */
+  /** The separator key between the two halves of the node that was split last. The parent reads the key from here. */
   #splitKey = "";
   /** The value that {@link set} replaced. */
   #previous: Item | undefined = undefined;
   /**
    * These three fields cache where {@link get} last found a key, so that a following {@link set} of the same key need
-   * not search the tree again. The leaf is null if it may not be changed in place. Any change to the map clears the
-   * cache.
+   * not search the tree again. `#foundLeaf` is null if the leaf is shared with a view or a copy, and so must not be
+   * changed in place. Any change to the map clears the cache.
    */
   #foundLeaf: Leaf<Item> | null = null;
   #foundKey = "";
@@ -139,9 +139,9 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
   }
 
   /**
-   * Returns the current entries with `from <= key < until`. A view keeps all its values in memory, even those that the
-   * map has overwritten since. This result instead drops its references to the entries that it has yielded, so they can
-   * be freed. Takes O(1) time for the whole map.
+   * Returns the current entries with `from <= key < until`, for a single iteration. This can need less memory than a
+   * view. A view keeps all its values alive, even values that the map has overwritten since. A single pass releases the
+   * entries as it yields them, so that they can be freed. Without bounds, the call takes O(1) time.
    */
   singlePass(from = "", until?: string): SinglePass<Item> {
     const size = from === "" && until === undefined ? this.#size : this.count(from, until);
@@ -275,8 +275,8 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
     insertAt(keys, position, key);
     insertAt(values, position, value);
     if (keys.length <= maxWidth) return null;
-    // Keys are often inserted in ascending order, as during a restore. Splitting at the end then yields full leaves
-    // instead of half-full ones.
+    // Keys are often inserted in ascending order, as during a restore. So if the new key is the last one, split just
+    // before it. That leaves the left leaf full instead of half full.
     const at = position === keys.length - 1 ? position : keys.length >>> 1;
     const rightKeys = keys.splice(at);
     this.#splitKey = rightKeys[0] ?? "";

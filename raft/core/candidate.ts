@@ -23,8 +23,8 @@ function otherVoters(state: RaftState): NodeId[] {
 
 /** Starts a PreVote after the election timeout. */
 export function campaign(state: RaftState): void {
-  // A node that may not campaign, such as a learner, just forgets its unresponsive leader, so that it is free to vote.
-  // It may have been promoted to voter without knowing it, and a candidate may need its vote.
+  // Some nodes, such as learners, are not allowed to campaign. Such a node just forgets its unresponsive leader, so
+  // that it is free to vote. Its vote may be needed, because it may have been promoted to voter without knowing it.
   if (!state.isPromotable) return state.becomeFollower(state.currentTerm, null);
   state.becomePreCandidate();
   state.votes.set(state.config.id, true);

@@ -1,22 +1,22 @@
 /**
  * Settings of the Raft core. The core counts time in ticks, which it gets from its driver (the code that does the I/O).
  *
- * **The election timeout does not depend on latency.** Heartbeats arrive at the same interval however long each one is in
- * transit, so the same timeout works within one rack and across three continents. Only steps that take a round trip need
- * more time between distant nodes, and each node measures the round trip when it needs it:
+ * **The election timeout does not depend on latency.** Latency delays all heartbeats alike and does not widen the gaps
+ * between them, so the same timeout works within one rack and across three continents. Only steps that take a round
+ * trip need more time between distant nodes, and each node measures the round trip when it needs it:
  *
  * - The PreVote phase measures how long a quorum takes to reply. For the RequestVote phase, the candidate adds twice
  *   that time to its election timeout and widens the timeout's random range by the same amount. Otherwise distant
- *   candidates would keep starting new terms before the votes arrive. The measurement is too high if voters were
- *   unreachable for part of the PreVote, so it is capped at the duration of the fastest election that this node has
- *   won. The cap is reset when an election times out, because the nearby voters that made the earlier election fast may
- *   be gone.
- * - The duration of the election predicts how long the first replies to the new leader will take. CheckQuorum allows the
- *   leader that much extra time.
+ *   candidates would keep starting new terms before the votes arrive. The measured time is too long if voters were
+ *   unreachable for part of the PreVote. So the node caps it at the duration of its fastest successful election. When
+ *   an election times out, the node drops this cap: the fastest election may have depended on nearby voters that are
+ *   now gone.
+ * - The duration of the election predicts how long the first replies to the new leader will take. The new leader gets
+ *   that much extra time before CheckQuorum can force it to step down.
  *
  * Neither adjustment changes electionTimeoutTicks, which is always the same on all nodes. This matters for leader
- * leases: they rely on a voter refusing to vote for that many ticks after it has heard from the leader. No measurement
- * or runtime change can shorten that time. The drawback is that leases do not grow with latency: if the quorum is far
+ * leases: after a voter has heard from the leader, it must refuse to vote for electionTimeoutTicks. No measurement or
+ * runtime change can shorten that time. The drawback is that leases do not grow with latency: if the quorum is far
  * away, a lease expires before the replies that confirm it arrive. Reads then take a round trip.
  *
  * @module
@@ -64,13 +64,13 @@ export interface RaftConfig {
    */
   readonly maxUncommittedBytes: number;
   /**
-   * Maximum total size of the commands that the core hands to the driver for applying in one batch
-   * (Ready.committedEntries), in bytes. A larger command is returned alone. Must be at least 1.
+   * Maximum total size of the commands in one batch of entries to apply (Ready.committedEntries), in bytes. A larger
+   * command is returned alone. Must be at least 1.
    */
   readonly maxApplyBytes: number;
   /**
-   * Maximum total size, in bytes, of the entries that stay in memory although a snapshot covers them. With these
-   * entries, a follower that lags slightly can catch up without the snapshot. The limit may be 0.
+   * After a snapshot, the log keeps the newest of the covered entries in memory, up to this many bytes. A leader uses
+   * these entries to catch up a slightly lagging follower without sending the snapshot. The limit may be 0.
    */
   readonly maxRetainedBytes: number;
   /** Returns a random number for election timeouts: uniform in [0, 1). */

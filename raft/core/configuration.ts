@@ -137,7 +137,7 @@ export class ConfigurationHistory {
     this.#steps = this.#steps.filter((step, position) => position === 0 || step.index < index);
   }
 
-  /** Drops the configurations that are older than the one that was active at `index`. */
+  /** Keeps the configuration that was active at `index` and all later ones. Drops the earlier ones. */
   compactTo(index: LogIndex): void {
     const first = this.#steps.findLastIndex((step) => step.index <= index);
     if (first > 0) this.#steps.splice(0, first);
@@ -165,9 +165,9 @@ function majorityMin(members: readonly NodeId[], valueOf: (member: NodeId) => nu
 }
 
 /**
- * Returns the largest value that a quorum has reached. A quorum is a majority of the voters. In a joint configuration
- * it must also include a majority of the outgoing voters, which are those of C_old (thesis section 4.3). A
- * configuration without voters, as in a new data directory, never has a quorum, so the result is -Infinity.
+ * Returns the largest value that a quorum has reached. A quorum is a majority of the voters. In a joint configuration,
+ * a quorum must also include a majority of `outgoing`, the voters of C_old (thesis section 4.3). A configuration
+ * without voters, as in a new data directory, never has a quorum, so the result is -Infinity.
  */
 export function quorumMin(configuration: Configuration, valueOf: (member: NodeId) => number): number {
   const { voters, outgoing } = configuration;

@@ -23,19 +23,21 @@ const campaignSpacingTicks = 2;
 
 /**
  * Called when the connections of `peer` have closed, which suggests that its process has exited. If `peer` is the
- * leader, this node forgets it without waiting for the election timeout. This function does nothing while the leader
- * may still rely on a lease. To avoid a split vote, the remaining voters campaign one after another, in the order of
- * their ids.
+ * leader, this node forgets it without waiting for the election timeout. The remaining voters then campaign one after
+ * another, in the order of their ids, to avoid a split vote. But while the leader may still rely on a lease, this
+ * function does nothing.
  *
- * The leader may in fact be alive. If only one node makes this mistake, nothing changes, because the other nodes still
- * follow the leader and refuse to vote. If a majority makes it, a healthy leader is merely replaced by another one.
+ * The leader may in fact be alive. If only one node wrongly forgets the leader, nothing changes, because the other
+ * nodes still follow the leader and refuse to vote. If a majority forgets the leader, they elect a new one, which is
+ * unnecessary but safe.
  */
 export function peerGone(state: RaftState, peer: NodeId): void {
   const { config, log: { configuration }, ticksSincePromise, unansweredPreVote } = state;
   if (state.leader !== peer || ticksSincePromise < config.electionTimeoutTicks) return;
   state.becomeFollower(state.currentTerm, null);
-  // This node's last promise not to vote (see `lease.ts`) has expired. Act as if the leader had been silent since that
-  // promise, so that this node may vote now. If the leader is alive, its next message resets the counter.
+  // To support leases, a follower promises not to vote for one election timeout (see `lease.ts`). This node's last
+  // promise has expired. Act as if the leader had been silent since that promise was made, so that this node may vote
+  // now. If the leader is alive, its next message resets ticksSinceLeader.
   state.ticksSinceLeader = ticksSincePromise;
   const turn = configuration.voters.filter((voter) => voter !== peer).indexOf(config.id);
   if (turn >= 0) state.electionDeadlineTicks = turn * campaignSpacingTicks;
@@ -62,11 +64,11 @@ function canVoteFor(state: RaftState, request: PreVote | RequestVote): boolean {
 }
 
 /**
- * Whether a pre-candidate that grants a rival's PreVote should abandon its own campaign. Two nodes may time out so
- * close together that their PreVotes cross in transit. If neither yielded, each would grant the other's PreVote, and
- * they would split the vote. The node whose log is less up to date yields. If the logs are equal, the node with the
- * greater id yields. A node yields only once per term, so a rival that cannot reach a quorum delays the election by at
- * most one timeout.
+ * Whether this node should yield, that is, abandon its own PreVote phase because it grants a rival's PreVote. Two nodes
+ * may time out so close together that their PreVotes cross in transit. If neither yielded, each would grant the other's
+ * PreVote, and they would split the vote. The node whose log is less up to date yields. If the logs are equal, the node
+ * with the greater id yields. A node yields only once per term. So if the rival cannot reach a quorum, the election is
+ * delayed by at most one timeout.
  */
 function mustYield(state: RaftState, request: PreVote): boolean {
   if (state.role !== "preCandidate" || state.yieldedInTerm === request.term) return false;
@@ -145,9 +147,9 @@ export function handleAppendEntries(state: RaftState, request: AppendEntries): v
 }
 
 /**
- * Reports to the leader that the logs match up to `index`. The reply to new entries waits until they are durable. The
- * reply to a heartbeat is sent immediately, so that a slow fsync does not delay it. That reply acknowledges only
- * entries that are already durable.
+ * Reports to the leader that the logs match up to `index`. If the request carried entries, the reply waits until they
+ * are durable. The reply to a heartbeat is sent immediately, so that a slow fsync does not delay it. A heartbeat reply
+ * therefore acknowledges only entries that are already durable.
  */
 function acknowledge(state: RaftState, to: NodeId, index: number, mustPersist: boolean, readRound: number): void {
   const { log, effects } = state;
@@ -166,8 +168,9 @@ function acknowledge(state: RaftState, to: NodeId, index: number, mustPersist: b
 
 /**
  * Checks whether this node's disk has lost entries. The leader's message states the highest index that this node has
- * acknowledged in this term. If the log ends before that index, the loss is reported to the driver, which stops the
- * node. Otherwise nothing is lost: the leader sent the message because an old rejection reached it late.
+ * acknowledged in this term. If the log ends before that index, the core reports the loss to its driver (the code that
+ * does the I/O), and the driver stops the node. Otherwise nothing is lost: the leader sent the message because an old
+ * rejection reached it late.
  */
 export function handleAcknowledgedIndex({ log, effects }: RaftState, { from, matchIndex }: AcknowledgedIndex): void {
   const last = log.last.index;

@@ -52,8 +52,8 @@ function withElapsed(entry: Entry, elapsedMs: number | undefined): Entry {
 }
 
 /**
- * Sends each follower as many entries as its limit on in-flight messages allows. Called once per Ready (the batch of
- * output that the driver collects), so that all proposals since the previous Ready are batched into one message.
+ * Sends each follower as many entries as its limit on in-flight messages allows. Called once per Ready, which is one
+ * batch of the core's output, as in etcd. So all proposals since the previous Ready can share one message.
  */
 export function replicate(state: RaftState): void {
   const leadership = leadershipOf(state);
@@ -109,8 +109,8 @@ function sendAppend(
 
 /**
  * Sends a heartbeat to all followers for the round that has just started. The heartbeat's prevLog is the last entry
- * *sent*, so that a rejection reveals entries lost in transit. For a follower that is receiving a snapshot, prevLog is
- * zero.
+ * *sent*, so that a rejection reveals entries lost in transit. For a follower that is receiving a snapshot, prevLog has
+ * index 0, which every log accepts.
  */
 function broadcastHeartbeat(state: RaftState): void {
   const leadership = leadershipOf(state);
@@ -118,8 +118,8 @@ function broadcastHeartbeat(state: RaftState): void {
   leadership.roundTimes.note(leadership.reads.lastRound, state.tickedAtMs);
   for (const progress of leadership.progress.values()) {
     const index = progress.nextIndex - 1;
-    // If the last entry sent has been compacted since, it cannot serve as prevLog, and it could not be resent if it was
-    // lost in transit. Send a snapshot instead.
+    // The last entry sent to this follower may have been compacted in the meantime. The leader can then neither use
+    // that entry as prevLog nor resend it after a loss, so it sends a snapshot.
     if (progress.state !== "snapshot" && state.log.termAt(index) === undefined) startSnapshot(state, progress);
     const term = progress.state === "snapshot" ? undefined : state.log.termAt(index);
     state.effects.send({
@@ -181,12 +181,13 @@ export function handleAppendEntriesReply(state: RaftState, reply: AppendEntriesR
   if (reply.matchIndex > log.last.index) return;
   const hasAdvanced = progress.matched(reply.matchIndex);
   if (progress.state === "probe") {
-    // Stop probing only if the reply shows where the logs match. A matchIndex of 0 may answer an earlier heartbeat with
-    // a zero prevLog, which every log accepts. So 0 counts only if the probe itself starts at the first entry.
+    // Stop probing only if the reply shows where the logs match. A matchIndex of 0 usually does not: the reply may
+    // belong to an earlier heartbeat whose prevLog had index 0, and every log accepts such a heartbeat. So 0 counts
+    // only if the probe itself starts at the first entry.
     if (reply.matchIndex > 0 || progress.nextIndex === 1) progress.becomeReplicate();
   } else if (progress.pendingSnapshot !== null) {
-    // Go back to probing if the snapshot is installed (even if the log has been compacted further since), or if the
-    // follower no longer needs the snapshot.
+    // Go back to probing in two cases. Either the follower has installed the snapshot, even if the leader has compacted
+    // more entries since. Or the leader's log still has the next entry that the follower needs.
     const isInstalled = progress.matchIndex >= progress.pendingSnapshot.meta.last.index;
     if (isInstalled || progress.matchIndex + 1 >= log.firstIndex) progress.becomeProbe(progress.matchIndex + 1);
   }
@@ -209,8 +210,8 @@ function handleRejection(state: RaftState, progress: Progress, reply: AppendEntr
 
 /**
  * Sends AcknowledgedIndex to a follower that has rejected an index which it acknowledged earlier. Either the rejection
- * was delayed, or the follower has lost entries. Only the follower can determine which is the case, by comparing the
- * index in this message with its log.
+ * was delayed, or the follower has lost entries. The leader cannot tell which. The follower can: it compares the
+ * acknowledged index with the end of its log.
  */
 function sendAcknowledgedIndex(state: RaftState, { id, matchIndex }: Progress): void {
   if (matchIndex > 0) state.effects.send({ ...state.headerTo(id), type: "AcknowledgedIndex", matchIndex });
@@ -253,9 +254,9 @@ function sendChunk(state: RaftState, progress: Progress): void {
 }
 
 /**
- * Resends a snapshot chunk that was not acknowledged in time. The timeout is one election timeout or twice the time
- * that the previous chunk took, whichever is longer, and it backs off exponentially. Otherwise a link that needs
- * seconds per chunk would carry almost nothing but duplicates.
+ * Resends a snapshot chunk that was not acknowledged in time. The leader waits for one election timeout or for twice
+ * the time that the previous chunk took, whichever is longer. Further resends back off exponentially. With a fixed
+ * timeout, a link that needs seconds per chunk would carry almost nothing but duplicates.
  *
  * If the follower is unresponsive and has not stored any chunk, the transfer restarts with the latest snapshot. An
  * older snapshot could be useless by the time the follower is back, because the entries after it may have been
@@ -289,10 +290,11 @@ export function handleInstallSnapshotReply(state: RaftState, reply: InstallSnaps
   sendChunk(state, progress);
 }
 
-/** Starts over with the latest snapshot when the one being sent has been deleted. */
+/** Called when storage has deleted the snapshot that a follower was receiving. Sends the latest snapshot instead. */
 export function snapshotUnavailable(state: RaftState, to: NodeId, snapshot: EntryId): void {
-  // Storage may delete a snapshot before the core learns that a newer one exists. Starting over now would request the
-  // deleted snapshot again, in an endless loop. So do nothing, and let `tickSnapshot` retry after its timeout.
+  // Storage may delete a snapshot before the core learns that a newer one exists. The core then still regards the
+  // deleted snapshot as the latest, and would keep requesting it, in an endless loop. So do nothing, and let
+  // `tickSnapshot` retry after its timeout.
   if (snapshot.index === state.log.snapshot.last.index) return;
   const progress = state.leadership?.progress.get(to);
   if (progress !== undefined && progress.isSending(snapshot)) startSnapshot(state, progress);

@@ -2,29 +2,31 @@
  * Leader leases (thesis section 6.4.1): for some time after a quorum has heard from a leader, no other node can be elected.
  * During that time the leader can serve reads locally.
  *
- * A node that hears from a leader neither votes nor campaigns for electionTimeoutTicks (leader stickiness, thesis 4.2.3). Nor
- * does a node that has just started, because it does not remember when it last heard from a leader. This quiet period starts
- * no earlier than the moment the leader *sent* its message, so the lease counts from that moment, not from the reply. The
- * duration of the lease depends on clock drift: see {@link RaftConfig.clockDriftBound}.
+ * After each message from the leader, a node observes a *quiet period* of electionTimeoutTicks, in which it neither
+ * votes nor campaigns (leader stickiness, thesis 4.2.3). A node also observes a quiet period at startup, because it
+ * does not remember when it last heard from a leader. The leader only knows that a follower's quiet period began after
+ * the message was *sent*. So the leader measures its lease from the time of sending, not from the reply. The duration
+ * of the lease depends on clock drift: see {@link RaftConfig.clockDriftBound}.
  *
  * The quiet period delays the next election. But a follower can often detect that its leader has died (`peerGone` in
- * `message.ts`). It may then end the quiet period early, unless the leader has set `usesLease` in its AppendEntries. A
- * follower that has seen the flag waits for the full period, even if its leader dies. The leader sets the flag only
- * while it serves lease reads.
+ * `message.ts`). The follower may then end the quiet period early, unless the leader has set `usesLease` in its
+ * AppendEntries. A follower that has seen the flag waits for the full period, even if its leader dies. The leader sets
+ * the flag only while it serves lease reads.
  *
- * A lease starts with a *round*, which is one broadcast of heartbeats, and is valid once a quorum has replied to that
- * round. Only rounds that started after the leader began to set `usesLease` count.
+ * A *round* is one broadcast of heartbeats. A lease runs from the start of a round, and becomes valid once a quorum has
+ * replied to that round. A round counts only if it started after the leader began to set `usesLease`.
  *
  * Two events invalidate a lease early:
  *
  * - The leader sends TimeoutNow. The receiver campaigns immediately, and the other nodes vote for it without waiting
- *   (thesis 3.10). The message may arrive late, so the leader has no lease for the rest of the term.
+ *   (thesis 3.10). TimeoutNow may be delayed and trigger that election at any later time, so the leader uses no lease
+ *   for the rest of the term.
  * - A configuration change is appended to the log. The lease then needs a quorum of the new configuration.
  *
- * The core has no clock. The driver supplies the time with each tick and each read. A round that starts between two
- * ticks is stamped with the time of the earlier tick, which shortens the lease and is therefore safe. But a read must
- * supply the *current* time, because the process may have been suspended since the last tick, and the lease may have
- * expired meanwhile.
+ * The core has no clock. Its driver (the code that does the I/O) supplies the time with each tick and each read. A
+ * round that starts between two ticks is stamped with the time of the earlier tick, which shortens the lease and is
+ * therefore safe. But a read must supply the *current* time, because the process may have been suspended since the last
+ * tick, and the lease may have expired meanwhile.
  *
  * @module
  */
@@ -46,7 +48,8 @@ export const tickSlack = 3;
 const idleMs = 10_000;
 
 /**
- * Requests or extends a lease on behalf of a read. The first read only requests the lease, and later reads can use it.
+ * Records that a read wants a lease, and resets the lease's idle timeout. The first such read cannot use the lease yet,
+ * because a quorum must first confirm a new round.
  */
 export function wantLease({ leadership }: RaftState): void {
   if (leadership === null) return;

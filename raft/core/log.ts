@@ -1,15 +1,16 @@
 /**
- * The log: a snapshot, the entries after it, and how far they are persisted, committed and applied.
+ * The log: a snapshot, the entries after it, and how far they are persisted, committed and applied. These inequalities
+ * hold:
  *
  *     base.index <= snapshot.last.index <= lastApplied <= handedOut <= min(commitIndex, persistedIndex)
  *     commitIndex <= last.index,  persistedIndex < nextToPersist <= last.index + 1
  *
- * Some entries that the snapshot covers stay in memory, so that a follower that lags slightly does not need the
- * snapshot.
+ * The log keeps some entries in memory although the snapshot covers them. A leader uses these entries to catch up a
+ * slightly lagging follower without sending the snapshot.
  *
- * `base` is the entry right before the first one in memory. `handedOut` is the last index that was passed on to be
- * applied. The inequalities have one exception: `lastApplied` is behind the snapshot while a received snapshot is being
- * restored.
+ * `base` is the entry right before the first one in memory. `handedOut` is the last index that the log has handed out
+ * to be applied to the state machine. The inequalities have one exception: `lastApplied` is behind the snapshot while a
+ * received snapshot is being restored.
  *
  * An entry is handed out only once it is durable on *this* node, so the state machine is never ahead of the state that
  * a restart would recover.
@@ -31,7 +32,7 @@ export function entryBytes(entry: Entry): number {
 /** Memory overhead of an entry in bytes, excluding its command. Also an upper bound on its overhead on disk. */
 export const entryOverheadBytes = 64;
 
-/** The read-only view of the log that the driver (the code that does the core's I/O) gets. */
+/** A read-only view of the log for the driver, which is the code that does the core's I/O. */
 export type ReadableLog = Pick<
   RaftLog,
   "firstIndex" | "last" | "configuration" | "unpersistedBytes" | "configurationAt" | "termAt" | "slice"
@@ -54,7 +55,7 @@ export class RaftLog {
   #lastApplied: LogIndex;
   /** Last index known to be on stable storage; decreases when a suffix is truncated. */
   #persistedIndex: LogIndex;
-  /** First index that has not been passed to a write yet. */
+  /** First index that {@link takeUnpersisted} has not yet returned for writing to disk. */
   #nextToPersist: LogIndex;
 
   /** Starts from the stored snapshot and entries; the snapshot counts as applied. */
@@ -140,10 +141,10 @@ export class RaftLog {
   }
 
   /**
-   * Returns the last entry at or before `id.index` whose term is at most `id.term`. If another log contains `id`, the
-   * two logs cannot agree at any later position up to `id.index`. After a failed consistency check, both the follower
-   * and the leader use this method, so that one round trip skips all conflicting entries of a term (end of paper
-   * section 5.3).
+   * Returns the last entry at or before `id.index` whose term is at most `id.term`. Here `id` is an entry of another
+   * node's log. After the returned entry and up to `id.index`, this log has either higher terms than `id.term` or no
+   * entries, so the two logs cannot match there. After a failed consistency check, both the follower and the leader use
+   * this method, so that one round trip skips all conflicting entries of a term (end of paper section 5.3).
    */
   conflictHint(id: EntryId): EntryId {
     let index = Math.min(id.index, this.last.index);
@@ -253,13 +254,16 @@ export class RaftLog {
     return this.#nextToPersist <= this.last.index;
   }
 
-  /** Size in bytes of the entries not yet passed to a write. This is an upper bound on their size on disk. */
+  /**
+   * Size in bytes of the entries that {@link takeUnpersisted} would return. This is an upper bound on their size on
+   * disk.
+   */
   get unpersistedBytes(): number {
     const last = this.last.index;
     return this.bytesBetween(this.#nextToPersist - 1, last) + entryOverheadBytes * (last + 1 - this.#nextToPersist);
   }
 
-  /** Returns all entries not yet passed to a write, and marks them as passed. */
+  /** Returns the entries that must be written to disk next. Each entry is returned only once. */
   takeUnpersisted(): readonly Entry[] {
     const entries = this.#entries.slice(this.#nextToPersist - this.firstIndex);
     this.#nextToPersist = this.last.index + 1;
@@ -274,7 +278,10 @@ export class RaftLog {
     if (this.termAt(last.index) === last.term) this.#persistedIndex = Math.max(this.#persistedIndex, last.index);
   }
 
-  /** Drops the entries that this node's own snapshot covers, but keeps the newest `maxRetainedBytes` bytes of them. */
+  /**
+   * Compacts the log after this node has saved a snapshot. Drops the entries that the snapshot covers, except for the
+   * newest ones, up to a total of `maxRetainedBytes`.
+   */
   compactTo(snapshot: SnapshotMeta, maxRetainedBytes: number): void {
     const { index } = snapshot.last;
     if (index <= this.#snapshot.last.index) return;

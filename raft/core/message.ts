@@ -82,8 +82,9 @@ export interface AppendEntries extends MessageHeader {
   /** The leader's commitIndex. */
   readonly leaderCommit: LogIndex;
   /**
-   * The number of the leader's latest round of heartbeats, by which the leader confirms ReadIndex reads (thesis section
-   * 6.4). The number is unique within the term, and the reply echoes it.
+   * The number of the leader's latest round (broadcast) of heartbeats. The number is unique within the term, and the
+   * reply echoes it. Once a quorum has echoed a round, the leader can confirm the ReadIndex reads that were waiting for
+   * that round (thesis section 6.4).
    */
   readonly readRound: number;
   /**
@@ -99,7 +100,10 @@ export interface AppendEntriesReply extends MessageHeader {
   readonly type: "AppendEntriesReply";
   /** False when the follower's log does not contain prevLog. */
   readonly success: boolean;
-  /** On success, the index up to which the follower has the leader's log on disk. On failure, the rejected prevLog.index. */
+  /**
+   * On success, the index up to which the follower's log is durable and matches the leader's log. On failure, the
+   * rejected prevLog.index.
+   */
   readonly matchIndex: LogIndex;
   /**
    * On failure, the last entry at which the follower's log may agree with the leader's. This is the follower's last
@@ -143,10 +147,10 @@ export interface InstallSnapshotReply extends MessageHeader {
  * Tells a follower the highest index that it has acknowledged. The leader sends this message when the follower rejects
  * an AppendEntries at or below that index. The paper has no such message, because it assumes reliable disks.
  *
- * The message lets a follower detect that its disk has lost an fsynced write. The follower cannot notice this on its
- * own, and the leader never resends the entry, because it counts the entry as replicated. A follower acknowledges only
- * durable entries and does not truncate them within the leader's term. So if its log ends before `matchIndex`, its disk
- * has lost entries.
+ * The message lets a follower detect that its disk has lost an fsynced write. The follower cannot notice the loss on
+ * its own. The leader would never resend the lost entries, because it counts them as replicated. A follower
+ * acknowledges only durable entries and does not truncate them within the leader's term. So if its log ends before
+ * `matchIndex`, its disk has lost entries.
  */
 export interface AcknowledgedIndex extends MessageHeader {
   /** Discriminates the union. */
@@ -161,7 +165,10 @@ export interface TimeoutNow extends MessageHeader {
   readonly type: "TimeoutNow";
 }
 
-/** Asks the leader for the index at which a follower may answer a linearizable read itself (thesis section 6.4). */
+/**
+ * Sent by a follower that wants to serve a linearizable read. Asks the leader which index the follower must apply first
+ * (thesis section 6.4).
+ */
 export interface ReadIndex extends MessageHeader {
   /** Discriminates the union. */
   readonly type: "ReadIndex";
@@ -222,10 +229,10 @@ export type RaftEvent =
   | { readonly type: "message"; readonly message: Message }
   /**
    * Asks for the index that must be applied before a linearizable read is served. The answer arrives in
-   * Ready.readStates. A process must never reuse a `context`.
+   * Ready.readStates. `context` identifies the request, and a process must never reuse a value.
    */
   | { readonly type: "readIndex"; readonly context: number }
-  /** The PersistBatch that the driver was writing is on stable storage; `last` must be that batch's `last`. */
+  /** The driver has finished writing a PersistBatch to stable storage. `last` must equal the batch's `last` field. */
   | { readonly type: "persisted"; readonly last: EntryId }
   /** The state machine has applied all entries up to `index`. */
   | { readonly type: "applied"; readonly index: LogIndex }

@@ -14,8 +14,8 @@ export const replicationMutants: readonly Mutant[] = [
     name: "lost-entries-not-noticed",
     origin: "paper 5.3: the leader retries AppendEntries indefinitely",
     file: leader,
-    find: "const index = progress.nextIndex - 1;\n    // If the last",
-    replace: "const index = progress.matchIndex;\n    // If the last",
+    find: "const index = progress.nextIndex - 1;\n    // The last entry",
+    replace: "const index = progress.matchIndex;\n    // The last entry",
     whyItMatters: "an AppendEntries that is lost is never sent again",
   },
   {
