@@ -1,7 +1,7 @@
 /**
- * Detects *alterations*, and warns about them once. An alteration is a value that the replicated state accepts, but
- * that then behaves differently than in plain JavaScript. For example, an object that is stored in two places becomes
- * two objects. Such values are not rejected, because programs may rely on how they are stored.
+ * Detects *alterations*, and warns about them once. An alteration occurs when the replicated state accepts a value, but
+ * the stored value behaves differently than it would in plain JavaScript. For example, an object that is stored in two
+ * places becomes two objects. Such values are not rejected, because programs may rely on how they are stored.
  *
  * @module
  */
@@ -32,12 +32,13 @@ export class AlterationFinder implements CopyObserver {
   readonly #report: (alteration: Alteration) => void;
   /** Where each object was first found; null if aliases are not reported. */
   readonly #places: Map<object, Place> | null;
-  /** The first view of each buffer. */
+  /** For each ArrayBuffer, the first Uint8Array that was found to use it. */
   #views: Map<ArrayBufferLike, readonly [Uint8Array, Place]> | null = null;
 
   /**
-   * `findsAliases` also reports an object that occurs in two places. This matters only if the copy can be changed
-   * later, because a change in one place then does not show in the other.
+   * If `findsAliases` is true, the finder also reports *aliases*: objects that occur in two places. The copy has a
+   * separate object in each place, so a change to one does not show in the other. Aliases therefore matter only if the
+   * copy can be changed later.
    */
   constructor(report: (alteration: Alteration) => void, findsAliases: boolean) {
     this.#report = report;
@@ -55,7 +56,10 @@ export class AlterationFinder implements CopyObserver {
     if (!(copy instanceof Date)) this.occupy(source, place);
   }
 
-  /** Records that `source` is at `place`. Reports it if the same object, or the same bytes, were found elsewhere. */
+  /**
+   * Records that `source` is at `place`. Reports an alteration if the same object, or the same bytes, were found
+   * elsewhere.
+   */
   occupy(source: object, place: Place): void {
     if (this.#places === null) return;
     const other = this.#places.get(source);
@@ -76,8 +80,8 @@ function overlap(left: Uint8Array, right: Uint8Array): boolean {
 }
 
 /**
- * Maximum number of warnings. Each top-level field gets its own warnings, and a state that is keyed by ids has many
- * such fields.
+ * Maximum number of warnings. Each top-level field gets its own warnings. Without a limit, a state whose top-level keys
+ * are ids would flood the log.
  */
 const maxWarnings = 32;
 

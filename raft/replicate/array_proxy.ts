@@ -192,9 +192,9 @@ export class ArrayHandler extends StateHandler<unknown[]> implements ProxyHandle
     this.view.assertWritable(this.place);
     const { target, view } = this;
     const before = [...target];
-    // The comparator receives the items as the command sees them (for example as proxies), and the stored objects are
-    // reordered to match. If the command has inserted one object twice, that object corresponds to two stored objects,
-    // so `originals` holds lists.
+    // The comparator must receive the items as the command sees them, for example as proxies. So sort these visible
+    // items, and then use `originals` to map them back to the stored objects. `originals` holds lists, because a
+    // command may insert one object twice, and that visible item then has two stored objects.
     const originals = new Map<unknown, unknown[]>();
     const visibleItems = before.map((item, at) => {
       const visible = view.wrap(item, this.place, at);

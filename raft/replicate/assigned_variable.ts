@@ -5,9 +5,9 @@
  */
 
 /**
- * Returns the variable that a command destructures from the state and then assigns to, or null if there is none. An
- * example is `({ visits }, by) => visits += by`. Such an assignment does not change the state, whereas
- * `({ list }) => list.push(1)` does.
+ * Searches a command's source code for an assignment to a destructured field of the state. Returns the name of the
+ * field, or null if there is none. An example is `({ visits }, by) => visits += by`. Such an assignment does not change
+ * the state, whereas `({ list }) => list.push(1)` does.
  */
 export function assignedVariable(source: string): string | null {
   const [, names = ""] = /^[^(]*\(\s*\{([^{}]*)\}/.exec(source) ?? [];

@@ -8,8 +8,8 @@ import { defineThresholds } from "../ports/thresholds.ts";
 
 const thresholds = defineThresholds("bytePatch", {
   /**
-   * Minimum length of an array that gets a patch. Shorter arrays are written to the log whole, because a patch forces
-   * `connect()` clients of release 13b5482 to reload the state.
+   * Minimum length of an array that gets a patch. Shorter arrays are written to the log whole, because `connect()`
+   * clients of release 13b5482 cannot apply a patch and must reload the state when they receive one.
    */
   minBytes: { normal: 256, tiny: 1 },
   /** Number of bytes that are compared natively at a time. */
@@ -21,7 +21,7 @@ const minGap = 8;
 /** A CBOR array holds at most 65,536 items, and each range takes two. */
 const maxRanges = 30_000;
 
-/** Returns the patch that turns `old` into `value`; null if it would save little. */
+/** Returns the patch that turns `old` into `value`; null if a patch would not be much smaller than `value`. */
 export function patchOf(old: Uint8Array, value: Uint8Array): (number | Uint8Array)[] | null {
   const { length } = value;
   const { minBytes, blockBytes } = thresholds;
@@ -47,7 +47,10 @@ export function patchOf(old: Uint8Array, value: Uint8Array): (number | Uint8Arra
   return ranges.flatMap(({ start, end }) => [start, value.subarray(start, end)]);
 }
 
-/** Applies a patch and returns a function that undoes it. If the patch does not fit, changes nothing and returns null. */
+/**
+ * Applies a patch and returns a function that undoes it. If the patch is malformed or extends beyond `target`, changes
+ * nothing and returns null.
+ */
 export function applyPatch(target: Uint8Array, patch: unknown): (() => void) | null {
   if (!Array.isArray(patch)) return null;
   const ranges: (readonly [start: number, bytes: Uint8Array, before: Uint8Array])[] = [];

@@ -82,8 +82,8 @@ export type ReplicatedArgument<Values extends readonly unknown[]> = Values exten
 type Execute = (call: ObjectCall, options: ServiceCallOptions) => Promise<ObjectResult>;
 
 /**
- * Sends a call with the field `key`, which makes the call require cluster version 7. `key` is the idempotency key, or
- * "" if the call has none and needs that version only for timers.
+ * Sends a call with the field `key`. A call with this field requires cluster version 7. `key` is the idempotency key.
+ * It is "" if the call has no such key, but needs version 7 because the command uses timers.
  */
 async function executeWithKey(
   execute: Execute,
@@ -94,7 +94,8 @@ async function executeWithKey(
   try {
     return await execute({ ...call, key }, options);
   } catch (cause) {
-    // A leader of an earlier release reports only that it cannot decode the call. Replace that with a useful message.
+    // A leader of an earlier release reports only that it cannot decode the call. Replace its message with a useful
+    // one.
     if (!(cause instanceof CallError) || !/^the server refused it: Cannot (decode|read)/.test(cause.message)) {
       throw cause;
     }

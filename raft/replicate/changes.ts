@@ -27,8 +27,8 @@
  * | 9 check | the digest that the state must have at this point; 0 if the state has no digest yet |
  * | 10 moved | a new map, as the digest and size of an existing ReplicatedMap plus changes to a copy of it |
  *
- * Codes 7 and 10 add maps to a queue. Where the value of a later write contains a ReplicatedMap, the value has only a
- * marker, which stands for the next map in the queue.
+ * Codes 7 and 10 add maps to a queue. In the values of later writes, each ReplicatedMap is encoded as a mere marker.
+ * The reader replaces each marker with the next map from the queue.
  *
  * Codes 10 and 11 require cluster version 7. A `connect()` client of release 13b5482 rejects them, and then loads the
  * state again.
@@ -62,9 +62,12 @@ const movedCode = 10;
 /** The first cluster version that has patches and moved maps. */
 export const compactVersion = 7;
 
-/** Describes a newly stored ReplicatedMap as a map that the state had before the command, plus changes. */
+/** A compact description of a newly stored ReplicatedMap: a map that was already in the state, plus changes to it. */
 export interface Move {
-  /** The earlier map. Replicas find it by digest and size, so all maps that match these must have the same entries. */
+  /**
+   * The earlier map. Replicas find it by digest and size, so all maps with this digest and size must have the same
+   * entries.
+   */
   readonly from: LargeCollection;
   /** See {@link LargeCollection.recorded}. */
   readonly recorded: readonly unknown[];
@@ -73,8 +76,8 @@ export interface Move {
 /** How {@link writeChanges} encodes large values. */
 export interface ChangeFormat extends Pick<StateCodec, "encode"> {
   /**
-   * Returns a function that describes a map as a {@link Move}, or returns null if the map must be written whole. This
-   * property is present from {@link compactVersion} on. Its presence also enables patches of Uint8Arrays.
+   * Returns a function that describes a map as a {@link Move}. That function returns null if the map must be written
+   * whole. This property is present from {@link compactVersion} on. Its presence also enables patches of Uint8Arrays.
    */
   readonly movesOf?: (() => (map: LargeCollection) => Move | null) | undefined;
 }
@@ -94,7 +97,10 @@ export interface Change {
   readonly old?: unknown;
 }
 
-/** Returns the path from the root of the state to a place. Array items may have moved since the place was recorded. */
+/**
+ * Returns the path from the root of the state to a place. If an array item has moved since the place was recorded, the
+ * path has the item's current index.
+ */
 export function keysTo(place: Place): unknown[] {
   const keys: unknown[] = [];
   for (let at = place; typeof at.parent !== "string"; at = at.parent) {
@@ -161,7 +167,7 @@ export function writeChanges(
   );
 }
 
-/** Appends the new maps that the values of the following writes contain. */
+/** Appends a command's new ReplicatedMaps. They must precede the writes that refer to them. */
 function writeMaps(to: CborWriter, maps: readonly LargeCollection[], { encode, movesOf }: ChangeFormat): void {
   const moveOf = movesOf?.();
   const whole: LargeCollection[] = [];
@@ -192,7 +198,10 @@ export function largeCollectionsIn(value: unknown, found: LargeCollection[] = []
   return found;
 }
 
-/** Reads a moved map: finds the original in `stored`, the maps of the state, and returns a copy with the changes. */
+/**
+ * Reads a {@link Move}. Finds the original map in `stored`, which lists the maps of the state. Returns a copy of that
+ * map with the changes applied.
+ */
 function readMoved(reader: CborReader, plain: PlainReader, stored: readonly LargeCollection[]): LargeCollection {
   const [digest, size] = [reader.unsigned(), reader.unsigned()];
   const map = stored.find((one) => one.digest >>> 0 === digest && one.size === size)?.copy();
@@ -222,8 +231,8 @@ export interface ReplayTarget extends Pick<StateCodec, "decode"> {
 }
 
 /**
- * Replays writes on a state that equals the state on which they were recorded. If a write does not match the state,
- * undoes the earlier writes and throws.
+ * Replays writes on a state, which must equal the state on which they were recorded. If a write does not match the
+ * state, undoes the earlier writes and throws.
  */
 export function replayChanges(bytes: Uint8Array, state: ReplayTarget): void {
   const reader = new CborReader(bytes, 0, { copyBytes: true });
@@ -338,7 +347,10 @@ const thresholds = defineThresholds("changes", {
   minCompared: { normal: 8, tiny: 1 },
 });
 
-/** Returns a patch that has the same effect as changing or replacing a Uint8Array; null for any other write. */
+/**
+ * Converts a write that changes or replaces a Uint8Array into an equivalent patch. Returns null for any other write, or
+ * if a patch would not be much smaller.
+ */
 function patch({ container, code, keys, first, second, old }: Change): Change[] | null {
   const isAssign = code === changeCodes.assign;
   const before = isAssign ? container : old;

@@ -1,7 +1,8 @@
 /**
- * A command receives some values of the state, such as Dates, as copies that are written back when it finishes. A later
- * change to a copy, for example from a `setTimeout` callback, would never reach the state. So this module *closes* the
- * copies: they stay readable, but changing them throws. Writes to a Uint8Array cannot be intercepted.
+ * When a command reads a Date or a similar value from the state, it gets a copy. The copy is written back when the
+ * command finishes. A later change to a copy, for example from a `setTimeout` callback, would never reach the state. So
+ * this module *closes* the copies: they stay readable, but changing them throws. Writes to a Uint8Array cannot be
+ * intercepted.
  *
  * @module
  */
@@ -33,7 +34,7 @@ const closedPrototypes = new Map<object, object>([
   [Set.prototype, closedPrototype(Set.prototype, /^(add|delete|clear)$/)],
 ]);
 
-/** Makes the methods that change a Date, a Map or a Set throw. Ignores other objects. */
+/** Replaces the mutating methods of a Date, a Map or a Set with functions that throw. Ignores other objects. */
 export function closeCopy(copy: object, place: Place): void {
   const closed = closedPrototypes.get(Object.getPrototypeOf(copy));
   if (closed !== undefined && Reflect.setPrototypeOf(copy, closed)) places.set(copy, place);

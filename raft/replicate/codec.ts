@@ -13,8 +13,8 @@
  * | 8 string with lone surrogates | its UTF-16 code units as bytes, little-endian |
  * | 9 large collection, in the state only | |
  *
- * Two values are encoded to the same bytes if they are equal and have their keys in the same order. The entries of
- * large collections are stored separately (see `state.ts`).
+ * Two values are encoded to the same bytes if they are equal and have their keys in the same order. A *large
+ * collection* is a ReplicatedMap. Its entries are stored separately (see `state.ts`).
  *
  * @module
  */
@@ -58,8 +58,9 @@ export function encodeArgument(argument: unknown, observer: CopyOptions["observe
 }
 
 /**
- * Decodes the output of {@link encodePlain}. Throws a {@link CborError} on any other input. Each large collection in
- * the value is taken from the front of the array `large`, and removed from that array.
+ * Decodes the output of {@link encodePlain}. Throws a {@link CborError} on any other input. The encoding has only a
+ * marker for each large collection (ReplicatedMap). Each marker is replaced with the next collection from `large`,
+ * which is removed from that array.
  */
 export function decodePlain(value: CborValue, large: LargeCollection[] = []): unknown {
   return decode(value, large, false);
@@ -191,8 +192,8 @@ export class PlainReader {
     }
     const count = reader.array() - 1;
     const kind = reader.unsigned();
-    // Values such as bigints and Dates are encoded as arrays too. They may occur in a container at the maximum depth,
-    // so they are allowed one more level.
+    // Values such as bigints and Dates are encoded as arrays too. A container at the maximum depth may still hold such
+    // values, so their depth limit is one higher.
     const isContainer = kind <= kinds.set;
     if (depth > (isContainer ? maxDepth : maxDepth + 1)) throw cannotDecode(`it is nested more than ${maxDepth} deep`);
     if (isContainer && kind !== kinds.array) return this.#readKeys(kind, count, depth);

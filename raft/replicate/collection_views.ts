@@ -40,7 +40,9 @@ class WithHandler extends Existing {
 class MapView extends Map<unknown, unknown> {}
 class SetView extends Set<unknown> {}
 
-/** Makes the instances of `prototype` get their properties from their handlers. */
+/**
+ * Puts a proxy behind `prototype` in the prototype chain. The proxy forwards property accesses to the view's handler.
+ */
 function forward(prototype: object, builtIn: object): void {
   Reflect.deleteProperty(prototype, "constructor");
   const proxy = new Proxy(Object.create(builtIn), {
@@ -60,8 +62,9 @@ forward(SetView.prototype, Set.prototype);
 export const viewPrototypes: readonly object[] = [MapView.prototype, SetView.prototype];
 
 /**
- * Returns a view. Native code bypasses the handler and sees the real Map or Set, which must therefore not look like a
- * valid empty collection. So it holds one unique symbol: cloning the view throws, and it equals no other collection.
+ * Returns a view. Native code bypasses the handler and reads the view's own storage. If that storage were empty, native
+ * code would mistake the view for an empty collection. So the storage holds one unique symbol. As a result, cloning the
+ * view throws, and the view equals no other collection.
  */
 export function createView(isMap: boolean, handler: ViewHandler): object {
   const view = isMap ? new MapView() : new SetView();

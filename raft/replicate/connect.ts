@@ -2,7 +2,7 @@
  * Gives access to a replicated state from a process that is not a member, such as a web server in front of the cluster.
  *
  * The process holds a copy of the state; `state_copy.ts` lists the guarantees. A read fetches the latest changes from
- * the cluster, applies them to the copy, and runs on the copy. So it needs no log entry, and transfers little data.
+ * the cluster, applies them to the copy, and runs on the copy. So a read needs no log entry, and transfers little data.
  *
  * @example A client of the bank in `replicate.ts`
  * ```ts

@@ -1,5 +1,5 @@
 /**
- * Detects that a process which waits for changes has lost contact with its cluster.
+ * Detects the loss of contact with the cluster while a process is waiting for the state to change.
  *
  * @module
  */
@@ -25,7 +25,7 @@ export class ContactMonitor {
   readonly #waiting = new Set<(error: Error) => void>();
   /**
    * The pending waits for each `change` promise. They share one `then` callback, because a callback cannot be removed
-   * from a promise: with one per wait, failed waits would leak memory until the promise settles.
+   * from a promise. If each wait had its own callback, failed waits would leak memory until the promise settles.
    */
   readonly #changes = new WeakMap<Promise<void>, Set<() => void>>();
   #timer: Timer | null = null;

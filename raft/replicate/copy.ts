@@ -44,9 +44,9 @@ export abstract class LargeCollection {
 }
 
 /**
- * An object that the state stores without inspecting its properties. A command gets a copy, whose contents are written
- * back when the command succeeds. A proxy would not work, because the methods of these objects and the platform's
- * functions reject proxies.
+ * An object that the state stores as a unit, without inspecting its properties. A command gets a copy, whose contents
+ * are written back when the command succeeds. A proxy would not work, because the methods of these objects and the
+ * platform's functions reject proxies.
  */
 export type Opaque = Date | Uint8Array | LargeCollection;
 
@@ -91,20 +91,24 @@ export const maxDepth = 100;
  */
 export const maxCopied = 30_000;
 
-/** Describes how the state that a command or read sees differs from the stored objects. */
+/**
+ * A command's or read's view of the state. It differs from the stored objects, because some of a command's changes are
+ * applied only when the command succeeds.
+ */
 export interface View {
   /** Throws if the command or read has finished. */
   assertOpen(place?: Place): void;
   /** Keys and members that are marked as deleted but still in `container`. */
   deletedFrom(container: object): ReadonlySet<unknown> | undefined;
   /**
-   * Returns the object that the command uses in place of the state object `original`; undefined if there is none. This
-   * is an object that the command has just stored, or its copy of an {@link Opaque} object.
+   * Returns the object that the command uses in place of the state object `original`; undefined if there is none. Such
+   * a *stand-in* is either an object that the command has just assigned to the state, or the command's copy of an
+   * {@link Opaque} object.
    */
   standInFor(original: object): object | undefined;
 }
 
-/** A value that the state accepts, but that then behaves differently than in plain JavaScript; see `alterations.ts`. */
+/** A case in which a stored value behaves differently than it would in plain JavaScript; see `alterations.ts`. */
 export interface Alteration {
   readonly kind: "alias" | "overlap" | "subclass" | "properties" | "reordered" | "reset";
   readonly place: Place;
@@ -121,7 +125,10 @@ export interface CopyObserver {
   visit(source: object, copy: object, place: Place, isStored: boolean): void;
 }
 
-/** A command or read, as seen by code that has no reference to it, such as the methods of a ReplicatedMap. */
+/**
+ * One execution of a command or read. Code that has no reference to the transaction, such as the methods of a
+ * ReplicatedMap, gets this from {@link current}.
+ */
 export interface Run {
   /** See `TransactionKind`. */
   readonly kind: "read" | "command" | "oldCommand";
@@ -132,7 +139,10 @@ export interface Run {
    * effects. Undefined if warnings are off.
    */
   readonly valueObserver: CopyObserver | undefined;
-  /** Calls `settle` when the command has returned, and `close` when it has ended, with or without success. */
+  /**
+   * Registers two callbacks. `settle` runs after the command has returned, before its changes are final. `close` runs
+   * at the very end, whether or not the command has succeeded.
+   */
   onEnd(settle: () => void, close: () => void): void;
 }
 
@@ -153,7 +163,7 @@ export interface ProxyInfo {
   readonly view: View;
   /** The state object behind the proxy. */
   readonly target: object;
-  /** Where the command or read found it. */
+  /** The position at which the command or read found `target`. */
   readonly place: Place;
 }
 
@@ -221,8 +231,8 @@ export function emptyLike(value: unknown, place: Place): object {
   if (value instanceof Uint8Array) return new Uint8Array(value.length);
   if (value instanceof LargeCollection) return value.copy();
   const base = Object.getPrototypeOf(prototype);
-  // Accept the Maps, Sets and Dates of `collection_views.ts` and `closed_copies.ts`. They have special prototypes,
-  // which unlike those of subclasses have no `constructor` of their own.
+  // Accept the Maps, Sets and Dates of `collection_views.ts` and `closed_copies.ts`. They have special prototypes
+  // without an own `constructor` property. This distinguishes them from instances of subclasses, which are rejected.
   if (base !== null && !Object.hasOwn(prototype, "constructor") && !isOldRun()) {
     if (types.isMap(value)) return new Map();
     if (types.isSet(value)) return new Set();
@@ -245,7 +255,7 @@ export function emptyLike(value: unknown, place: Place): object {
  * run programs in a separate realm, where `response.json()` and `structuredClone` return such objects.
  */
 function emptyLikeForeign(value: object, prototype: object): object | null {
-  // Check own properties only, because the prototype of a subclass would inherit them.
+  // Check only the prototype's own properties. A subclass inherits the same properties, but must be rejected.
   const owns = (key: string): boolean => Object.hasOwn(prototype, key);
   const tag = Object.hasOwn(prototype, Symbol.toStringTag) ? Reflect.get(prototype, Symbol.toStringTag) : undefined;
   if (owns("isPrototypeOf") && Object.getPrototypeOf(prototype) === null) return Object.create(null);
@@ -335,8 +345,8 @@ class Copier {
     const deleted = view?.deletedFrom(value);
     const { rejectsGetters, keepsUndefined } = this.#options;
     for (const key of keys) {
-      // Read the property before checking for a getter. `own_objects.ts` installs temporary getters, which must not be
-      // rejected, and which remove themselves when they are read.
+      // `own_objects.ts` installs temporary getters, which must not be rejected. They remove themselves when they are
+      // read, so read the property before checking for a getter.
       const property = (value as Properties)[key];
       if (rejectsGetters && view === null && Object.getOwnPropertyDescriptor(value, key)?.get !== undefined) {
         throw new StateError(

@@ -2,7 +2,8 @@
  * Runs the effects that are due, on the leader. An *effect* is an asynchronous function of the program, such as sending
  * mail. A command schedules it, and it is retried until an attempt succeeds.
  *
- * - An effect starts only from the committed schedule, so never before the commit of the command that scheduled it.
+ * - The runner reads only the committed schedule. So an effect never starts before the command that scheduled it has
+ *   been committed.
  * - A node runs one attempt of an effect at a time. It starts the next attempt only after the promise of the previous
  *   attempt has settled and the outcome has been submitted to the log.
  * - Attempts on different nodes can overlap, because a deposed leader cannot stop its attempt. It can only abort the
@@ -32,13 +33,13 @@ const maxMessageLength = 500;
 export interface EffectRunnerOptions {
   readonly program: Pick<Program<object>, "effects" | "effect" | "effectTimeoutMs" | "emit">;
   readonly clock: Clock;
-  /** Records the outcome of an attempt. Resolves to whether that was committed. */
+  /** Records the outcome of an attempt. Resolves to whether the outcome was committed. */
   readonly settle: (slot: string, hasSucceeded: boolean) => Promise<boolean>;
   /** Called when another effect can start. */
   readonly onCapacity: () => void;
 }
 
-/** The pause before an outcome that was not committed is submitted again, in milliseconds. */
+/** If an attempt's outcome was not committed, it is submitted again after this many milliseconds. */
 const resubmitMs = 100;
 
 /** See the module's description. */
@@ -56,7 +57,7 @@ export class EffectRunner {
   }
 
   /**
-   * Starts due effects, as far as there is capacity. `leading` is aborted when this node's term ends. Returns the
+   * Starts the effects that are due, up to `maxInFlight`. `leading` is aborted when this node's term ends. Returns the
    * cluster time at which the next effect is due; Infinity if there is none, or no capacity for it.
    */
   start(system: SystemArea, nowMs: number, leading: AbortSignal): number {

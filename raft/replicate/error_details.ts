@@ -1,9 +1,10 @@
 /**
  * Carries the name, the stack and the plain properties of a command's error to the caller.
  *
- * - Describing an error never throws, whatever was thrown, and calls none of its getters except `name` and `stack`.
- * - The details have a bounded size. A property that is not plain data or does not fit is left out, and the other
- *   properties are still sent.
+ * - Encoding the details never throws, whatever value the command threw. It calls none of the error's getters except
+ *   `name` and `stack`.
+ * - The details have a bounded size. A property is left out if it is not plain data or exceeds the size limit. The
+ *   other properties are still sent.
  * - The caller always gets an instance of a built-in error class. The name in the details never selects any other
  *   class.
  *
@@ -28,8 +29,8 @@ type Link = readonly [name: string, message: string, stack: string, properties: 
 export type ThrownError = Error & Readonly<Record<string, unknown>>;
 
 /**
- * Encodes a thrown object and its causes; undefined for any other value. Call it before the command is undone, because
- * a property may be a part of the state.
+ * Encodes a thrown object and its causes. Returns undefined if `thrown` is not an object. Call it before the command is
+ * undone, because a property of the error may refer to a part of the state.
  */
 export function detailsOf(thrown: unknown): Uint8Array | undefined {
   const chain: Link[] = [];
@@ -67,14 +68,14 @@ function encodeIfPlain(value: unknown): Uint8Array | null {
   }
 }
 
-/** Returns an error's stack, or "". Omits the frames of the code that called the command, which are always the same. */
+/** Returns an error's stack, or "". Omits Balsa's own frames below the command, because they are always the same. */
 export function stackOf(error: object): string {
   try {
     const { stack } = error as Partial<Error>;
     if (typeof stack !== "string") return "";
     const below = stack.search(/\n +at .*speculative_object\.[jt]s/);
     const own = below < 0 ? stack : stack.slice(0, below);
-    // A long message must not displace the frames.
+    // Truncate the message separately, so that a long message leaves space for the frames.
     const frames = Math.max(0, own.search(/\n +at /));
     return truncate(truncate(own.slice(0, frames), maxTextLength / 4) + own.slice(frames), maxTextLength);
   } catch {

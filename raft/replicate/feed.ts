@@ -4,7 +4,7 @@
  *
  * - Each committed change gives the state a new id. A client sends the id of its copy, and gets the changes since then
  *   from the history. The history is a gapless sequence of changes that ends at the current state. The history and each
- *   answer have limits on their bytes and on their items. The cost of an answer does not depend on the length of the
+ *   answer are limited in size, both in bytes and in items. The cost of an answer does not depend on the length of the
  *   history.
  * - The answer "none" (unknown id) makes a client reload the whole state. A long-poll query gets this answer only after
  *   the node has confirmed that it is up to date, so a lagging follower does not cause a reload.
@@ -143,7 +143,10 @@ export class Feed implements Waiting<FeedQuery, FeedAnswer> {
     return { kind: "changes", isLast: at === this.#history.length, changes };
   }
 
-  /** See {@link Waiting}. A query for an unknown id is not answered yet, because this node may be behind the client. */
+  /**
+   * See {@link Waiting}. Returns null for an unknown id, because this node may be behind the client and may still reach
+   * that state.
+   */
   look(query: FeedQuery): FeedAnswer | null {
     if (query.kind !== "since" || query.id === 0) return this.answer(query);
     return query.id === this.#id || !this.#positions.has(query.id) ? null : this.answer(query);

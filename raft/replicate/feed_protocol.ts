@@ -13,12 +13,13 @@
  * A *transfer* sends the whole encoded state to a client, one chunk per query.
  *
  * A state's id is the id of the log entry that last changed the state (`raft/service/server/changes_entry.ts`). The id
- * is random, so it identifies one state across all nodes of all clusters. The id 0 does not identify a state. A state
- * has id 0 after a command that every node ran itself (see `old_commands.ts`).
+ * is random, so it identifies one state across all nodes of all clusters. The exception is id 0, which means "no id". A
+ * state has id 0 if it was last changed by a command from before cluster version 4, which every node ran itself (see
+ * `old_commands.ts`).
  *
- * Nodes of release 13b5482 number their transfers from 1 and send the transfer number in place of the checksum. They
- * answer a query for an unknown id with the first chunk of a transfer. Clients of that release ignore the third field
- * of the last chunk.
+ * Nodes of release 13b5482 differ in two ways. They send no checksum: the last chunk carries the transfer number, which
+ * counts from 1. And they answer a query for an unknown id with the first chunk of a transfer. Clients of that release
+ * ignore the third field of the last chunk.
  *
  * @module
  */

@@ -4,7 +4,8 @@
  *
  * - The first value reflects every command that was acknowledged before `follow()` was called. Likewise, the first
  *   value after an outage reflects every command that was acknowledged before or during the outage.
- * - An outage is never silent: it either ends the iteration with an error, or calls `onStale` once.
+ * - An outage (a loss of contact with the cluster) is never silent: either the iteration ends with an error, or
+ *   `onStale` is called once.
  * - Each call of `onStale` is followed by a value, even an unchanged one, unless the iteration ends first.
  *
  * @module
@@ -22,8 +23,9 @@ export interface FollowOptions {
   /** Ends the iteration. */
   readonly signal?: AbortSignal | undefined;
   /**
-   * Makes the iteration survive outages. It is called once per outage, with the error that would otherwise end the
-   * iteration. When the cluster is back, the iterator yields the current answer, even if that has not changed.
+   * If this callback is set, the iteration continues after an outage of the cluster. The callback is called once per
+   * outage, with the error that would otherwise end the iteration. When the cluster is back, the iterator yields the
+   * current answer, even if the answer has not changed.
    */
   readonly onStale?: ((error: Error) => void) | undefined;
 }
@@ -62,7 +64,7 @@ export class Follow<Answer> implements AsyncIterableIterator<Answer, undefined>,
     viewer.ended.signal.addEventListener("abort", () => signal?.removeEventListener("abort", end));
     if (signal?.aborted) end();
     this.#ready = viewers.catchUp(viewer, 0);
-    // A failure also rejects the first `next`.
+    // Avoid an unhandled rejection. The first call of `next` handles the failure.
     this.#ready.catch(() => {});
   }
 
@@ -72,7 +74,7 @@ export class Follow<Answer> implements AsyncIterableIterator<Answer, undefined>,
    */
   next(): Promise<IteratorResult<Answer, undefined>> {
     const result = this.#queue.then(() => this.#next());
-    // The queue must not keep the answer alive.
+    // Drop the answer here, so that `#queue` does not prevent its garbage collection.
     this.#queue = result.then(() => {}, () => this.#viewers.end(this.#viewer));
     return result;
   }
@@ -110,7 +112,7 @@ export class Follow<Answer> implements AsyncIterableIterator<Answer, undefined>,
   }
 }
 
-/** Whether an error may go away by itself. A missing access token or a stopped node does not. */
+/** Whether an error may go away by itself. A missing access token or a stopped node is a permanent error. */
 function isOutage(error: unknown): error is Error {
   if (error instanceof NotDoneError) return error.reason !== "stopped";
   return error instanceof CallError && !["invalid", "forbidden", "closed"].includes(error.reason);

@@ -36,8 +36,8 @@ const pollMs = 100;
 
 /**
  * Closes a node on SIGTERM if the program runs under `deno serve`. On that signal, `deno serve` closes its server and
- * then waits until nothing else is open. Under `deno run`, the signal terminates the process, or the program closes its
- * nodes itself.
+ * then waits until nothing else is open, so an open node would keep the process alive. Under `deno run`, the signal
+ * terminates the process, or the program closes its nodes itself.
  */
 export function closeWithServer(node: AsyncDisposable): void {
   if (typeof Deno === "undefined") return;

@@ -2,9 +2,9 @@
  * The results of calls that have an `idempotencyKey`. They are stored in the system area (`system_area.ts`), which is
  * replicated together with the program's state.
  *
- * - A key has one result, a value or an error, for at least the retention time. The record commits with the changes of
- *   the command.
- * - A repeated call is answered through a log entry like any other, so nobody sees a result that is not committed.
+ * - Each key has one result, which is a value or an error. The result is committed together with the command's changes,
+ *   and is kept for at least the retention time.
+ * - A repeated call goes through the log like any other call, so no caller sees a result before it is committed.
  * - A call that reuses a key with a different command or argument is rejected. Arguments that differ only in the order
  *   of their properties count as equal.
  * - A call that was refused before its command ran leaves no record.
@@ -48,7 +48,9 @@ function sorted(value: unknown): unknown {
   return copy;
 }
 
-/** Returns the stored result for `key`, or an error if the key was used for a different call; null if it is new. */
+/**
+ * Returns the stored result for `key`, or an error if the key was used for a different call; null if the key is new.
+ */
 export function recall(system: SystemArea, key: string, fingerprint: string): ObjectResult | null {
   const record = system.get(tables.results + key);
   if (record === undefined) return null;
@@ -60,7 +62,7 @@ export function recall(system: SystemArea, key: string, fingerprint: string): Ob
   return objectProtocol.result.read(new CborReader(bytesOfText(record), fingerprintBytes, { copyBytes: true }));
 }
 
-/** Returns the refusal of a new key if the results use `maxBytes` or more, and null otherwise. */
+/** Returns an error that rejects a new key if the stored results use `maxBytes` or more. Otherwise returns null. */
 export function refusalIfFull(system: SystemArea, maxBytes: number): ObjectResult | null {
   if (system.bytes(tables.results) + system.bytes(tables.expiries) < maxBytes) return null;
   const message = `Cannot accept a new idempotency key: the results of ${system.count(tables.results)} keys fill ` +
@@ -83,7 +85,7 @@ export function remember(
   system.write(tables.expiries + sortable(Math.ceil(untilMs)) + key, "");
 }
 
-/** Removes up to `limit` results whose time has passed. */
+/** Removes up to `limit` expired results. */
 export function forgetExpired(system: SystemArea, nowMs: number, limit: number): void {
   for (const expiry of system.due(tables.expiries, nowMs, limit)) {
     system.write(tables.results + expiry.slice(1 + sortable(0).length), null);

@@ -1,15 +1,17 @@
 /**
- * Decides what `object.constructor`, `object.hasOwnProperty` and the like yield if a state object has no such key.
+ * Decides the value of `object.constructor`, `object.hasOwnProperty` and similar properties if `object` is in the state
+ * and has no such key.
  *
  * Libraries expect the members of `Object.prototype`. But in `accounts[name] ?? 0` the name is data: for a user called
- * "constructor", the result must be 0, not a function. A proxy cannot distinguish the two uses, so it guesses, for each
- * *run* (one execution of a command or a read). A name is an ordinary key, except in these cases, in which it yields
- * the inherited member:
+ * "constructor", the result must be 0, not a function. Commands and reads see the state through proxies, which cannot
+ * distinguish the two uses. So this module makes a guess for each *run* (one execution of a command or a read). By
+ * default, a name is an ordinary key. It yields the inherited member only in these cases:
  *
  * - A run has thrown a TypeError such as "x.hasOwnProperty is not a function". The run is then undone, and repeated
  *   with that member inherited.
  * - The source code of the command or selector contains `.constructor`, and the argument does not contain the string
- *   "constructor". If the run then uses the name as a key after all, it is repeated without the member.
+ *   "constructor". If the run then uses the name as a key after all, the run is repeated with `constructor` as an
+ *   ordinary key.
  * - `isDeepStrictEqual` asks for `constructor`.
  *
  * `__proto__` is always an ordinary key.
@@ -24,7 +26,7 @@ const members = new Map<string, unknown>(
     .map((name) => [name, Reflect.get(Object.prototype, name)]),
 );
 
-/** The program's function that a run calls, and the encoded argument that it gets. */
+/** The command or selector that is being run, and its encoded argument. */
 export interface Invocation {
   readonly code?: ((...values: never[]) => unknown) | undefined;
   readonly argument?: Uint8Array;
@@ -39,7 +41,10 @@ export class InheritedNames {
   #corrected: Set<string> | null = null;
   /** The last inherited name that this run has looked up. */
   #last: string | null = null;
-  /** An inherited name that this run has also assigned, which shows that it is a key. */
+  /**
+   * A name that was guessed to be inherited, but that this run has assigned to. The assignment shows that the name is
+   * really a key.
+   */
   #assigned: string | null = null;
 
   constructor(invocation: Invocation) {
@@ -75,7 +80,10 @@ export class InheritedNames {
       !Buffer.from(argument.buffer, argument.byteOffset, argument.length).includes(encoded);
   }
 
-  /** Records that the run has assigned a name after it got the inherited value from the same object. */
+  /**
+   * Records that the run has read the inherited member `name` from an object, and then assigned to `name` on that
+   * object.
+   */
   onAssigned(name: string): void {
     if (this.#guesses?.get(name) && !this.#corrected?.has(name)) this.#assigned ??= name;
   }
@@ -85,7 +93,10 @@ export class InheritedNames {
     if (this.#assigned !== null) throw new StateError(`${this.#assigned} is used as a key`);
   }
 
-  /** Corrects the guess that may have made a run throw `error`. Returns whether the run should be repeated. */
+  /**
+   * Corrects the guess that may have caused `error`, which a run has thrown. Returns whether the run should be
+   * repeated.
+   */
   correct(error: unknown): boolean {
     if (this.#guesses === null) return false;
     const name = this.#assigned ?? this.#suspectOf(error, this.#guesses);

@@ -2,8 +2,8 @@
  * Prepares the decoded values of a ReplicatedMap for the program.
  *
  * In a command or read, the objects in these values are wrapped in proxies, which hide the members of
- * `Object.prototype` as in the rest of the state (`inherited.ts`). Otherwise `rooms.get(id).members[name]` would find a
- * user called "constructor" in every room.
+ * `Object.prototype` as in the rest of the state (`inherited.ts`). Without the proxies, `rooms.get(id).members[name]`
+ * would find a user called "constructor" in every room.
  *
  * @module
  */
@@ -40,7 +40,7 @@ export function frozenValue(value: unknown): unknown {
   return prepare(value, true);
 }
 
-/** Whether a value contains no Map, Set, Date or Uint8Array, which freezing does not protect. */
+/** Whether freezing makes a value immutable. False if the value contains a Map, Set, Date or Uint8Array. */
 export function isFreezable(value: unknown): boolean {
   if (typeof value !== "object" || value === null) return true;
   return !(isOpaque(value) || value instanceof Map || value instanceof Set) && Object.values(value).every(isFreezable);
@@ -51,7 +51,7 @@ function prepare(value: unknown, freezes: boolean): unknown {
   if (value instanceof Map || value instanceof Set) {
     if (value instanceof Map) value.forEach((inner, key) => value.set(key, prepare(inner, freezes)));
     // Freezing does not protect the entries of a Map or a Set, and would stop `closeCopy` from replacing its prototype.
-    // Only commands from old log entries still get frozen ones, because their behaviour must not change.
+    // Maps and Sets are frozen only for commands from old log entries, whose behaviour must not change.
     return freezes && isOldRun() ? Object.freeze(value) : value;
   }
   const object = value as Properties;

@@ -4,8 +4,8 @@
  * repeating its entries.
  *
  * The log identifies the origin by its digest and size. A path would not work, because the origin's path before the
- * command is unknown once array items have moved. The leader checks that all maps with this digest and size have the
- * same entries.
+ * command is unknown once array items have moved. Digests can collide, so the leader refers to an origin only if all
+ * maps with this digest and size have the same entries.
  *
  * @module
  */
@@ -23,11 +23,14 @@ const thresholds = defineThresholds("movedMaps", {
 export interface CommandMaps {
   /** Returns the maps that the state had before the command, with their former entries. */
   readonly before: () => readonly LargeCollection[];
-  /** Returns the map that a stored map was copied from, and the changes that the command made to that origin. */
+  /** Returns the origin of a newly stored map, and the changes that the command made to the origin. */
   readonly originOf: (map: LargeCollection) => Move;
 }
 
-/** Returns a function that describes a stored map as a move; it returns null if the map must be logged whole. */
+/**
+ * Returns a function that describes a newly stored map as its origin plus changes. That function returns null if the
+ * map must be logged whole.
+ */
 export function moveFinder({ before, originOf }: CommandMaps): (map: LargeCollection) => Move | null {
   let stored: readonly LargeCollection[] | null = null;
   return (map) => {

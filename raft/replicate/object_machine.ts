@@ -46,9 +46,9 @@ export class ObjectMachine<State extends object>
   readonly waiting: Feed;
   /** The program of this node. */
   readonly program: Program<State>;
-  /** The values in the program's initial state that are not stored faithfully and need a warning (`alterations.ts`). */
+  /** Pending warnings about values in the initial state that behave differently once stored (`alterations.ts`). */
   readonly initialAlterations: Alteration[] = [];
-  /** Called after an entry has changed the system area. */
+  /** Called after a log entry has changed the system area ({@link system}). */
   onSystemChange: () => void = () => {};
   readonly #random: Random;
   #system = new SystemArea();
@@ -75,16 +75,16 @@ export class ObjectMachine<State extends object>
   }
 
   /**
-   * The committed system area: the records kept beside the state, such as its version, timers and idempotency keys.
-   * Restoring a snapshot replaces this object.
+   * The committed *system area*. It holds Balsa's own records, such as the state's version, timers and idempotency
+   * keys. Restoring a snapshot replaces this object.
    */
   get system(): SystemArea {
     return this.#system;
   }
 
   /**
-   * Whether the committed state matches this program: it has the program's version, its top-level fields, and the
-   * recurring jobs of its `every` option.
+   * Whether the committed state matches this program. The state must have the program's version, the program's
+   * top-level fields, and the recurring jobs that the `every` option declares.
    */
   get isPrepared(): boolean {
     const { program } = this;
@@ -94,8 +94,8 @@ export class ObjectMachine<State extends object>
   }
 
   /**
-   * Executes a command of an old log entry exactly as release 88bbc65 did, because the meaning of an entry never
-   * changes.
+   * Executes a command from a log entry that predates cluster version 4. It must behave exactly as in release 88bbc65,
+   * because the meaning of a log entry must never change.
    */
   apply(command: ObjectCommand, { sequence, clusterTimeMs }: CommandContext): ObjectResult {
     if (command.kind === "initialize") {
@@ -157,7 +157,7 @@ export class ObjectMachine<State extends object>
     return (fields.length === 0 ? this.state : this.state.withFieldsOf(program.initial, fields)).read(selector);
   }
 
-  /** Rejects an unknown command before it enters the log, where it would stop the replicas. */
+  /** Rejects an unknown command before it enters the log. A replica would stop if it had to apply such a command. */
   refusalOf(command: ObjectCommand): ObjectResult | null {
     if (command.kind === "initialize") return null;
     if (command.kind !== "call" || command.key !== undefined) return needsUpgrade;
@@ -171,7 +171,7 @@ export class ObjectMachine<State extends object>
   }
 
   /**
-   * Returns statistics for the node's status, from which other nodes learn this program's commands and version.
+   * Returns statistics for the node's status. Other nodes read them to learn this program's commands and version.
    * Counters that are 0 are omitted.
    */
   figures(): Readonly<Record<string, number | string>> {
@@ -260,7 +260,8 @@ export class ObjectMachine<State extends object>
 
 /**
  * Serves as `context.after` and `context.cancel` for commands of old log entries. The release that wrote those entries
- * had neither function, so calling one threw. To give the same kind of result, this throws an Error, not a StateError.
+ * had neither function, so a call of either one threw, and the command's result had the kind "threw". This function
+ * throws a plain Error to give that result. A StateError would give the kind "wrong".
  */
 function noSchedule(): never {
   throw new Error(needsUpgrade.message);

@@ -12,9 +12,9 @@
  *         | [1, message, code | null, details]    the command threw; see `error_details.ts`
  * ```
  *
- * Earlier releases decode every kind except 0 as `[kind, name, argument]`, and ignore further fields. They must not run
- * a call without its idempotency key. So kinds 2 and 3 deliberately have no string in the second position, which makes
- * those releases reject them.
+ * Earlier releases decode every kind of command except 0 as `[kind, name, argument]`, and ignore further fields. If
+ * they accepted kind 2, they would run the call and ignore its idempotency key. So kinds 2 and 3 deliberately have no
+ * string in the second position, and earlier releases fail to decode them.
  *
  * Earlier releases cannot read a result with details. So such a result is created only from cluster version 7 on, and a
  * client of an earlier version gets it without the details.
@@ -47,7 +47,7 @@ export type ObjectCommand =
   | ObjectCall
   | { readonly kind: "prepare" }
   // Only the leader's scheduler issues the remaining kinds. They have no encoding, so no client can send them.
-  /** Runs the first scheduled command, if it is due. */
+  /** Runs the earliest scheduled command, if it is due. */
   | { readonly kind: "fire" }
   /** Records the outcome of an effect's attempt. */
   | { readonly kind: "settle"; readonly slot: string; readonly hasSucceeded: boolean }
@@ -190,7 +190,10 @@ function readCommand(from: CborReader): ObjectCommand {
   return { kind: "call", name, argument, key };
 }
 
-/** Decodes a command or a query. One that cannot be decoded is most likely meant for the key/value store. */
+/**
+ * Decodes a command or a query. If decoding fails, the sender is most likely a client of the key/value store, so the
+ * error says that this cluster runs a program.
+ */
 function readOwn<Item>(read: (from: CborReader) => Item, from: CborReader): Item {
   try {
     return read(from);

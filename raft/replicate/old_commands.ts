@@ -9,11 +9,11 @@ import { CallError } from "../service/client/call_error.ts";
 import type { ClusterStatus, MemberReport } from "../service/status.ts";
 import { StateError } from "./copy.ts";
 
-// When a command runs on every replica, nondeterministic functions throw an error that suggests a replacement. All
-// replicas therefore reject the command on its first call, instead of diverging later.
+// While such a command runs, nondeterministic functions are replaced with stubs. A stub throws an error that suggests
+// an alternative. All replicas therefore reject the command on its first call, instead of diverging later.
 //
-// This check does not cover references to these functions that a module saved earlier (`const { random } = Math`). Nor
-// does it cover the current time as formatted by `Intl.DateTimeFormat`, or values that depend on the host: time zone,
+// The stubs have no effect if a module has saved a reference to the original function (`const { random } = Math`). Nor
+// do they cover the current time as formatted by `Intl.DateTimeFormat`, or values that depend on the host: time zone,
 // locale, and the last digit of `Math.sin` and similar functions.
 
 function refusal(name: string, instead: string): () => never {
@@ -47,7 +47,8 @@ const temporal: { Now?: unknown } = Reflect.get(globalThis, "Temporal") ?? {};
 
 /**
  * Returns the object on which a method is defined. This is the prototype, unless the method was replaced on `object`
- * itself. Overriding an inherited method on `object` would require deleting the override afterwards, which is slow.
+ * itself. The stub is installed on the returned object. A stub that shadowed an inherited method would have to be
+ * deleted afterwards, and deleting a property is slow.
  */
 function holderOf<Owner extends object>(object: Owner, name: keyof Owner): Owner {
   return Object.hasOwn(object, name) ? object : Object.getPrototypeOf(object);
@@ -167,8 +168,8 @@ export class MemberPrograms {
   }
 
   /**
-   * Rejects if a member lacks the command. Unresponsive members are assumed to have it, because calls must not depend
-   * on them.
+   * Rejects if a member lacks the command. Unresponsive members are assumed to have it, because a member that is down
+   * must not block calls.
    */
   async check(name: string): Promise<void> {
     this.#asking ??= this.#ask().finally(() => this.#asking = null);
@@ -182,8 +183,8 @@ export class MemberPrograms {
   }
 
   /**
-   * Checks all commands on all members in a single round of requests, because an unresponsive member delays each round
-   * by a second.
+   * Requests the status of all members, and checks all commands at once. Checking each command separately would be
+   * slow, because an unresponsive member delays each status request by a second.
    */
   async #ask(): Promise<readonly Program[]> {
     const { sources, clusterStatus, warn } = this.#options;

@@ -1,6 +1,7 @@
 /**
- * When a command assigns one of its own objects to the state, it keeps working on that object, and the state gets a
- * copy when the command ends. This module then resets the object to the contents that it had when it was assigned.
+ * A command's *own objects* are objects that do not come from the state. When a command assigns such an object to the
+ * state, the command keeps working on the original. The state gets a copy when the command ends. This module then
+ * resets the original to the contents that it had when it was assigned.
  *
  * The reason is that the object may be a constant of the program, as in `state.settings = defaults`. A later
  * `state.settings.theme = …` in the same command changes `defaults`. Without the reset, that constant would then differ
@@ -14,8 +15,9 @@ import { type Alteration, assignOpaque, copyOpaque, isOpaque, maxDepth, type Pla
 type Entries = readonly (readonly [unknown, unknown])[];
 
 /**
- * Maximum number of reset objects that are watched for later use ({@link onFirstRead}), per `report` function. The
- * limit exists because watching an object takes several microseconds.
+ * After a reset, an object is watched ({@link onFirstRead}), so that a later use of it causes a warning. This is the
+ * maximum number of watched objects per `report` function. The limit exists because watching an object takes several
+ * microseconds.
  */
 const maxWatched = 1000;
 const watched = new WeakMap<object, number>();
@@ -82,8 +84,8 @@ export class OwnObjects {
 }
 
 /**
- * Calls `notify` when a property is first read, by turning it into an accessor until its first use. The warning waits
- * for a read because most objects are never used again after their reset.
+ * Calls `notify` when a property is first read. To detect the read, it replaces the property with a temporary accessor.
+ * The warning waits for a read because most objects are never used again after their reset.
  */
 function onFirstRead(object: object, key: string, value: unknown, notify: () => void): void {
   const set = (value: unknown): void => void Reflect.defineProperty(object, key, { value, writable: true });

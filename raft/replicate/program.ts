@@ -3,17 +3,17 @@
  * version. This module validates the program, and brings a stored state up to date with it.
  *
  * - The stored state has a version, 0 if it was never set. A leader whose program has a higher version runs `migrate`
- *   before any command. The changes and the new version are one log entry, so a migration takes effect once, or not at
+ *   before any command. The changes and the new version are one log entry, so a migration takes effect once or not at
  *   all.
- * - After that entry, no change by an older program takes effect. A change that was computed on the unmigrated state is
- *   ignored, because each entry names the entry that it builds on (`changes_entry.ts`). And an older program never runs
- *   on the migrated state, because a leader checks the version of each speculative copy of the state before it runs a
- *   command on it.
+ * - After that entry, no change by an older program takes effect. There are two cases. If the change was computed on
+ *   the unmigrated state, replicas ignore it: each entry names the entry that it builds on (`changes_entry.ts`), so
+ *   they see that the change is outdated. And an older program never runs on the migrated state, because a leader
+ *   checks the state's version before it runs commands on a new speculative copy.
  * - A leader whose program is older than the state, or whose migration fails, runs no command, timer or effect. It
- *   refuses calls so that they are retried, and transfers leadership to a member that can serve (`scheduler.ts`).
- * - A top-level field of `state()` that the stored state lacks is *filled in* (set to its initial value) before any
- *   command runs, unless a command has deleted it. To distinguish a deleted field from a new one, each such deletion is
- *   recorded in the system area (`system_area.ts`), in the same log entry.
+ *   refuses calls, which the clients then retry, and transfers leadership to a member that can serve (`scheduler.ts`).
+ * - The stored state may lack a top-level field of `state()`. Such a field is *filled in* (set to its initial value)
+ *   before any command runs, unless a command has deleted it. To distinguish a deleted field from a new one, each such
+ *   deletion is recorded in the system area (`system_area.ts`), in the same log entry.
  * - Before cluster version 7, deletions are not recorded, so a missing field may be either new or deleted. A program
  *   without a `version` then treats the field as deleted, and emits a warning that names it.
  *
@@ -35,8 +35,8 @@ export interface ReplicatedContext {
   random(): number;
   /**
    * Schedules the command or effect `name` to run with `argument` in `delayMs` milliseconds of cluster time. The
-   * request commits together with this command's changes. It replaces any pending command or effect that has the same
-   * `key`.
+   * scheduled work is committed together with the calling command's changes. It replaces any pending command or effect
+   * that has the same `key`.
    */
   after(delayMs: number, name: string, argument?: unknown, options?: { readonly key?: string | undefined }): void;
   /** Cancels what {@link after} has scheduled under `key`, if anything. */
@@ -137,7 +137,7 @@ export class Program<State extends object> {
   /** Reports events. */
   emit: Tell = () => {};
   /**
-   * Warns about a value that the state does not store faithfully (`alterations.ts`). Similar values get one warning.
+   * Warns about a value that behaves differently once it is stored (`alterations.ts`). Similar values get one warning.
    */
   readonly warn: (alteration: Alteration) => void = warnOnce((event, message) => this.emit(event, message));
   /** Why this node's last attempt to initialize, fill in or migrate the state failed; null if it did not fail. */
@@ -204,7 +204,7 @@ export class Program<State extends object> {
     return `${who} has no command ${quote(name)}; it has ${Object.keys(this.commands).join(", ") || "none"}`;
   }
 
-  /** Returns why the state's version or the cluster version prevents this program from running commands, or null. */
+  /** Checks the state's version and the cluster version. Returns why this program cannot run commands, or null. */
   versionProblem(system: SystemArea, clusterVersion: number): string | null {
     const stored = system.number(versionCounter);
     if (stored > this.version) {
@@ -216,7 +216,7 @@ export class Program<State extends object> {
       : null;
   }
 
-  /** Returns the fields of `state()` that a state lacks, and that are not recorded as deleted. */
+  /** Returns the fields of `state()` that are missing from a stored state, except those recorded as deleted. */
   absentFields({ state, system }: Stored<State>): string[] {
     return this.#fields.filter((field) => state.lacks(field) && system.get(deletionKey(field)) === undefined);
   }
@@ -260,7 +260,10 @@ export class Program<State extends object> {
   }
 }
 
-/** Returns the key that marks a field as deleted. Keys must be well-formed, and JSON escapes lone surrogates. */
+/**
+ * Returns the key that marks a field as deleted. Keys must be well-formed Unicode, so the name is encoded as JSON,
+ * which escapes lone surrogates.
+ */
 function deletionKey(field: string): string {
   return tables.deletedFields + JSON.stringify(field);
 }

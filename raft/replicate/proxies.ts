@@ -112,8 +112,9 @@ abstract class CollectionHandler<Target extends AnyMap | AnySet> extends KeyedHa
   }
 
   /**
-   * Makes a generator behave like the iterator of a built-in Map or Set, which can be resumed after a `break` or a
-   * destructuring assignment. A generator would be closed through its `return` method.
+   * Hides a generator's `return` method. A `break` or a destructuring assignment would call that method and so close
+   * the generator. The iterator of a built-in Map or Set can be resumed in these cases, and this iterator must behave
+   * the same way.
    */
   protected resumable<Item>(items: Generator<Item>): Iterator<Item> {
     return this.isOld ? items : Object.assign(items, { return: undefined });

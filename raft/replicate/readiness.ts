@@ -1,6 +1,6 @@
 /**
- * Makes a node's calls wait until the initial state is set. Reads also wait until the node has the latest changes, and
- * until the leader has migrated the state if it is about to do so.
+ * Delays a node's calls and reads until the initial state is set. Reads also wait until the node has the latest
+ * changes. If the leader is about to migrate the state, reads wait for the migration, too.
  *
  * @module
  */
@@ -41,8 +41,9 @@ export class Readiness<State extends object> {
     const state = this.#initial ??= program.initial.encode();
     const problem = initialProblem(state);
     if (problem !== null) throw new StateError(problem);
-    // A program with a `version` sends nothing, and lets the leader set its own initial state. If the leader ran an
-    // older program, it would store our state without our version, and the state would later be migrated wrongly.
+    // A program with a `version` does not send its initial state; the leader takes one from its own program. If we sent
+    // our state, a leader with an older program would store it without our version. A later migration would then treat
+    // that state as if it had the old shape.
     if (program.version === 0) await this.#client.execute({ kind: "initialize", state }, options);
   }
 
@@ -56,7 +57,8 @@ export class Readiness<State extends object> {
     if (isStale || this.#askedTerm === currentTerm) return;
     if (machine.system.number(versionCounter) >= machine.program.version) return;
     await this.#client.execute({ kind: "prepare" }, options).catch((error) => {
-      // Ignore "invalid": migrations need cluster version 7, which is not available yet, so there is none to wait for.
+      // "invalid" means that cluster version 7 is not available yet. Migrations need that version, so there is no
+      // migration to wait for, and the error is ignored.
       if (!(error instanceof CallError) || error.reason !== "invalid" || !machine.isInitialized) throw error;
     });
     await service.caughtUp({ timeoutMs: this.#timeoutMs, ...options });

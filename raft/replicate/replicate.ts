@@ -103,9 +103,9 @@ export interface ReplicateOptions<State extends object, Commands>
    */
   readonly commands: Commands;
   /**
-   * Time, in milliseconds, for which all members must have run the new release before the cluster starts running
-   * commands only on the leader. Until then, members can be rolled back to the old release. This option applies only
-   * after an upgrade from a release in which every node ran the commands. Defaults to 10 minutes.
+   * Applies only after an upgrade from an old release in which every node ran the commands. Once all members have run
+   * the new release for this many milliseconds, the cluster switches to running commands only on the leader. Until
+   * then, members can be rolled back to the old release. Defaults to 10 minutes.
    */
   readonly upgradeAfterMs?: number | undefined;
   /** Saves backups periodically; off by default. */
@@ -202,7 +202,7 @@ export async function replicate<
   }
 }
 
-/** Starts one node with a machine in its initial state. `claim` is disposed of with the node. */
+/** Starts one node. `machine` must be in its initial state. Closing the node also disposes of `claim`. */
 export async function serveObject<State extends object, Commands>(
   machine: ObjectMachine<State>,
   options: ServiceOptions & Pick<ReplicateOptions<State, Commands>, "upgradeAfterMs" | "backups">,

@@ -7,8 +7,8 @@
  * snapshots.
  *
  * The program gets decoded copies of the values, which are frozen. Maps, Sets, Dates and Uint8Arrays cannot be frozen,
- * so a command could change them. A value that contains one is therefore *lent* to the running command: the command
- * gets the same object each time it reads the key, and changes to that object are written back to the map.
+ * so a command could change them. A value that contains such an object is therefore *lent* to the running command: the
+ * command gets the same object each time it reads the key, and changes to that object are written back to the map.
  *
  * @module
  */
@@ -85,7 +85,10 @@ export let encodedEntries: (map: AnyMap, from: string) => IterableIterator<reado
 /** Stores an entry in the encoded form that {@link encodedEntries} yields. */
 export let putEncoded: (map: AnyMap, text: string, value: string) => void;
 
-/** Makes every later change to `map` throw. Call it when the command that read the map at `place` has ended. */
+/**
+ * Closes `map`, so that any later attempt to change it throws. Call it when the command that read the map has ended.
+ * `place` is the map's position in the state, for the error message.
+ */
 export let closeMap: (map: AnyMap, place: Place) => void;
 
 /** A value that the running command may change. */
@@ -338,8 +341,8 @@ export class ReplicatedMap<Key extends string | number, Value> extends LargeColl
   }
 
   /**
-   * Decodes a value for the program, and lends it if it cannot be frozen. During an iteration, `encoded` may be
-   * outdated because the entry has been replaced since the iteration started. An outdated value is not lent.
+   * Decodes a value for the program, and lends it if it cannot be frozen. During an iteration, `encoded` is outdated if
+   * the entry has been replaced since the iteration started. An outdated value is not lent.
    */
   #valueOf(text: string, encoded: string): Readonly<Value> {
     const loan = this.#loans?.get(text);

@@ -3,16 +3,17 @@
  * is a record in the system area (`system_area.ts`). The record's key is the job's *slot*. Slots sort by due time, and
  * then by the order in which the jobs were scheduled.
  *
- * - What a command schedules or cancels commits with its changes. If the command throws, the schedule is unchanged.
+ * - A command's changes to the schedule are committed together with its changes to the state. If the command throws,
+ *   the schedule is unchanged.
  * - At most one job is pending for each `key` passed to `context.after`, and for each name in the `every` option.
  * - A scheduled command takes effect once, and not before its due time in cluster time. It cannot take effect twice,
  *   because one log entry both removes the job and carries the command's changes. If the command throws, the job is
  *   removed and the error is reported.
  * - An effect stays in the schedule until an entry records its success, or until it is cancelled or replaced. Its id is
- *   random, so that a cluster that was restored from a backup does not issue an id again.
+ *   random, so that no id is reused after the cluster is restored from a backup.
  * - If the leader's program has no command or effect with a job's name, the job is postponed, never dropped.
- * - Recurring work is scheduled again even if it fails. Missed periods collapse into one run, and a restart keeps the
- *   due time unless the period has changed.
+ * - Recurring work is scheduled again even if it fails. If several periods were missed, the work runs only once. A
+ *   restart keeps the due time unless the period has changed.
  *
  * These guarantees do not extend across a restore from a backup: the jobs that were pending in the backup run again.
  *
@@ -32,14 +33,17 @@ const maxJobs = 1_000_000;
 const maxScheduleBytes = 256 * 1024 * 1024;
 const maxArgumentBytes = 64 * 1024;
 
-/** An upper bound of the log bytes for one job, besides its name, key and argument. */
+/** An upper bound on the bytes that one job adds to the log, not counting its name, key and argument. */
 const jobOverhead = 160;
 
 /** The pause after the first failure, and the longest pause, in milliseconds. The pause doubles with each failure. */
 const minBackoffMs = 1_000;
 const maxBackoffMs = 600_000;
 
-/** Names of two counters in the system area: all jobs ever stored, and pending jobs whose last attempt failed. */
+/**
+ * Names of two counters in the system area. The first counts all jobs ever stored. The second counts the pending jobs
+ * whose last attempt failed.
+ */
 const serialCounter = "jobs";
 export const failingCounter = "failing";
 
@@ -50,8 +54,8 @@ export interface Job {
   /** See `EffectContext.id`. */
   readonly id: string;
   /**
-   * The key of the index record that holds this job's slot, so that the job can be found by its `key` or by its name in
-   * `every`; "" if the job has neither.
+   * A job with a `key`, or with a name in `every`, has an index record through which it can be found. That record holds
+   * the job's slot. This is the key of the index record; "" if the job has none.
    */
   readonly index: string;
   readonly failures: number;
@@ -92,7 +96,7 @@ export class Schedule {
   readonly #system: SystemArea;
   readonly #program: Names;
   readonly #random: Random;
-  /** What the running command has requested. It is stored only if the command succeeds. */
+  /** The running command's calls of `after` and `cancel`. They take effect only if the command succeeds. */
   #requests: Request[] = [];
   #requestedBytes = 0;
   #isOpen = false;
@@ -103,7 +107,7 @@ export class Schedule {
     this.#random = random;
   }
 
-  /** An upper bound of the log bytes for what the running command has requested; 0 if it has requested nothing. */
+  /** An upper bound on the bytes that the running command's requests add to the log; 0 if there are no requests. */
   get requestedBytes(): number {
     return this.#requestedBytes;
   }
@@ -195,7 +199,7 @@ export class Schedule {
     this.put({ ...job, failures: job.failures + 1 }, nowMs + backoffMs * (1 - this.#random.next() / 4));
   }
 
-  /** Makes the recurring jobs match `every`. */
+  /** Adds and removes recurring jobs so that they match the `every` option. */
   declareRecurring(nowMs: number): void {
     const { every } = this.#program;
     for (const [, slot] of [...this.#system.records(tables.recurring)]) {

@@ -3,13 +3,14 @@
  * and schedules recurring work. It also runs the timers and effects that are due, and removes expired idempotency keys.
  * If this node's program cannot run commands on the state, the task transfers leadership to a member that can.
  *
- * - The task reads only the committed state, and only after the entries of earlier terms are applied. That state may
- *   lag behind the leader's speculative copy, on which the task's commands run. So each command checks again whether
- *   its work is due, and a stale or repeated command never does the work twice.
+ * - The task reads only the committed state, and only after the entries of earlier terms are applied. The task does its
+ *   work by submitting commands, which run on the leader's speculative copy of the state. That copy may be ahead of the
+ *   committed state, so each command checks again whether its work is due. A stale or repeated command therefore never
+ *   does the work twice.
  * - One batch of commands is in flight at a time, and the task yields to the event loop between batches. Each timer is
  *   a separate request, so the leader can end a log entry between two timers when the entry's time budget is used up.
  *   The cost of a batch does not depend on the number of pending timers.
- * - It proposes nothing unless there is work.
+ * - The task proposes no log entries unless there is work.
  *
  * @module
  */
@@ -30,7 +31,7 @@ const thresholds = defineThresholds("scheduler", {
 
 /** The longest sleep, in milliseconds. Cluster time may jump, so the task must not sleep until a distant due time. */
 const maxSleepMs = 1_000;
-/** The pause while entries of earlier terms are not applied yet, and the pause after a failure, in milliseconds. */
+/** Two pauses, in milliseconds: while entries of earlier terms are still being applied, and after a failure. */
 const catchUpMs = 10;
 const retryMs = 250;
 /** Delay before an expired idempotency key is removed, in milliseconds, so that one log entry removes many keys. */
@@ -138,7 +139,10 @@ export class Scheduler<State extends object> implements Disposable {
     return results.includes(null) ? retryMs : 0;
   }
 
-  /** Raises the cluster version at once if the program needs that. Otherwise `upgradeAfterMs` applies. */
+  /**
+   * Raises the cluster version at once if the program has a `version` or recurring work. For other programs, the
+   * service raises it after `upgradeAfterMs`.
+   */
   async #upgradeCluster(signal: AbortSignal): Promise<number> {
     const [machine, service] = [this.#machine, this.#service];
     const { program } = machine;
@@ -163,7 +167,10 @@ export class Scheduler<State extends object> implements Disposable {
     return retryMs;
   }
 
-  /** Transfers leadership to a member that can serve. Without one, this node stays the leader and refuses calls. */
+  /**
+   * Transfers leadership to a member that can run commands. If there is none, this node stays the leader and refuses
+   * calls.
+   */
   async #yield(signal: AbortSignal): Promise<void> {
     const { node } = this.#service;
     const cluster = await this.#service.clusterStatus(signal);

@@ -1,10 +1,10 @@
 /**
  * The leader's speculative copy of a state, on which commands, timers and migrations run before they are committed.
  *
- * Each of them has two steps. The program's function runs in a transaction: the timers and effects that it schedules
- * are buffered, and everything is undone if it throws. The other step updates the system area (`system_area.ts`), which
- * holds the schedule, the idempotency keys and the state's version. That step is outside the transaction, and cannot
- * fail.
+ * Running a command, timer or migration involves two steps. In one step, the program's function runs in a transaction.
+ * The timers and effects that the function schedules are buffered, and everything is undone if it throws. The other
+ * step updates the system area (`system_area.ts`), which holds the schedule, the idempotency keys and the state's
+ * version. That step is outside the transaction, and cannot fail.
  *
  * @module
  */
@@ -40,8 +40,8 @@ const thresholds = defineThresholds("idempotency", {
 });
 
 /**
- * Extra delay, in milliseconds, before the next run of a recurring command that was refused because it had blocked a
- * leader for longer than the election timeout. Each such run causes an election, so it must not be repeated soon.
+ * A recurring command may be refused because it has blocked a leader for longer than the election timeout. Its next run
+ * could cause another election, so that run is delayed by this many extra milliseconds.
  */
 const overrunPauseMs = 60_000;
 
@@ -67,8 +67,9 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
   /** See {@link RunContext.refusal}. */
   #refusal: string | undefined;
   /**
-   * The bytes left for the running command's changes, after its result and the jobs that it schedules. The limit exists
-   * because all of these must fit into a log entry, which other commands share.
+   * The number of bytes still available for the running command's changes. The changes share one size limit with the
+   * command's result and the jobs that it schedules. The limit exists because all three must fit into a log entry,
+   * together with other commands.
    */
   #remainingBytes = maxResultBytes;
   readonly #recorder = {
@@ -142,12 +143,15 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
     return null;
   }
 
-  /** Sets the initial state if it must be stored together with a version or a schedule. Returns why that failed. */
+  /**
+   * Sets the initial state if it must be stored together with a version or a schedule. Returns an error message, or
+   * null.
+   */
   #bootstrap(changes: CborWriter): string | null {
     return this.#program.needsSystemArea && this.#hasSystemArea ? this.#initialize(null, changes) : null;
   }
 
-  /** Fills in new fields and migrates, in one transaction. Returns why that failed. */
+  /** Adds new top-level fields and migrates the state, in one transaction. Returns an error message, or null. */
   #upgrade(nowMs: number, changes: CborWriter): string | null {
     const program = this.#program;
     const from = this.system.number(versionCounter);
@@ -175,8 +179,9 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
     this.#refusal = refusal;
     this.#recordIn(changes);
     if (!this.#isInitialized) {
-      // With a system area, use this program's initial state instead of the one in the command. Another node's initial
-      // state may lack fields of this program, and `finish` would record those fields as deleted.
+      // From cluster version 7 on, ignore the initial state in the command, and use this program's initial state.
+      // Another node's initial state may lack fields of this program, and `finish` would record those fields as
+      // deleted.
       const problem = this.#initialize(
         command.kind === "initialize" && !this.#hasSystemArea ? command.state : null,
         changes,
@@ -214,7 +219,7 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
     this.#isCheckDue = false;
   }
 
-  /** Sets the initial state, by default to that of this program. Returns why that failed. */
+  /** Sets the initial state to `given`, or else to this program's initial state. Returns an error message, or null. */
   #initialize(given: Uint8Array | null, changes: CborWriter): string | null {
     const initial = given ?? this.state.encode();
     const problem = initialProblem(initial);
@@ -240,7 +245,7 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
     return result;
   }
 
-  /** Runs the first scheduled command, if it is due. The result only says whether it has failed. */
+  /** Runs the earliest scheduled command, if it is due. The result reports only success or failure. */
   #fire(nowMs: number): ObjectResult {
     const [program, schedule] = [this.#program, this.#schedule];
     const [slot] = this.system.due(tables.timers, nowMs, 1);
@@ -288,7 +293,7 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
     );
   }
 
-  /** Runs a function of the program. Its changes and what it schedules take effect together, or not at all. */
+  /** Runs a function of the program. Its changes and the jobs that it schedules take effect together, or not at all. */
   #transact(
     name: string,
     body: (state: State, context: ReplicatedContext) => unknown,
@@ -341,7 +346,10 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
     }
   }
 
-  /** Warns when the state becomes nearly full, and again only after it has shrunk by a tenth. */
+  /**
+   * Warns when the state becomes nearly full. The warning is repeated only if the state first shrinks to below 90% of
+   * the warning threshold.
+   */
   #announceGrowth(): void {
     const { entries } = this.state;
     if (entries < 0.9 * manyEntries) this.#isNearlyFull = false;
