@@ -19,9 +19,9 @@
  * }
  * ```
  *
- * During a command, the state behaves like ordinary objects. When the command finishes, the objects that it has stored
- * are copied into the state. The copies share nothing with the program's own objects, and an object that was stored
- * twice becomes two objects.
+ * During a command, the state behaves like ordinary objects. A command may store its own objects in the state, and they
+ * are copied when the command finishes. The copies share nothing with the program's own objects, and an object that was
+ * stored twice becomes two objects.
  *
  * Differences from ordinary objects:
  *
@@ -61,17 +61,19 @@ import { createProxy } from "./proxies.ts";
 import { encodedEntries, putEncoded, ReplicatedMap } from "./replicated_map.ts";
 import { Transaction } from "./transaction.ts";
 
-// The encoding of the whole state, in slices that are produced lazily. Equal states have equal bytes, regardless of
-// their history. States that differ in the order of their keys are not equal.
+// The whole state is encoded as a sequence of byte arrays, called *slices*, which are produced lazily. Equal states
+// have equal bytes, regardless of their history. States that differ in the order of their keys are not equal.
 //
 // The ReplicatedMaps come first, in the order in which the state contains them. Each map is a series of frames
 // (`raft/encoding/snapshot_frames.ts`) of the form `[key, value, key, value, …]`, with ascending keys. A frame with the
 // empty array `[]` ends each map, and the *end frame* (of length 0) follows the last map. Then comes the rest of the
-// state as one value (`codec.ts`). It needs no frames, because it has at most `maxEntries` entries.
+// state as one value (`codec.ts`). That value has at most `maxEntries` entries, so it can be encoded in one step and
+// needs no frames.
 
 const thresholds = defineThresholds("stateSlices", {
   /**
-   * Size limits of a frame, in bytes and in entries. The byte limit is also the slice size for the rest of the state.
+   * Size limits of a frame, in bytes and in entries. The byte limit is also the slice size for the part of the state
+   * that is outside the ReplicatedMaps.
    */
   bytes: { normal: 64 * 1024, tiny: 64 },
   entries: { normal: 4096, tiny: 1 },
@@ -84,9 +86,11 @@ export interface SlicePosition {
    * maps.
    */
   readonly map: number;
-  /** The slice starts at the first entry of that map whose encoded key is at least this string. */
+  /**
+   * Within that ReplicatedMap, the slice starts at the first encoded key that is greater than or equal to this string.
+   */
   readonly key: string;
-  /** For a slice that is past all maps: its byte offset in the encoded rest of the state. */
+  /** For a slice that is past all maps: its byte offset in the encoded value that follows the maps. */
   readonly offset: number;
 }
 
@@ -109,8 +113,8 @@ export class FrozenState {
   }
 
   /**
-   * Yields the slices that start at `from`. Each slice comes with the position of the next slice, or with null if it is
-   * the last.
+   * Yields all slices from position `from` on. Each slice is paired with the position of the next slice. The last slice
+   * is paired with null.
    */
   *slices(from: SlicePosition): IterableIterator<readonly [bytes: Uint8Array, next: SlicePosition | null]> {
     const writer = new CborWriter();
@@ -219,8 +223,8 @@ function encodeState(root: object, maxBytes = Infinity): Uint8Array {
     bytes.raw(slice);
     if (bytes.length > maxBytes) {
       throw new StateError(
-        `A ReplicatedMap that a command puts into the state can have ${maxBytes} bytes: put in a smaller one, and add ` +
-          "the rest with further calls",
+        `A ReplicatedMap that a command puts into the state can have at most ${maxBytes} bytes: put in a smaller ` +
+          "one, and add the rest with further calls",
       );
     }
   }
@@ -261,7 +265,10 @@ export const manyEntries: number = 0.8 * maxEntries;
 export interface ChangeRecorder extends ChangeWriter {
   /** Returns the size limit of the changes, in bytes. Called after the command. */
   readonly maxBytes: () => number;
-  /** The cluster version, which decides the encoding. By default, every release can replay the changes. */
+  /**
+   * The cluster version, which decides how the changes are encoded. The default is an encoding that every release can
+   * replay.
+   */
   readonly clusterVersion?: number;
   /** Called with each value that behaves differently in the state than in plain JavaScript; see `alterations.ts`. */
   readonly onAltered?: (alteration: Alteration) => void;
@@ -300,8 +307,9 @@ export class PlainState<State extends object> {
    * host, so the command may have succeeded on other replicas. An overflow that the command catches itself is not
    * detected.
    *
-   * State objects do not inherit methods such as `hasOwnProperty` at first. A command that calls one is undone, and
-   * runs again with that method inherited. `invocation` helps to guess which names to inherit; see `inherited.ts`.
+   * At first, state objects hide inherited methods such as `hasOwnProperty`, because such a name may be a data key. If
+   * the command calls a hidden method, the command is undone and runs again with that method visible. `invocation`
+   * holds the command's code and argument, which help to guess what must be visible; see `inherited.ts`.
    */
   run<Result>(command: (state: State) => Result, changes?: ChangeRecorder, invocation?: Invocation): Result {
     if (changes === undefined) return this.#run(command, new Transaction(this.entries, "oldCommand", createProxy));
@@ -332,8 +340,9 @@ export class PlainState<State extends object> {
   }
 
   /**
-   * Replays the changes that {@link run} recorded on an equal state. Returns false, and changes nothing, if the changes
-   * do not match this state. Throws a {@link StateBrokenError} if a digest shows that the state has diverged.
+   * Replays changes that {@link run} has recorded. This state must equal the state on which the command ran. Returns
+   * false, and changes nothing, if the changes do not match this state. Throws a {@link StateBrokenError} if the
+   * changes contain a digest of the leader's state that differs from this state's digest.
    */
   repeat(changes: Uint8Array): boolean {
     invariant(!this.#isRunning, "cannot replay changes during a command");
@@ -363,7 +372,7 @@ export class PlainState<State extends object> {
     return hasFields(this.#root) ? Object.keys(this.#root) : [];
   }
 
-  /** Returns the top-level field with the most entries, and their number; null if there are no fields. */
+  /** Returns the name and the entry count of the largest top-level field; null if there are no fields. */
   largestField(): readonly [name: string, entries: number] | null {
     const sizes = this.fields().map((name) => [name, countEntries(Reflect.get(this.#root, name))] as const);
     return sizes.sort((left, right) => right[1] - left[1])[0] ?? null;
@@ -382,8 +391,8 @@ export class PlainState<State extends object> {
   }
 
   /**
-   * Returns a view of this state in which the top-level fields `names` come from `other`. The view shares objects with
-   * both states, so it is only for reads.
+   * Returns a view of this state. In the view, each top-level field listed in `names` has its value from `other`. The
+   * view shares objects with both states, so it is only for reads.
    */
   withFieldsOf(other: PlainState<State>, names: readonly string[]): PlainState<State> {
     const view = new PlainState({} as State);
@@ -470,9 +479,9 @@ export class PlainState<State extends object> {
 }
 
 /**
- * The built-in `structuredClone`. It cannot clone what a command gets from the state: proxies, wrappers of Maps and
- * Sets, and ReplicatedMaps. So during a command or read the global is replaced by `cloneOfState`, which accepts these
- * objects.
+ * The built-in `structuredClone`. It cannot clone the objects that a command gets from the state, which are proxies,
+ * ReplicatedMaps, and wrappers of Maps and Sets. So while a command or read runs, `globalThis.structuredClone` is
+ * replaced by `cloneOfState`, which accepts these objects.
  */
 let clone = globalThis.structuredClone;
 const cloneOfState: typeof clone = new Proxy(clone, {
@@ -490,9 +499,9 @@ const cloneOfState: typeof clone = new Proxy(clone, {
 });
 
 /**
- * Calls `run`. `names` guesses whether a name such as `constructor` is a data key or an inherited member (see
- * `inherited.ts`). If `run` throws an error that a wrong guess may have caused, corrects the guess and calls `run`
- * again.
+ * Calls `run`, and retries it after a wrong guess. The guesses are made by `names`, which decides whether a name such
+ * as `constructor` is a data key or an inherited member (see `inherited.ts`). If `run` throws and a guess may be the
+ * cause, this function reverses that guess before the retry.
  */
 function untilConsistent<Result>(names: InheritedNames, run: () => Result): Result {
   let first: TypeError | null = null;
@@ -501,8 +510,9 @@ function untilConsistent<Result>(names: InheritedNames, run: () => Result): Resu
       return run();
     } catch (error) {
       if (error instanceof StateBrokenError) throw error;
-      // After a TypeError, a name may have been changed from an inherited member to a data key. If that only led to
-      // another TypeError, the first error was a bug in the program, so report the first error.
+      // A TypeError can cause a retry that treats an inherited name as a data key. If the retry also throws a
+      // TypeError, the guess was not the cause: the program has a bug. Report the first TypeError, which shows that
+      // bug.
       if (!names.correct(error)) throw error instanceof TypeError ? first ?? error : error;
       if (error instanceof TypeError && names.hasWithdrawn) first ??= error;
     }
@@ -535,7 +545,8 @@ function assertSameState(found: number, expected: number): void {
 
 function copyResult<Result>(result: Result): Result {
   if (!(result instanceof Promise)) return copyPlain(result, "result");
-  // The rest of the async function will fail, because the state is closed by then. No caller needs that error.
+  // The async function will throw if it uses the state after its first `await`, because the transaction has ended by
+  // then. Ignore that rejection: the caller gets the error below.
   result.catch(() => {});
   throw new StateError(
     "Commands and reads cannot be async: await before the call, and pass the result as an argument",
@@ -543,8 +554,8 @@ function copyResult<Result>(result: Result): Result {
 }
 
 /**
- * Undoes a command. Throws {@link StateBrokenError} if that fails, or if a command that every replica runs has
- * overflowed the stack, because it may have succeeded on other hosts.
+ * Undoes a command. Throws {@link StateBrokenError} if the undo fails. It also throws that error if an "oldCommand" has
+ * overflowed the stack. Every replica runs such a command, and it may have succeeded on a host with a larger stack.
  */
 function undo(transaction: Transaction, error: unknown): void {
   try {

@@ -1,17 +1,18 @@
 /**
- * The copy of the state that a `connect()` client holds. A state is identified by an *id*, which is that of the log
- * entry that produced it. A *load* downloads the whole state in chunks.
+ * The copy of the state that a `connect()` client holds. A state's *id* is the id of the log entry that produced the
+ * state. A *load* downloads the whole state in chunks.
  *
- * - The copy is always a state that the cluster once had. It is updated in only two ways: by applying the changes made
- *   since the state with its id, or by a complete load whose chunks all have the same id and match the checksum. Within
- *   one cluster the copy never goes back in time.
- * - {@link StateCopy.update} resolves only on a complete answer to a query that was sent after the call.
+ * - The copy is always a state that the cluster once had. It is updated in only two ways. Either the client sends the
+ *   copy's id to a node and applies the changes made since then, or the client completes a load. All chunks of a load
+ *   must have the same id and must match the checksum. Within one cluster the copy never goes back in time.
+ * - {@link StateCopy.update} resolves only after a node has completely answered a query. That query must have been sent
+ *   after the call to `update`, so the copy includes every write that was acknowledged before the call.
  * - A caller's signal and timeout affect only that caller. One caller at a time requests the chunks of a load. When
  *   that caller times out or is aborted, the next caller resumes at the same chunk. So a load may take longer than any
  *   single timeout.
- * - The state is loaded again if a node does not know the copy's id: the id is older than the node's history of
- *   changes, or comes from another cluster. Only the answer to a linearizable read triggers this, never the answer to a
- *   long poll.
+ * - A node may not know the copy's id, because the id is older than the node's history of changes or comes from another
+ *   cluster. If a node reports this in answer to a linearizable read, the state is loaded again. The same answer to a
+ *   long poll does not start a load.
  * - `follow()` iterators fail when no node has answered for `timeoutMs`.
  *
  * There is one case in which a load cannot be verified: a node of release 13b5482 sends neither an id nor a checksum if
@@ -37,7 +38,7 @@ const thresholds = defineThresholds("stateCopy", {
   pollMs: { normal: 1_000, tiny: 100 },
 });
 
-/** Minimum and maximum backoff, in milliseconds, before a query that a node could not answer is retried. */
+/** Minimum and maximum backoff, in milliseconds, before retrying a query that a node could not answer. */
 const minPauseMs = 20;
 const maxPauseMs = 500;
 
@@ -47,7 +48,7 @@ type Settings = Pick<ClientSettings, "clock" | "random" | "timeoutMs">;
 /** The signal and the deadline of one caller. */
 type Caller = ServiceCallOptions & Required<Pick<ServiceCallOptions, "sinceMs" | "timeoutMs">>;
 
-/** The values of the copy's `#id`, `#epoch` and `#applied` at the time a query was sent. */
+/** The starting point of a query: the values of the copy's `#id`, `#epoch` and `#applied` when the query was sent. */
 interface Origin {
   readonly id: number;
   readonly epoch: number;
@@ -121,8 +122,8 @@ export class StateCopy {
   }
 
   /**
-   * Stops `follow()` iterators and wakes paused callers. The calls of those callers then fail, because the client is
-   * closed, too.
+   * Stops `follow()` iterators, and wakes the callers that are waiting in {@link update}. The client is closed along
+   * with the copy, so their next query fails.
    */
   close(): void {
     this.#closing.abort(new Error("the client was closed"));
@@ -176,8 +177,8 @@ export class StateCopy {
     // Other answers may already have delivered some or all of these changes.
     const known = this.#applied - origin.applied;
     if (known > answer.changes.length) return answer.isLast;
-    // The changes that are skipped must lead to the copy's current id. If they do not, this answer and an earlier one
-    // came from different clusters that were restored from one backup.
+    // The first `known` changes are skipped, so the last of them must have the copy's current id. The ids can differ if
+    // two clusters were restored from one backup, and this answer came from a different cluster than an earlier answer.
     if ((answer.changes[known - 1]?.id ?? origin.id) !== this.#id) return false;
     for (const { id, changes } of answer.changes.slice(known)) {
       if (!this.#replay(changes)) {
@@ -218,7 +219,7 @@ export class StateCopy {
           : { kind: "chunk", transfer: load.last.transfer, at: load.last.at + 1 };
         if (this.#receive(load, await this.#ask(query, caller))) continue;
         // Start the load again. The cluster may have no state yet, the node may be serving too many loads, or the query
-        // may have reached a node that does not know this load's transfer id.
+        // may have reached a different node, which is not serving this load.
         this.#load = null;
         await this.#pause(caller, pauses.next());
       }
@@ -285,7 +286,8 @@ export class StateCopy {
 
   /** Resolves when the copy next changes; see `Followed.nextChange` in `viewers.ts`. */
   nextChange(signal: AbortSignal): Promise<void> {
-    // Time without an active `follow()` does not count towards the timeout for lost contact.
+    // Restart the timeout for lost contact. While no `follow()` was active, nothing polled the nodes, so their silence
+    // does not count.
     if (this.#following === null) this.#answeredMs = this.#settings.clock.monotonicMs();
     const change = this.#contact.during(this.#change.promise, signal);
     change.catch(() => {
@@ -319,9 +321,9 @@ export class StateCopy {
           pauses.reset();
           continue;
         }
-        // Long polling is not possible, so pause and fall back to a linearizable read. Either the node does not know
-        // the copy's id, for example because it has restored a snapshot, or the state has no id, as before cluster
-        // version 4.
+        // Long polling is not possible, so pause and fall back to a linearizable read. There are two possible causes.
+        // The node may not know the copy's id, for example because the node has restored a snapshot. Or the state may
+        // have no id, as is the case before cluster version 4.
         await sleep(clock, Math.min(waitMs, answer === null ? thresholds.pollMs : pauses.next()), signal);
         await this.update({ signal, timeoutMs: Infinity });
       }

@@ -1,20 +1,21 @@
 /**
- * The base class of the proxy handlers through which commands and reads access the objects of the state; see
- * `proxies.ts`.
+ * Commands and reads access the objects of the state through proxies (see `proxies.ts`). This module has the base class
+ * of the proxy handlers.
  *
  * @module
  */
 import { pathOf, type Place, type ProxyInfo, StateError } from "./copy.ts";
 import type { Transaction } from "./transaction.ts";
 
-/** The base of all proxy handlers. It rejects the operations that no part of the state supports. */
+/** The base of all proxy handlers. It rejects the operations that are forbidden on all state objects. */
 export abstract class StateHandler<Target extends object> implements ProxyInfo {
   /** The command or read that the proxy belongs to. */
   readonly view: Transaction;
   /** The underlying object in the state. */
   readonly target: Target;
   /**
-   * The object's path in the state. An array item keeps the index at which the command first saw it, even if it moves.
+   * The object's path in the state. For an array item, the path has the index at which the command first accessed the
+   * item, even if the item has moved since.
    */
   readonly place: Place;
 
@@ -24,7 +25,10 @@ export abstract class StateHandler<Target extends object> implements ProxyInfo {
     this.place = place;
   }
 
-  /** Rejects `Object.defineProperty`, because a getter or a hidden property would be missing from the next snapshot. */
+  /**
+   * Rejects `Object.defineProperty`, because a getter or a non-enumerable property would be missing from the next
+   * snapshot.
+   */
   defineProperty(_target: object, key: string | symbol): never {
     throw this.cannot(`define the property ${String(key)}`, "assign it");
   }
@@ -43,8 +47,8 @@ export abstract class StateHandler<Target extends object> implements ProxyInfo {
   }
 
   /**
-   * Whether the command comes from an old log entry, and must behave as in the release that wrote it, bugs included;
-   * see `TransactionKind`.
+   * Whether the command comes from a log entry that predates cluster version 4. Such a command must behave as it did in
+   * the release that wrote the entry, bugs included; see `TransactionKind`.
    */
   protected get isOld(): boolean {
     return this.view.kind === "oldCommand";

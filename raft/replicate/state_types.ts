@@ -8,7 +8,10 @@ import type { LargeCollection } from "./copy.ts";
 /** The primitive types. */
 export type Scalar = string | number | bigint | boolean | symbol | null | undefined;
 
-/** The state's type, with functions and methods replaced by an error message, because they cannot be stored. */
+/**
+ * The state's type, restricted to what can be stored. The type of each function or method is replaced by a string
+ * literal, which the compiler then shows in its error message.
+ */
 export type StorableState<State> = unknown extends State ? State
   : State extends Scalar | Date | Uint8Array | LargeCollection ? State
   : State extends (...values: never) => unknown ? "The state cannot contain functions or class instances"
@@ -18,7 +21,7 @@ export type StorableState<State> = unknown extends State ? State
 
 /**
  * An empty array of unknown type, as in `{ todos: [] }`. TypeScript rejects every item that is added to such an array.
- * This type makes the compile error explain the fix.
+ * With this type, the compile error includes a hint on how to fix the problem.
  */
 export type UntypedList = never[] & {
   /** Rejects every item. */

@@ -13,20 +13,21 @@ import { ShapeError } from "../encoding/fields.ts";
 import { openSnapshot } from "../node/state_machine.ts";
 import { SpeculativeSessions } from "../service/server/speculative_sessions.ts";
 
-/** What a backup holds of a program. */
+/** The program data in a backup. */
 export interface StoredProgram {
   /** The state, as a read returns it. */
   readonly state: unknown;
   /**
-   * The program's `version` that the state was migrated to, and how many timers, effects and idempotency keys exist.
+   * The state's schema version (the program's `version` option), and the numbers of timers, effects and idempotency
+   * keys.
    */
   readonly counts: Readonly<Record<"version" | "timers" | "effects" | "idempotencyKeys", number>>;
 }
 
 /**
- * Restores a backup in memory, as a node would. Returns null if the backup does not hold a program's state. A program's
- * state has no magic number to recognize it by, so a backup that cannot be decoded is assumed to belong to another kind
- * of state machine.
+ * Restores a backup in memory, as a node would. Returns null if the backup does not hold a program's state. No magic
+ * number marks a backup as a program's state. So if decoding fails, this function assumes that the backup belongs to
+ * another kind of state machine.
  */
 export async function programIn({ chunks }: Backup): Promise<StoredProgram | null> {
   const machine = new ObjectMachine<object>({}, {});

@@ -2,11 +2,11 @@
  * The *system area*: the records that `replicate()` keeps beside the application's state. They hold the state's schema
  * version, the pending timers and effects, and the idempotency keys.
  *
- * - The area is replicated like the state. Its writes travel in the same log entry as the changes of the command that
- *   caused them, so both commit or neither does. The area is part of snapshots, backups and digests.
+ * - The area is replicated like the state. One log entry holds both a command's writes to the area and its changes to
+ *   the state, so they commit atomically. The area is part of snapshots, backups and digests.
  * - It is invisible to reads, `follow()` and `connect()`, and does not count towards the state's limit on entries.
- * - It is written only from cluster version 7 on. An empty area adds nothing to an entry, a snapshot or a digest, so a
- *   program that does not use it stores the same bytes as under earlier releases.
+ * - It is written only from cluster version 7 on. An empty area adds nothing to a log entry, a snapshot or a digest. So
+ *   as long as the area is empty, a program stores the same bytes as under earlier releases.
  *
  * ```text
  * changes  = 23, bytes(key, value | null, …), the state's changes     null deletes; see `changes.ts` for the other codes
@@ -31,7 +31,10 @@ export const systemVersion = 7;
 export const tables = {
   /** Counters, by name. */
   numbers: "n",
-  /** Top-level fields of the initial state (the option `state`) that a command has deleted; see `program.ts`. */
+  /**
+   * Top-level fields that exist in the initial state (the option `state`) but were deleted by a command; see
+   * `program.ts`.
+   */
   deletedFields: "d",
   /** See `schedule.ts`. */
   timers: "t",
@@ -51,8 +54,8 @@ export type SystemWrite = readonly [key: string, value: string | null];
 
 const writesCode = 23;
 /**
- * The first byte of a snapshot that has a system area. A snapshot without one starts with the length of a frame, so its
- * first byte is 0 or 1.
+ * The first byte of a snapshot that has a system area. Other snapshots cannot start with this byte: they start with the
+ * length of a frame, and the first byte of that length is 0 or 1.
  */
 const snapshotMark = 0xff;
 
@@ -64,7 +67,7 @@ const thresholds = defineThresholds("systemArea", {
   frameBytes: { normal: 64 * 1024, tiny: 1 },
 });
 
-/** Encodes a time or a counter below 2^48 so that keys sort by it. */
+/** Encodes a time or a counter below 2^48 as a fixed-width string, so that the strings sort in numeric order. */
 export function sortable(number: number): string {
   return number.toString(16).padStart(12, "0");
 }
@@ -79,7 +82,7 @@ export class SystemArea {
   #records = new OrderedMap<string>();
   /** Sum of the digests of all records, modulo 2^32. */
   #digest = 0;
-  /** The number of records and their memory in bytes, by the character code of their table. */
+  /** The number of records in each table, and their memory in bytes. The index is the table's character code. */
   #counts: number[] = [];
   #bytes: number[] = [];
   /** The writes since the last {@link flush}; null unless this area comes from {@link speculativeCopy}. */
@@ -154,7 +157,10 @@ export class SystemArea {
     return copy;
   }
 
-  /** Puts the buffered writes in front of the state's changes, where {@link splitChanges} finds them without a scan. */
+  /**
+   * Inserts the buffered writes at the start of `changes`. {@link splitChanges} can then find them without parsing the
+   * state's changes.
+   */
   flush(changes: CborWriter): void {
     if (this.#writes === null || this.#writes.size === 0) return;
     scratch.reset();

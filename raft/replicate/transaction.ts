@@ -5,13 +5,14 @@
  * Three things are deferred until the command has succeeded:
  *
  * - **Copying the objects that the command stores in the state.** Until then the command keeps using its own objects,
- *   so `(lists[name] ??= []).push(item)` works. The state holds an empty placeholder, and reading it yields the
- *   command's object, its *stand-in*. At the end the object is copied into the placeholder, and is then reset to the
- *   contents that it had when it was stored; see `own_objects.ts`.
+ *   so `(lists[name] ??= []).push(item)` works. Meanwhile the state holds an empty placeholder. When the command reads
+ *   the placeholder, it gets its own object back, which is called a *stand-in*. At the end, the stand-in is copied into
+ *   the placeholder. The stand-in may be a constant of the program, so it is then reset to the contents that it had
+ *   when it was stored; see `own_objects.ts`.
  * - **Changes to Dates, Uint8Arrays and ReplicatedMaps.** These *opaque* objects get no proxy. The command changes a
  *   copy instead, which is also a stand-in; see `copy.ts`.
- * - **Deletions** from objects, Maps and Sets. Undoing a real deletion must restore the order of the keys, which means
- *   rewriting up to 10,000 of them. So a key is only marked as deleted, and keeps its position.
+ * - **Deletions** from objects, Maps and Sets. If a key were deleted at once, an undo would have to restore the key
+ *   order by rewriting up to 10,000 keys. So a key is only marked as deleted, and keeps its position.
  *
  * @module
  */
@@ -62,8 +63,8 @@ export type TransactionKind =
 interface StandIn {
   readonly value: object;
   /**
-   * The position at which the command stored the object. For a copy of an {@link Opaque} object, this is the position
-   * of the original.
+   * The path in the state at which the command stored the object. For a copy of an {@link Opaque} object, this is the
+   * path of the original.
    */
   readonly place: Place;
   /** Whether `value` is a copy of an opaque object. */
@@ -90,14 +91,15 @@ export class Transaction implements View, Run {
   readonly #undoLog: (() => void)[] = [];
   /** The proxy of each object, cached so that `===` works. */
   readonly #proxies = new Map<object, object>();
-  /** Maps each state object to the object that the command uses in its place. */
+  /** The stand-in of each placeholder, and of each opaque state object that the command has accessed. */
   #standIns: Map<object, StandIn> | null = null;
-  /** The copies that the command received for {@link Opaque} state objects, each with its original. */
+  /** The command works on copies of {@link Opaque} state objects. This maps each copy to its original. */
   #copies: Map<object, Opaque> | null = null;
   #own: OwnObjects | null = null;
   /**
-   * Storing a large collection (a ReplicatedMap) puts a copy into the state. This maps each such copy to its source. A
-   * source that did not come from the state is about to be reset, so in that case the copy maps to itself.
+   * When the command stores a ReplicatedMap (the *source*), the state gets a copy. This field records the source of
+   * each copy. If the source is one of the command's own objects, {@link finish} resets its contents, so it may no
+   * longer match the copy. In that case the copy is recorded as its own source.
    */
   #sources: Map<LargeCollection, LargeCollection> | null = null;
   /** The wrappers ("views") through which the command accesses Maps and Sets; see `collection_views.ts`. */
@@ -106,14 +108,14 @@ export class Transaction implements View, Run {
   #endHandlers: (readonly [settle: () => void, close: () => void])[] | null = null;
   #valueObserver: CopyObserver | undefined;
   #deleted: Map<Container, Set<unknown>> | null = null;
-  /** Containers whose whole content is in the undo log. Their keys can therefore be deleted immediately. */
+  /** Containers whose whole content is saved in the undo log. Deletions from these containers need not be deferred. */
   #saved: Set<Container> | null = null;
   /**
    * Objects that were removed from the state. The command may still write to them, but their entries do not count
    * towards the limit on the number of entries.
    */
   #detached: Set<object> | null = null;
-  /** Opaque objects of the state, each with the command's copy, which {@link commit} writes back. */
+  /** Pairs of an opaque state object and the command's copy. {@link commit} writes each copy back to its original. */
   readonly #changed: (readonly [Opaque, object])[] = [];
   /** The command's changes, in order. */
   readonly #changes: Change[] = [];
@@ -166,7 +168,10 @@ export class Transaction implements View, Run {
     if (this.#isFinishing) throw new StateError("Cannot change the state in a getter: it runs after the command");
   }
 
-  /** Ends the transaction. From now on, using a proxy throws, and so does changing the copy of an opaque object. */
+  /**
+   * Ends the transaction. From now on, any use of a proxy throws an error. Changing the copy of an opaque object
+   * throws, too.
+   */
   close(): void {
     this.#isOpen = false;
     for (const [copy, original] of this.#copies ?? []) {
@@ -235,9 +240,10 @@ export class Transaction implements View, Run {
 
   /** The command's changes, in order; valid between {@link finish} and {@link commit}. */
   get changes(): readonly Change[] {
-    // When a command replaces an object, the log may hold only a diff from the `old` object. That requires `old` to be
-    // the same here as on the other replicas. It may differ if the command changed it after removing it, or if
-    // deletions are still deferred. In those cases `old` is dropped, so that no diff is used.
+    // When a command replaces an object, the log entry may hold just a diff against the `old` object. This works only
+    // if `old` is the same here as on the other replicas. But `old` may differ if the command has changed an object
+    // after removing it from the state, or if deferred deletions are pending. In those cases, omit `old`, so that the
+    // whole new object is logged.
     const canCompare = !this.#hasChangedRemoved && this.#deleted === null;
     return canCompare ? this.#changes : this.#changes.map((change) => ({ ...change, old: undefined }));
   }
@@ -309,8 +315,8 @@ export class Transaction implements View, Run {
   }
 
   /**
-   * Saves the whole content of a container in the undo log, and removes the keys that are marked as deleted. If the
-   * command adds one of those keys again, the key goes to the end, as in plain JavaScript.
+   * Saves the whole content of a container in the undo log, and then performs the container's deferred deletions. If
+   * the command later adds a deleted key again, that key comes last in the key order, as in plain JavaScript.
    */
   save(container: Container): void {
     if (this.#saved?.has(container)) return;
@@ -339,16 +345,17 @@ export class Transaction implements View, Run {
       : undefined;
     for (const [original, { value, place, isCopy }] of this.#standIns ?? []) {
       if (this.#detached?.has(original)) {
-        // The command stored this map and removed it again, but the write that stored it is still logged. Unlike other
-        // placeholders, that of a ReplicatedMap already has its entries. Clear it to keep them out of the log.
+        // The command may have stored a ReplicatedMap and removed it again. The write that stored the map is still
+        // logged, along with the map's placeholder. Other placeholders are empty, but a ReplicatedMap's placeholder
+        // already holds the entries. Clear the placeholder to keep those entries out of the log.
         if (!isCopy && original instanceof ReplicatedMap) original.clear();
         continue;
       }
       if (original instanceof Uint8Array && original.length !== (value as Uint8Array).length) {
         throw new StateError("Cannot transfer or resize the buffer of a Uint8Array in the state: put in a new one");
       }
-      // A new object is invisible until the command succeeds, so it can be filled now. An existing object is only
-      // updated by `commit`.
+      // A placeholder can be filled now, because an undo would remove it from the state. An existing opaque object must
+      // stay unchanged until `commit`.
       if (isCopy) this.#changeCopy(original as Opaque, value, place);
       else this.#entries += copyAt(value, place, original, options).entries;
     }
@@ -365,7 +372,10 @@ export class Transaction implements View, Run {
     this.#own?.reset();
   }
 
-  /** Returns the observer for the objects that the command has stored. */
+  /**
+   * Returns the observer that {@link finish} uses while it copies the command's objects into the state. The observer
+   * fills `#sources`, and reports values that behave differently once they are stored.
+   */
   #storeObserver(): CopyObserver {
     const finder = this.report === null ? null : new AlterationFinder(this.report, true);
     for (const [copy, original] of this.#copies ?? []) {

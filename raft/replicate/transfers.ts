@@ -2,8 +2,9 @@
  * Sends the whole state to `connect()` clients, in chunks. A *transfer* serves the chunks of one point-in-time (frozen)
  * copy of the state.
  *
- * - A transfer is identified by the id of its state, which is the same on all nodes. If the state has no id (id 0), a
- *   random number is used. So a client that switches nodes can never get chunks of a different state.
+ * - A state's *id* is the id of the log entry that produced the state, so it is the same on all nodes. A transfer is
+ *   identified by the id of its state, or by a random number if the state has no id (id 0). So a client that switches
+ *   nodes during a transfer can never get chunks of a different state.
  * - A transfer starts from the current state, so loading the state is a linearizable read.
  * - All clients that load the same state share a transfer. The transfer holds the frozen state and the position of each
  *   chunk, but not the chunks themselves.
@@ -27,8 +28,9 @@ const thresholds = defineThresholds("transfers", {
   /** Maximum number of frozen states. */
   maxTransfers: { normal: 8, tiny: 1 },
   /**
-   * Idle time, in milliseconds, after which a transfer can be evicted. It is shorter than the default call timeout, so
-   * that a client that is refused because of abandoned transfers can still succeed before its read times out.
+   * Idle time, in milliseconds, after which a transfer can be evicted. If abandoned transfers use up the capacity, new
+   * clients are refused for this long. The time is shorter than the default call timeout, so those clients can still
+   * succeed before their reads time out.
    */
   idleMs: { normal: 8_000, tiny: 500 },
   /** Idle time, in milliseconds, after which a transfer is dropped. */
@@ -111,7 +113,8 @@ export class Transfers {
     const bytes = writer.finish();
     const checksum = crc32(bytes, begin.checksum);
     const isLast = from === null;
-    // A finished transfer is kept until its space is needed, because the reply with the last chunk may be lost.
+    // A finished transfer is kept until its space is needed, because the reply with the last chunk may be lost, and the
+    // client then requests that chunk again.
     if (from === null) transfer.clients = Math.max(0, transfer.clients - 1);
     else transfer.chunks[at + 1] = { from, checksum };
     return { kind: "chunk", id: transfer.id, transfer: address, at, isLast, checksum: isLast ? checksum : null, bytes };

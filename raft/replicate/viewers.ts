@@ -1,11 +1,12 @@
 /**
  * Computes the values for all `follow()` iterators of a node or client. Such an iterator is called a *viewer* here. Its
- * selector is a function that computes an *answer* from the state. An answer that differs from the previous one becomes
- * the viewer's next *value*. A *watch* is one wait for the next change of the state.
+ * selector is a function that computes an *answer* from the state. If the answer differs from the previous answer, the
+ * iterator yields it as its next *value*. A *watch* is one wait for the next change of the state.
  *
- * - A viewer misses no change. While it waits for a value, it is either queued, or being served, or part of a watch.
- *   That watch started before the viewer's selector last ran.
- * - An answer is computed after the viewer was queued, so a viewer's values never go back in time.
+ * - A viewer misses no change. While it waits for a value, it is in one of three situations: it is queued for a run of
+ *   its selector, it is being served from that queue, or it belongs to a watch. The watch is started before the
+ *   selector runs, so it detects every change that the selector did not see.
+ * - A viewer never gets an answer that was computed before the viewer was queued. So its values never go back in time.
  * - Queued viewers with the same selector function share one evaluation. Each gets its own copy of the answer.
  * - The work yields to the event loop every few milliseconds. A single evaluation cannot be interrupted.
  * - Nothing here refers to a viewer that has ended. If the application stops iterating without ending the viewer, the
@@ -20,13 +21,13 @@ import { copyPlain, type LargeCollection, withPrototypes } from "./copy.ts";
 
 const thresholds = defineThresholds("viewers", {
   /**
-   * Maximum number of viewers that are served without a pause. This also limits how many `for await` loop bodies of the
-   * application run without a pause.
+   * Maximum number of viewers to serve before yielding to the event loop. Each value runs the body of a `for await`
+   * loop in the application, so this also limits how many loop bodies run in a row.
    */
   sliceViewers: { normal: 128, tiny: 1 },
 });
 
-/** Time after which the work pauses, in milliseconds. */
+/** After serving viewers for this many milliseconds, the work yields to the event loop. */
 const sliceMs = 4;
 
 /** Selects a part of the state. */
@@ -42,8 +43,8 @@ export interface Followed {
   /** Returns a copy of a selector's current answer. */
   readonly read: (selector: Selector) => unknown;
   /**
-   * Resolves when the state has changed since the call. Rejects if `signal` is aborted, or if this process has lost
-   * contact with the cluster, so that the state may be out of date.
+   * Resolves when the state has changed since the call. Rejects if `signal` is aborted. Also rejects if this process
+   * has lost contact with the cluster, because the state may then be out of date.
    */
   readonly nextChange: (signal: AbortSignal) => Promise<void>;
 }
@@ -60,7 +61,10 @@ type Outcome = { readonly kind: "value"; readonly value: unknown } | { readonly 
 export class Viewer {
   readonly selector: Selector;
   readonly ended: AbortController = new AbortController();
-  /** The fingerprint of the last value; null if the next answer must be yielded even if it is unchanged. */
+  /**
+   * A string that identifies the last value (its *fingerprint*); null if the next answer must be yielded even if it is
+   * unchanged.
+   */
   last: string | null = null;
   /** The watch that was active when the selector last ran. */
   watch: Watch | null = null;
@@ -100,8 +104,8 @@ export class Viewers {
   #watch: Watch | null = null;
   #isServing = false;
   /**
-   * The work since the last pause. It is counted across calls of {@link #serve}, because several calls may run in one
-   * turn of the event loop.
+   * The work done since {@link #serve} last yielded to the event loop. It is counted across calls of {@link #serve},
+   * because several calls may run in one turn of the event loop.
    */
   #slice = { viewers: 0, ms: 0 };
 
@@ -173,7 +177,8 @@ export class Viewers {
 
   async #serve(): Promise<void> {
     const { clock } = this.#followed;
-    // The iteration includes the groups that are added meanwhile.
+    // A group is the set of queued viewers with the same selector. The loop also visits groups that are queued while it
+    // runs.
     for (const [selector, group] of this.#queue) {
       this.#queue.delete(selector);
       let sinceMs = clock.monotonicMs();
@@ -182,7 +187,7 @@ export class Viewers {
       for (const viewer of group) {
         group.delete(viewer);
         if (!viewer.isEnded) this.#deliver(viewer, watch, evaluation, group.size === 0);
-        // Let the application handle the value, so that its time counts towards `sliceMs`, too.
+        // Let the application handle the value now, so that the time it takes counts towards `sliceMs`, too.
         await undefined;
         this.#slice.ms += clock.monotonicMs() - sinceMs;
         if (++this.#slice.viewers >= thresholds.sliceViewers || this.#slice.ms >= sliceMs) {
@@ -212,8 +217,8 @@ export class Viewers {
   }
 
   /**
-   * Passes an evaluation to one of the viewers that share it. The last of them gets the original answer, the others get
-   * copies.
+   * Passes an evaluation to one viewer. If several viewers share the evaluation, the last viewer gets the original
+   * answer, and the others get copies.
    */
   #deliver(viewer: Viewer, watch: Watch, evaluation: Evaluation | Failure, isLast: boolean): void {
     if (evaluation.kind !== "answer") return this.#settle(viewer, evaluation);

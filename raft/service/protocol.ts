@@ -47,17 +47,19 @@
  *
  * **Routing and timeouts.** Only the leader accepts commands. Other nodes send reply 1, which redirects the client to
  * the leader. Every member answers queries. For a linearizable query, a follower first gets a read index from the
- * leader. The server sets no deadline for a reply. A command is answered when a majority has it on disk, and a leader
- * that has lost its majority sends reply 2 for all pending commands when it steps down. A client should therefore give
- * up on a node that is silent for a few seconds, and treat the silence as reply 2.
+ * leader. The server sets no deadline for a reply. A command is answered when a majority has it on disk. If the leader
+ * loses its majority, it steps down and sends reply 2 (outcome unknown) for all pending commands. Either way, a working
+ * node replies promptly. A client should give up on a node after a few seconds of silence, and treat the silence as
+ * reply 2.
  *
  * **Exactly once.** A client resends a batch of commands, byte for byte, to any node and as often as needed, until it
- * has a reply. Serial numbers are 1, 2, 3 and so on in each session. Any number of batches may be in flight, as long as
- * the highest serial number is less than `lowest + 8192`. The cluster keeps a session's results from `lowest` on. A
- * session expires after an hour without a command. If there would be more than 200,000 sessions, the least recently
- * used session expires. A batch that gets reply 5 (session expired) may be resent in a new session, unless an earlier
- * attempt got reply 2 or no reply. In that case the batch may have been executed, and the new session could not
- * deduplicate it.
+ * has a reply. Serial numbers are 1, 2, 3 and so on in each session. Each batch carries `lowest`, the lowest serial
+ * number whose result the client still needs. Any number of batches may be in flight, as long as the highest serial
+ * number is less than `lowest + 8192`. The cluster keeps a session's results from `lowest` on. A session expires after
+ * an hour without a command. If there would be more than 200,000 sessions, the least recently used session expires.
+ * After reply 5 (session expired), the client may normally resend the batch in a new session. It must not do so if an
+ * earlier attempt got reply 2 or no reply. That attempt may have been executed, and the new session could not
+ * deduplicate the batch.
  *
  * @module
  */
@@ -87,8 +89,8 @@ export type SessionCommand<Command> =
     /** The client has the results of all commands with a lower serial number. This is at most `firstSerial`. */
     readonly lowestSerial: number;
     /**
-     * The commands. Null replaces an abandoned command: one that the client has reported to its caller as not executed,
-     * for example after a timeout.
+     * The commands. Null takes the place of an abandoned command. A command is abandoned when the client tells its
+     * caller that the command was not executed, for example after a timeout.
      */
     readonly commands: readonly (Command | null)[];
   }
@@ -103,9 +105,9 @@ export type SessionResult<Result> =
   | { readonly kind: "results"; readonly results: readonly (Result | null)[] }
   | { readonly kind: "tokens"; readonly results: readonly TokensResult[] }
   /**
-   * The results of each batch of a speculative entry, which holds the changes of commands that the leader has already
-   * run (`server/changes_entry.ts`). `results` is null if the entry had no effect, in which case its commands must run
-   * again.
+   * The result of a speculative log entry (`server/changes_entry.ts`). The leader has already run the commands of such
+   * an entry, and the entry holds the changes that they made. `results` has one array for each batch in the entry. It
+   * is null if the entry had no effect, in which case the commands must run again.
    */
   | { readonly kind: "changes"; readonly results: readonly (readonly (Result | null)[])[] | null }
   | { readonly kind: "expired" };
@@ -141,8 +143,9 @@ const tokensCode = 4;
 const consistencies: readonly Consistency[] = ["linearizable", "lease", "stale"];
 
 /**
- * The {@link Pool} from which encoded commands are allocated. They have a pool of their own because the log keeps them
- * in memory. In a pool with short-lived arrays, each command would keep a mostly unused chunk alive.
+ * The {@link Pool} from which encoded commands are allocated. A pool carves small arrays out of large chunks of memory.
+ * Commands have their own pool because the log keeps them in memory for a long time. If they shared a pool with
+ * short-lived arrays, a single command could keep a whole chunk from being freed.
  */
 export const commandPool = new Pool();
 /** A shared scratch buffer. Sharing is safe because every use is synchronous. */

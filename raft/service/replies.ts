@@ -93,7 +93,7 @@ export const replyThresholds: { readonly bytes: number } = defineThresholds("rep
   bytes: { normal: 1024 * 1024, tiny: 16 },
 });
 
-/** The first client version that understands the reply `failed`. */
+/** A client understands the reply `failed` if it supports at least this cluster version. */
 const failedSince = 7;
 
 /** Returns the reply to a request that failed with an unexpected error. Clients do not retry such a request. */
@@ -143,8 +143,8 @@ export function replyReader<Done>(readDone: (reader: CborReader) => Done): BodyR
 }
 
 /**
- * A result or answer. The value is null if the cluster no longer has the item, and an error if the item does not have
- * the expected shape.
+ * One item of a reply: a command's result or a query's answer. It is null if the cluster no longer has the item. It is
+ * a `ShapeError` if the item does not have the expected shape.
  */
 export type ReplyItem<Item> = Item | ShapeError | null;
 
@@ -170,7 +170,8 @@ function readItem<Item>(reader: CborReader, shape: Shape<Item>): Item | ShapeErr
     return shape.read(reader);
   } catch (error) {
     if (!(error instanceof ShapeError || error instanceof CborError)) throw error;
-    // Skipping throws if the item is invalid CBOR, as opposed to merely having an unexpected shape.
+    // Skip the item, so that the following items can still be read. If the item is not even valid CBOR, `skip` throws,
+    // and the whole reply is rejected.
     reader.rewind(begin);
     reader.skip();
     return error instanceof ShapeError ? error : new ShapeError(error.message);

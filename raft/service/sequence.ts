@@ -2,16 +2,16 @@
  * Keeps the sequence numbers of different clusters apart.
  *
  * A state machine numbers its commands. These numbers serve as session ids, lease ids, fencing tokens and watch
- * positions. A client may carry such a number into another cluster at the same addresses, if the cluster was rebuilt
- * from scratch or restored a second time. If the new cluster had issued the same number, two clients would share a
- * session or a lock.
+ * positions. An operator may replace a cluster with a new one at the same addresses, by rebuilding it from scratch or
+ * by restoring a backup a second time. A client may then present a number from the old cluster to the new cluster. If
+ * the new cluster had issued the same number, two clients would share a session or a lock.
  *
  * So whenever a cluster is created, restored or recovered, its sequence number jumps by an amount that grows with the
- * wall-clock time. Of two clusters that have gone through the same number of restores, the one that started later
- * therefore issues the higher numbers. This holds if the clock has not gone back and the earlier cluster averaged fewer
- * than 64,000 commands a second. Otherwise the ranges can overlap, but a collision still requires two clients with
- * exactly the same number. Clients of the current release do not depend on this scheme, because they compare cluster
- * ids.
+ * wall-clock time. Suppose that two clusters have gone through the same number of restores. Then the cluster that
+ * started later issues the higher numbers. This holds if the clock has not gone back and the earlier cluster averaged
+ * fewer than 64,000 commands a second. Otherwise the ranges can overlap, but a collision still requires two clients
+ * with exactly the same number. Clients of the current release do not depend on this scheme, because they compare
+ * cluster ids.
  *
  * These formulas affect the replicated state, so they must never change.
  *
@@ -32,8 +32,8 @@ const periodMs = 7 * 2 ** 39;
 
 /**
  * Minimum amount by which a restore or recovery advances the sequence number. It corresponds to a month at 100,000
- * commands a second. Skipping is necessary because clients may still be using the sequence numbers of commands that are
- * missing from the restored or recovered state.
+ * commands a second. The restored or recovered state may lack the latest commands. Clients may still be using the
+ * sequence numbers of those commands, so these numbers must not be issued again.
  */
 export const skippedNumbers: number = 2 ** 38;
 
@@ -49,15 +49,17 @@ export function firstSequence(clusterTimeMs: number): number {
  * The result is the larger of two numbers. One is `sequence` plus {@link skippedNumbers}. The other is the number with
  * which a new cluster would start now, plus an offset.
  *
- * The offset is a whole number of steps of `2 * skippedNumbers`. Earlier restores may have put `sequence` ahead of
- * `firstSequence(savedMs)`. The offset is that lead, rounded to whole steps, plus one step for this restore. Because of
- * the rounding, different backups of a cluster normally get the same offset. The result then depends only on the time
- * of the restore, so a later restore gets higher numbers than an earlier one.
+ * The offset is measured in steps of `2 * skippedNumbers`. Each restore adds one step, so after earlier restores
+ * `sequence` is already ahead of `firstSequence(savedMs)`. The offset is the difference between those two numbers,
+ * rounded to whole steps, plus one step for this restore. Because of the rounding, different backups of a cluster
+ * normally get the same offset. The result then depends only on the time of the restore, so a later restore gets higher
+ * numbers than an earlier one.
  */
 export function sequenceAfterLoss(sequence: number, savedMs: number, nowMs: number): number {
   const step = 2 * skippedNumbers;
   const steps = 1 + Math.max(0, Math.round((sequence - firstSequence(savedMs)) / step));
-  // If the clock is behind `savedMs`, use the distance between them, so that two restores still get different numbers.
+  // Normally this is `nowMs`. If the clock is behind `savedMs`, add the difference to `savedMs`. Clamping to `savedMs`
+  // would give two restores the same numbers.
   const resumedMs = savedMs + Math.abs(nowMs - savedMs);
   return Math.max(sequence + skippedNumbers, firstSequence(resumedMs) + steps * step);
 }

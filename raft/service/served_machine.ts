@@ -18,9 +18,9 @@ export interface Protocol<Command, Result, Query, Answer> {
   /** Answers to queries. */
   readonly answer: Shape<Answer>;
   /**
-   * Sessions keep results for retries, up to a limit on their total size. This returns the size that a result counts
-   * towards that limit, and defaults to `result.bytesOf`. The limit affects which sessions expire, and all replicas
-   * must agree on that. So this function must never change once a machine has stored data.
+   * Sessions keep results for retries, and the total size of the kept results is limited. This function returns the
+   * size of one result for that purpose. It defaults to `result.bytesOf`. The limit affects which sessions expire, and
+   * all replicas must agree on that. So this function must never change once a machine has stored data.
    */
   readonly keptBytesOf?: (result: Result) => number;
   /** Returns a result in a form that a client of an earlier version can read; see `core/version.ts`. */
@@ -29,8 +29,9 @@ export interface Protocol<Command, Result, Query, Answer> {
   readonly isLong?: (command: Command) => boolean;
   /**
    * Returns the keys that a command or query accesses. A range of keys is represented by its prefix. Returns an empty
-   * array if the access cannot be described that way. An access token with a prefix allows the command or query only if
-   * this array is not empty and every element starts with the token's prefix.
+   * array if the access cannot be described that way. The array is used to authorize access tokens that are restricted
+   * to a key prefix. Such a token allows the command or query only if the array is not empty and every element starts
+   * with the token's prefix.
    */
   readonly scopeOf?: (item: Command | Query) => readonly string[];
   /**
@@ -40,7 +41,8 @@ export interface Protocol<Command, Result, Query, Answer> {
   readonly sinceOf?: (command: Command) => number;
   /**
    * Returns whether clients have a fallback for a command. Normally the leader raises the cluster version when a
-   * command needs a newer one. A command with a fallback is refused instead, so that a downgrade stays possible.
+   * command needs a newer one. But if the command has a fallback, the leader refuses the command and keeps the cluster
+   * version, so that a downgrade stays possible.
    */
   readonly hasFallback?: (command: Command) => boolean;
   /**
@@ -72,8 +74,8 @@ export interface Waiter<Answer> {
   /** How long to wait, in milliseconds. */
   readonly waitMs: number;
   /**
-   * Called once. The argument is the answer as soon as one is available or the wait times out. The argument is null if
-   * the machine no longer serves the query.
+   * Called once with the answer, as soon as an answer is available or the wait times out. Called with null if the
+   * machine no longer serves the query.
    */
   readonly answer: (answer: Answer | null) => void;
   /** Whether the client is still waiting. */
@@ -116,7 +118,10 @@ export interface RunContext extends Pick<CommandContext, "clusterTimeMs"> {
   readonly refusal?: string | undefined;
 }
 
-/** A run of the application's code, which may take any amount of time; see `server/overruns.ts`. */
+/**
+ * Application code that the leader runs: a client's command, a timer or a migration. A task may take any amount of
+ * time; see `server/overruns.ts`.
+ */
 export interface RunTask {
   /** The name of the application's function. */
   readonly name: string;
@@ -144,9 +149,9 @@ export interface Running<Command, Result> {
    */
   taskOf?(command: Command | null, clusterTimeMs: number): RunTask | null;
   /**
-   * Called before each entry. Appends the changes that must precede any command, such as a migration. Those changes
-   * become an entry of their own. Returns null on success. Otherwise returns why this node cannot run commands, and
-   * clients then retry their commands.
+   * Called before each entry. Does any work that must precede all commands, such as a migration, and appends the
+   * resulting changes to `changes`. Those changes become a separate log entry. Returns null on success. Otherwise
+   * returns the reason why this node cannot run commands. Clients then retry their commands.
    */
   prepare?(context: EntryContext, changes: CborWriter): string | null;
   /** Called after the last command of an entry. Completes `changes`. */
@@ -171,9 +176,12 @@ export interface ServedMachine<Command, Result, Query, Answer> {
    * sequence number of every lost command. The next command gets a number greater than `sequence`.
    */
   skipped?(sequence: number): void;
-  /** Called before the first command of a new cluster. Numbers up to `sequence` may have been issued by other clusters. */
+  /**
+   * Called before the first command of a new cluster. Other clusters may have issued the sequence numbers up to
+   * `sequence`.
+   */
   bootstrapped?(sequence: number): void;
-  /** Postpones all leases by `byMs` milliseconds, because cluster time has jumped by that much. */
+  /** Postpones the expiry of all leases by `byMs` milliseconds, because cluster time has jumped by that much. */
   postpone?(byMs: number): void;
   /** Answers a query without changing the state. */
   query(query: Query): Answer;
@@ -184,8 +192,9 @@ export interface ServedMachine<Command, Result, Query, Answer> {
   excerpt?(query: Query): Iterable<Uint8Array> | null;
   /**
    * Returns a speculative copy of the state. If a machine has this method, only the leader runs commands, and the
-   * commands need not be deterministic; see `service/server/speculation.ts`. If `isChecked` is true, the first changes
-   * that the copy records contain a digest of the state, which each replica compares with its own digest.
+   * commands need not be deterministic; see `service/server/speculation.ts`. If `isChecked` is true, the copy adds a
+   * digest of the state to its first recorded changes. Each replica compares that digest with its own, to detect
+   * divergence.
    */
   running?(isChecked: boolean): Running<Command, Result>;
   /**
@@ -199,9 +208,9 @@ export interface ServedMachine<Command, Result, Query, Answer> {
    */
   readonly isInitialized?: boolean;
   /**
-   * Called before a command is logged for every replica to {@link apply}, as happens before cluster version 4. Returns
-   * an error result if replicas cannot apply the command. Otherwise returns null. Applies only to a machine with
-   * {@link running}.
+   * Before cluster version 4, the log holds the commands themselves, and every replica runs them with {@link apply}.
+   * This method checks such a command before it is logged. Returns an error result if the replicas cannot apply the
+   * command, and null if they can. Applies only to a machine with {@link running}.
    */
   refusalOf?(command: Command): Result | null;
   /**
@@ -210,7 +219,8 @@ export interface ServedMachine<Command, Result, Query, Answer> {
    */
   unavailableReason?(clusterVersion: number): string | null;
   /**
-   * Returns a command that must run before all other commands, or null. Applies only to a machine with {@link running}.
+   * Returns a command that must run before all other commands, such as one that sets the initial state. Returns null if
+   * there is none. Applies only to a machine with {@link running}.
    */
   firstCommand?(): Command | null;
   /** See `StateMachine.digest`. */

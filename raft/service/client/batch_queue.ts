@@ -18,8 +18,8 @@ export class BatchQueue {
   /** In send order: batches to retry, then batches that were never sent. */
   readonly lists: readonly LinkedList<Batch>[] = [this.#toRetry, this.#unsent];
   /**
-   * For each kind, the batch that still accepts calls. This is not a Map, for the performance reason that
-   * {@link LinkedList} describes.
+   * For each kind, the batch that still accepts calls. This is a plain object, because constantly adding and deleting
+   * Map entries would slow down garbage collection; see {@link LinkedList}.
    */
   readonly #collecting: { [Kind in BatchKind]?: Batch | undefined } = {};
   readonly #writers: CborWriter[] = [];

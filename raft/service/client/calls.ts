@@ -1,6 +1,7 @@
 /**
- * A client's calls, and the batches in which they are sent. A batch keeps its calls, their bytes and their serial
- * numbers, so it can be resent unchanged.
+ * A client's calls, and the batches in which they are sent. Each command in a session has a *serial number*, by which
+ * the cluster deduplicates retries. A batch keeps its calls, their bytes and their serial numbers, so it can be resent
+ * unchanged.
  *
  * @module
  */
@@ -31,8 +32,9 @@ export class Call {
   begin = 0;
   end = 0;
   /**
-   * Whether the call has failed with the outcome "notDone", for example by timing out before it was sent. It must then
-   * never be executed, so the client sends null in place of the command.
+   * Whether the call has failed with the outcome "notDone", for example by timing out before it was sent. The caller
+   * then relies on the command never being executed. So if the batch is sent later, it contains null in place of this
+   * command.
    */
   isAbandoned = false;
   /** The cluster that the call is restricted to, if any. */
@@ -117,7 +119,7 @@ export class Batch implements Linked<Batch> {
   session = 0;
   /** Serial number of the first call. */
   firstSerial = 0;
-  /** Whether the client needs no more results of this batch. */
+  /** Whether the client is finished with this batch, so that the cluster may discard the batch's results. */
   isComplete = false;
 
   /** Creates an empty batch. */

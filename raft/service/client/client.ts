@@ -5,18 +5,18 @@
  * Calls made in one turn of the event loop form one batch: one request, one log entry, one reply. An unanswered batch
  * is resent, byte for byte, to the next leader.
  *
- * The client tracks whether a command may have been executed. A batch *may have run* if it was sent and the reply was
- * either lost or "unknown". If a server refuses a later attempt, the earlier attempt may still have been executed.
- * Retrying is safe nonetheless, because the batch keeps its serial numbers, by which the cluster deduplicates commands.
+ * The client tracks whether a command may have been executed. A batch *may have run* if it was sent, and then the reply
+ * was lost or reported an unknown outcome. This stays true even if a server refuses a later attempt. Retrying such a
+ * batch is safe: each command has a serial number in the client's session, and the cluster deduplicates commands by
+ * that number.
  *
- * If a different cluster answers at the same addresses (`cluster_scope.ts`), the client opens a new session, and
- * commands that may have run in the former cluster fail with an unknown outcome.
+ * The cluster may be replaced by a different one at the same addresses (`cluster_scope.ts`). The client then opens a
+ * new session. If a pending command may have run in the former cluster, it fails with the outcome "unknown".
  *
  * A node may hold a long-poll query until the node has an answer; a watch is a series of such queries. The client keeps
- * no state for the series: each query contains the position up to which the application has read, so a retry at any
- * node neither misses nor repeats anything. Long-poll queries use separate connections, can go to any node, and do not
- * count towards the limit on calls in flight. If the node that holds a query stops, the query is retried on another
- * node.
+ * no state for a watch, because each query says how far the application has read. So a query can be retried at any node
+ * without missing or repeating events. Long-poll queries use separate connections, can go to any node, and do not count
+ * towards the limit on calls in flight. If the node that holds a query stops, the query is retried on another node.
  *
  * Calls have no individual timers. While calls are pending, a periodic scan checks their deadlines and keeps the
  * process alive. An idle client does not prevent the process from exiting.
@@ -132,9 +132,10 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   /** Executes a command exactly once. Rejects with a {@link CallError}. */
   execute(command: Command, options?: ServiceCallOptions): Promise<Result>;
   /**
-   * `convert` maps the command's result to the caller's result, or throws. Using it avoids the extra microtasks of an
-   * `async` wrapper. `isRepeated` is true if an earlier attempt may also have been executed. It is always false if the
-   * client uses a session, because the cluster then deduplicates retries.
+   * `convert` maps the command's result to the caller's result, or throws. Passing `convert` is cheaper than wrapping
+   * this method in an `async` function, which costs extra microtasks. The parameter `isRepeated` is true if an earlier
+   * attempt may also have been executed. It is always false if the client uses a session, because the cluster then
+   * deduplicates retries.
    */
   execute<Out>(
     command: Command,
@@ -168,16 +169,16 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
    * Rejects with a {@link CallError}.
    */
   wait(query: Query, options: ServiceWaitOptions): Promise<Answer> {
-    // Long polls use separate connections, because a node stops reading from a connection that has too many open
-    // requests or unread replies.
+    // A node stops reading from a connection that has too many open requests or unread replies. Long polls therefore
+    // use separate connections, where they cannot block other calls.
     const client = this.#isClosed ? this : this.#longPollClient ??= this.#newPart({});
     const call = { ...options, timeoutMs: Infinity };
     return client.#call("wait", this.#protocol.query, query, call, undefined, true) as Promise<Answer>;
   }
 
   /**
-   * A client of the same cluster with its own queue, session and connection, for small calls that must not wait behind
-   * this client's calls. It is created on first use, and closed with this client.
+   * A second client of the same cluster, with its own queue, session and connection. Use it for small calls that must
+   * not wait behind this client's calls. It is created on first use, and closed with this client.
    *
    * @internal
    */
@@ -224,7 +225,8 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       const batch = this.#queue.batchFor(kind, isLong);
       const call = new Call(batch, item, sinceMs, timeoutMs, (outcome, isRepeated) => {
         if (onAbort !== null) signal?.removeEventListener("abort", onAbort);
-        // After a long-poll query, the next scan may be far off. Cancel it, so that it does not keep the process alive.
+        // While only long-poll queries are pending, the next timeout scan is scheduled for much later. Cancel that scan
+        // when the last query ends, or its timer would keep the process alive.
         if (--this.#pendingCalls === 0 && kind === "wait") this.#scanner.stop();
         if (outcome instanceof CallError) return reject(this.#options.explain?.(outcome, item) ?? outcome);
         if (convert === undefined) return resolve(outcome);
@@ -293,7 +295,8 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   /** Takes the next batch to send; null if none can be sent now. */
   #next(link: Link): Batch | null {
     const { server } = link.client;
-    // A server that is not known to be the leader gets only one batch at a time until it has answered.
+    // A new server may not be the leader. So send it only one batch at a time, until a reply shows that it is in
+    // contact with a leader.
     const isProbing = !link.isConfirmed && link.inFlight.oldest !== null;
     for (const list of this.#queue.lists) {
       if (list.oldest === null) continue;
@@ -433,8 +436,8 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   }
 
   /**
-   * Tries another server for a long-poll query. The call settles once every server has either refused the query or
-   * failed to answer in time.
+   * Retries a refused long-poll query on another server. Once every server has either refused the query or failed to
+   * answer in time, the caller gets the last refusal as the outcome.
    */
   #tryOtherServers(link: Link, batch: Batch, refusal: unknown): void {
     const { server = link.address, servers = this.servers } = link.client.group ?? {};
@@ -483,7 +486,8 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
         return this.#link.leave(link, null);
       case "failed":
         batch.mayHaveRun = true;
-        // `#failInvalid` retries the calls individually. That needs a session, or they could be executed twice.
+        // `#failInvalid` retries the calls individually. That is only safe with a session: without one, the commands
+        // could be executed twice.
         if (batch.session !== 0) return this.#failInvalid(batch, "invalid", `the server failed: ${refusal.message}`);
         batch.fail("invalid", `the server failed: ${refusal.message}`);
         return this.#complete(batch);
@@ -547,8 +551,9 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   #timeOut(call: Call): void {
     if (call.wasRejectedDiskFull) return call.fail("diskFull", "the leader's disk is full");
     if (call.refusals !== null) {
-      // Some servers have refused this long-poll query, but the current one may be holding it until it has an answer.
-      // In that case, extend the deadline past the query's wait time.
+      // Some servers have refused this long-poll query. But the current server may have accepted the query, and may
+      // still be waiting for an answer to become available. In that case, extend the deadline past the query's wait
+      // time.
       const { isInFlight, dueMs } = call.batch;
       if (isInFlight && this.#clock.monotonicMs() < dueMs) return this.#setRefusalDeadline(call, dueMs);
       return call.settle(call.refusals.last);

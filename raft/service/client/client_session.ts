@@ -1,5 +1,6 @@
 /**
- * The client side of a session: assigns serial numbers to batches.
+ * The client side of a session. It assigns a serial number to each command of a batch. The cluster keeps each command's
+ * result under that number, so that it can answer a retry without executing the command again.
  *
  * @module
  */
@@ -38,7 +39,10 @@ export class ClientSession {
     this.#batches.push(batch);
   }
 
-  /** Marks a batch as complete. If the batch was only partly answered, the batches in `rest` take its place. */
+  /**
+   * Marks a batch as complete, which means that its results are no longer needed. If some of its calls will be retried,
+   * `rest` holds them as new batches, which replace `batch` in the list.
+   */
   complete(batch: Batch, rest: readonly Batch[] = []): void {
     batch.isComplete = true;
     if (rest.length > 0) this.#batches.splice(this.#batches.indexOf(batch), 1, ...rest);

@@ -4,8 +4,9 @@
  * A client can outlive its cluster, for example if an operator rebuilds the cluster at the same addresses or restores a
  * backup a second time. Sessions, fencing tokens, leases and watch positions of the former cluster are meaningless in
  * the new cluster, or refer to something else. They stay valid only in a *successor*: a cluster that was recovered or
- * restored from the former cluster's data (`members/continued.ts`). These identifiers are sequence numbers of commands,
- * and a successor never issues a number that its predecessor may have used.
+ * restored from the former cluster's data (`members/continued.ts`). They cannot collide with the successor's own
+ * identifiers: each identifier is the sequence number of a command, and a successor skips all numbers that the former
+ * cluster may have used.
  *
  * @module
  */
@@ -20,9 +21,9 @@ export interface ServerCluster {
 }
 
 /**
- * The cluster in which a series of calls is valid. An example of such a series is acquiring, renewing and releasing a
- * lock. The first answer determines the cluster. A later call with this scope fails instead of being sent to an
- * unrelated cluster.
+ * Ties a series of calls to one cluster, for example the calls that acquire, renew and release a lock. The scope
+ * belongs to the cluster that answers the first call. If the client later reaches an unrelated cluster, calls with this
+ * scope fail without being sent.
  *
  * @internal
  */
@@ -36,7 +37,7 @@ export class ClusterScope {
     return this.#isReplaced;
   }
 
-  /** Whether identifiers of this scope are valid at a server. If not, marks the scope as replaced. */
+  /** Whether identifiers of this scope are valid at a server. If not, sets {@link isReplaced}. */
   admits({ clusterId, origin }: ServerCluster): boolean {
     const own = this.#clusterId;
     const isValid = own === "" || own === clusterId || origin?.formerIds.includes(own) === true;

@@ -1,7 +1,7 @@
 /**
  * Keeps a new client away from a foreign node: a node that answers at one of the client's configured addresses but
  * belongs to another cluster, for example because it was started on the wrong volume. Such a node may form a
- * single-node cluster and serve every call.
+ * single-node cluster, and would then serve the client's calls from the wrong data.
  *
  * @module
  */
@@ -15,14 +15,17 @@ export interface RivalCluster {
   readonly clusterId: string;
   /** The configured addresses at which it answers. */
   readonly addresses: readonly string[];
-  /** Whether this cluster answers at more of the configured addresses than the cluster that the client found first. */
+  /** Whether this cluster has more `addresses` than the cluster that the client reached first. */
   readonly isLarger: boolean;
 }
 
 /**
- * Asks the servers at the addresses `others` which cluster they belong to, and stops once a majority of all servers
- * belongs to the cluster `own`. The count for `own` starts at 1, for the server that the client has already reached.
- * Returns the largest unrelated cluster if it answers at as many addresses as `own` or more. Otherwise returns null.
+ * Counts at how many of the configured addresses each cluster answers. The client has already reached one server, which
+ * belongs to the cluster `own`. This function asks the remaining addresses, `others`, and stops early once `own` has a
+ * majority of all addresses.
+ *
+ * Returns the unrelated cluster with the highest count, if that count is at least as high as the count for `own`.
+ * Otherwise returns null.
  */
 export async function findRival(
   own: ServerCluster,
@@ -44,8 +47,9 @@ export async function findRival(
 }
 
 /**
- * Whether two clusters are the same, or one was recovered or restored from the other, or both from a third. Such
- * clusters decide among themselves which of them serves clients; see `members/continued.ts`.
+ * Whether two clusters are related. They are related if they are the same cluster, if one was recovered or restored
+ * from the other, or if both descend from a third cluster. Such clusters decide among themselves which of them serves
+ * clients; see `members/continued.ts`.
  */
 function areRelated(one: ServerCluster, other: ServerCluster): boolean {
   const historyOf = ({ clusterId, origin }: ServerCluster): string[] => [clusterId, ...origin?.formerIds ?? []];

@@ -1,11 +1,11 @@
 /**
  * A client's connection to the leader: decides which server to connect to, and when.
  *
- * The client does not know which server is the leader. The link follows the last leader hint, which is the leader's
- * address as reported by another server. If there is no hint, it tries the servers in turn. One pass over the servers
- * is a *round*. After each round without success the link backs off exponentially, to avoid flooding a struggling
- * cluster. A connection to a server that is not the leader is *drained* instead of being closed at once: it stays open
- * until the requests sent on it have been answered.
+ * The client does not know which server is the leader. {@link LeaderLink}, called *the link* here, follows the most
+ * recent leader hint. A hint is the leader's address as reported by another server. If there is no hint, it tries the
+ * servers in turn. One pass over the servers is a *round*. After each round without success the link backs off
+ * exponentially, to avoid flooding a struggling cluster. A connection to a server that is not the leader is *drained*
+ * instead of being closed at once: it stays open until the requests sent on it have been answered.
  *
  * When the leader's host crashes, the connections to it stay open, but no replies arrive. So when a server is silent,
  * the link asks another server who the leader is.
@@ -43,8 +43,8 @@ const minPauseMs = 10;
 const maxPauseMs = 500;
 
 /**
- * Maximum time that a request may stay unanswered while the server is otherwise responsive, as a multiple of the
- * timeout for a completely silent server (`AdaptiveTimeout.disconnectMs`).
+ * The client disconnects from a completely silent server after `AdaptiveTimeout.disconnectMs`. If a server keeps
+ * sending but leaves one request unanswered, the client waits this many times as long before it disconnects.
  */
 const silencesPerAnswer = 5;
 
@@ -74,11 +74,14 @@ export interface Link {
   /** Whether this server has sent a reply that it could only send while in contact with a leader. */
   isConfirmed: boolean;
   /**
-   * When the server last made *progress*, in monotonic milliseconds: it sent a reply that requires contact with a
-   * leader. Initially the time at which the connection was opened.
+   * The time of the server's last *progress*, in monotonic milliseconds. Progress is any reply that proves that the
+   * server is in contact with a leader. The initial value is the time at which the connection was opened.
    */
   lastProgressMs: number;
-  /** When the client last noticed that part of a reply had arrived, and the total number of bytes received by then. */
+  /**
+   * Tracks a reply that is still arriving: when the client last noticed new bytes, and how many bytes the connection
+   * has received in total.
+   */
   lastBytesMs: number;
   receivedBytes: number;
 }
@@ -113,8 +116,8 @@ export class LeaderLink {
   readonly #dialTimeout: GrowingTimeout;
   #dialTimeouts = 0;
   /**
-   * How often each address was dialled since the last progress. A host name may resolve to several IP addresses, and
-   * this count makes each dial start with the next one.
+   * How often each address was dialled since the last progress. A host name may resolve to several IP addresses. This
+   * count selects the IP address to try first, so that successive dials rotate through them.
    */
   readonly #dials = new Map<string, number>();
   #pause: Timer | null = null;
@@ -127,9 +130,9 @@ export class LeaderLink {
   #refreshedMs = 0;
   #waitReason: Pick<ClientWaiting, "reason" | "server" | "detail">;
   /**
-   * A wait reason that is kept because it is more informative than the failures of later attempts. There are two such
-   * reasons: a server is waiting to join a cluster, or the leader is unreachable (for example because only a follower's
-   * port is forwarded to the client).
+   * An earlier value of `#waitReason`, kept because it explains the wait better than the failures of later attempts do.
+   * Two reasons are kept in this way. One is that a server is waiting to join a cluster. The other is that the leader
+   * is unreachable, for example because only a follower's port is forwarded to the client.
    */
   #lastingReason: Pick<ClientWaiting, "reason" | "server" | "detail"> | null = null;
   /** When `onWaiting` was last called, in monotonic milliseconds. */
@@ -167,8 +170,8 @@ export class LeaderLink {
   get timeoutDetail(): string {
     const { reason, server, detail } = this.waitReason;
     if (reason === "unreachable" && this.#current?.address !== server) return detail;
-    // The session is opened before any call is sent, so a server may have refused the request to open the session. The
-    // call itself then has no refusal to report, so report the server's reason here.
+    // The client opens a session before it sends a command. If a server refuses to open the session, the command is
+    // never sent, and its `Call.lastRefusal` stays empty. So report the server's reason here.
     return reason === "unavailable" ? `${server} says: ${detail}` : "";
   }
 
@@ -211,7 +214,8 @@ export class LeaderLink {
   /** Records any reply, and refreshes the member list when that is due. */
   answered(link: Link, nowMs: number): void {
     const { address, client } = link;
-    // Bytes beyond this count belong to the next reply, and show `checkSilence` that the server is still sending.
+    // Any further bytes belong to the next reply. If `checkSilence` sees a higher count, it knows that the server is
+    // still sending.
     link.receivedBytes = client.receivedBytes ?? 0;
     if (nowMs - this.#refreshedMs < refreshMs || client.server === undefined) return;
     this.#refreshedMs = nowMs;
@@ -225,7 +229,8 @@ export class LeaderLink {
 
   /**
    * Stops using a server that is not the leader or cannot serve calls. The server at `hint`, if given, is tried next.
-   * This method is idempotent, because the server sends the same refusal for every outstanding request.
+   * The server refuses each outstanding request separately, so this method may be called repeatedly for one connection.
+   * Only the first call has an effect.
    */
   leave(link: Link, hint: string | null): void {
     if (link !== this.#current) return;
@@ -326,8 +331,8 @@ export class LeaderLink {
     }
     const leader = [{ id: status.id, address }, ...status.peers].find(({ id }) => id === status.leader);
     if (leader === undefined) return;
-    // Closing the connection retries the commands in flight, which without sessions may execute them twice. So in that
-    // case let the connection drain.
+    // When a connection closes, the client retries the commands that were in flight on it. Without sessions, those
+    // commands could then be executed twice. So a client without sessions lets the connection drain.
     if (!this.#settings.sessions) return this.leave(link, leader.address);
     this.#hint = leader.address;
     link.client.close(`${leader.id} leads`);
@@ -335,7 +340,8 @@ export class LeaderLink {
 
   async #dial(address: string, isHint: boolean): Promise<void> {
     const { clock, clusterName, token, connect } = this.#settings;
-    // The reason for the last failure is more informative than "connecting".
+    // Report "connecting" only for the first attempt. On later attempts, the reason for the last failure is more
+    // informative.
     if (this.#tries === 0) this.setWaitReason("connecting", address, "");
     let link: Link | null = null;
     const startedMs = clock.monotonicMs();
@@ -384,8 +390,8 @@ export class LeaderLink {
   }
 
   /**
-   * Counts a dial that has timed out. The dial timeout grows only after a whole round of timeouts. Otherwise one dead
-   * host would increase it, and so delay trying the other servers.
+   * Counts a dial that has timed out. The dial timeout grows only after a whole round of timeouts. Otherwise a single
+   * dead host would increase the timeout, and the client would take longer to move on to the other servers.
    */
   #noteDialTimeout(): void {
     if (++this.#dialTimeouts < this.#servers.roundSize) return;
@@ -404,9 +410,9 @@ export class LeaderLink {
   }
 
   /**
-   * Closes the connection to a server that is not in a cluster yet, and records why the server is waiting. If the
-   * connection stayed open, the server might later join any cluster, and the client would not know which cluster issued
-   * the client's session.
+   * Closes the connection to a server that is not in a cluster yet, and records why the server is waiting. The client
+   * learns a server's cluster id only from the handshake. If the connection stayed open, the server might later join
+   * any cluster, and the client would not know which cluster its session belongs to.
    */
   async #askWhyWaiting(address: string, client: ServerConnection): Promise<null> {
     client.close("the server is in no cluster yet");
@@ -420,9 +426,9 @@ export class LeaderLink {
   }
 
   /**
-   * Checks that a server belongs to the right cluster. Throws if another cluster answers at more of the client's
-   * configured addresses than this server's cluster does. In a tie, throws if the client has already chosen the other
-   * cluster.
+   * Checks that a server belongs to the right cluster. The check counts at how many of the client's configured
+   * addresses each cluster answers. Throws if another cluster has a higher count than this server's cluster. In a tie,
+   * throws only if the client has already chosen the other cluster.
    */
   async #verify(address: string, client: ServerConnection, others: readonly string[]): Promise<void> {
     const { server } = client;

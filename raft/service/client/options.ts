@@ -50,8 +50,8 @@ export interface ServiceCallOptions {
    */
   readonly sinceMs?: number;
   /**
-   * Ties the call to the cluster that answered earlier calls with this scope. In any other cluster the call fails with
-   * the reason "expired".
+   * Ties the call to the cluster that answered earlier calls with this scope. If the client reaches an unrelated
+   * cluster, the call fails with the reason "expired".
    *
    * @internal
    */
@@ -86,13 +86,19 @@ export interface ServiceWaitOptions extends Pick<ServiceCallOptions, "signal" | 
 
 /** A connection to a server, as a client uses it. */
 export interface ServerConnection extends Pick<RpcClient, "isOpen" | "call" | "close"> {
-  /** The server's member id and cluster. Connections for which these do not matter omit this field. */
+  /**
+   * The server's member id and cluster. If this field is omitted, the client does not check which cluster the server
+   * belongs to.
+   */
   readonly server?: Pick<RpcClient["server"], "nodeId" | "clusterId" | "addresses" | "origin">;
-  /** The number of bytes received so far. Connections whose answers are always short omit this field. */
+  /**
+   * The number of bytes received so far. It lets the client distinguish a large reply that is still arriving from a
+   * silent server. A connection may omit this field if its replies are always short.
+   */
   readonly receivedBytes?: number;
   /**
-   * Set if the router of a sharded store chose the server: the address of that server, and the addresses of all servers
-   * in its shard group.
+   * Present only in a sharded store, where a router chooses the server. It holds the address of the chosen server, and
+   * the addresses of all servers in that server's shard group.
    */
   readonly group?: { readonly server: string; readonly servers: readonly string[] } | undefined;
 }
@@ -243,8 +249,8 @@ export type ClientSettings =
   >
   & {
     /**
-     * The cluster that the client chose, in case its configured addresses lead to several clusters. The id is empty
-     * until a cluster is chosen. All connections of a client share this object.
+     * The cluster that the client has chosen. The choice matters if the configured addresses lead to several clusters.
+     * The id is empty until a cluster is chosen. All connections of a client share this object.
      */
     readonly chosen: { clusterId: string };
   };

@@ -29,7 +29,8 @@ export class Refusals {
 
   /**
    * Returns the server to try next, or null if every server has refused or is unreachable. If the chosen server does
-   * not answer, the query ends up at a server that refuses it again, and the next call picks another candidate.
+   * not answer, the client may fall back to a server that has already refused the query. That server refuses again,
+   * which increments `#repeats`, so this method then picks a different candidate.
    */
   next(servers: readonly string[], unreachable: ReadonlySet<string>): string | null {
     const candidates = this.remaining(servers).filter((server) => !unreachable.has(server));

@@ -38,19 +38,22 @@ export class KnownMembers {
   readonly foreign = new Map<string, string>();
   /** Servers that could not be reached at the last attempt. */
   readonly unreachable = new Set<string>();
-  /** Servers that were silent at the last attempt, and servers that are no longer members. */
+  /**
+   * Servers that a normal round leaves out: those that were silent at the last attempt, and those that are no longer
+   * members.
+   */
   skipped = new Set<string>();
 }
 
 /**
- * The ordered list of servers that a client tries. It contains the servers given by the caller. It also contains the
- * members that the cluster reports, because eventually all the given servers may be replaced.
+ * The ordered list of servers that a client tries. It contains the given servers. It also contains the members that the
+ * cluster reports, because over time an operator may replace all the given servers.
  *
  * The given servers come first, because the reported addresses may only be reachable from within the cluster. The
  * reported addresses are tried when no given server is reachable. A server that was silent on the last attempt is
  * skipped, because a dead host would delay every search for a leader. Every few rounds all servers are tried, in case a
- * skipped server has come back. A server that refuses connections costs no time and may be starting, so it is always
- * tried.
+ * skipped server has come back. A server that refuses connections is not skipped: the attempt fails immediately, and
+ * the server may just be starting.
  */
 export class ServerList {
   readonly #given: readonly string[];
@@ -77,9 +80,12 @@ export class ServerList {
   }
 
   /**
-   * Returns the servers that the client should ask for their cluster id before it uses the server at `address`.
-   * `members` is the member list which that server reports. If a given server is missing from the list, and no cluster
-   * is confirmed yet, the result is all given servers except `address`. Otherwise it is empty.
+   * Returns the servers whose cluster id the client should check before it uses the server at `address`. `members` is
+   * the member list that this server reports.
+   *
+   * If a given server is missing from `members`, the given servers may belong to different clusters. The result is then
+   * all given servers except `address`. The result is empty if no given server is missing, or if the client's cluster
+   * is already confirmed (`KnownMembers.isConfirmed`).
    */
   unverified(address: string, members: readonly string[]): readonly string[] {
     if (this.#known.isConfirmed) return [];
@@ -126,7 +132,7 @@ export class ServerList {
 
   /**
    * Whether the client may use the server at `address`. Once a cluster has answered, the client sticks to it. This
-   * matters if nodes of a former cluster are still running, so that the given addresses lead to two clusters. The
+   * matters because the given addresses can lead to two clusters, if nodes of a former cluster are still running. The
    * client moves on to a successor of its cluster, but never back to a predecessor. It moves to an unrelated cluster
    * only if all given servers belong to that cluster, which means that the client's cluster was replaced.
    */
@@ -155,8 +161,8 @@ export class ServerList {
   }
 
   /**
-   * Makes a cluster the client's confirmed choice, after one of its servers has answered while in contact with a
-   * leader.
+   * Confirms `clusterId` as the client's cluster. Called after a server of that cluster has answered while in contact
+   * with a leader.
    */
   settle(clusterId: string): void {
     if (this.#isPredecessor(clusterId)) return;
@@ -202,7 +208,7 @@ const decayMs = 20_000;
 /** Maximum number of times that the timeout doubles. It doubles whenever a connection is closed without an answer. */
 const maxDoublings = 2;
 
-/** The longest recent duration, with linear decay. */
+/** Tracks the longest recent duration. The recorded value shrinks linearly to zero over `decayMs`. */
 class DecayingMaximum {
   #durationMs = 0;
   #atMs = 0;
@@ -221,8 +227,8 @@ class DecayingMaximum {
 
 /**
  * How long a client waits for a silent server, which may be dead or only busy. The timeouts grow with recent latency.
- * Otherwise, the slower an overloaded cluster became, the more reconnects and retries it would get, and it would never
- * recover.
+ * With fixed timeouts, an overloaded cluster would never recover: its slow answers would cause reconnects and retries,
+ * which would slow it down further.
  */
 export class AdaptiveTimeout {
   readonly #attemptTimeoutMs: number;
