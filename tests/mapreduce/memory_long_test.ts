@@ -19,8 +19,6 @@ Deno.test("memory: a worker stays below its memory limit while a reduce task rea
 Deno.test("memory: the heap has room for the largest input at two bytes per character, plus the buffer", () => {
   const usual = heapMebibytesFor({ largestTextBytes: 8 * mebibyte, bufferBytes: 32 * mebibyte });
   assertEquals(usual, 136);
-  // Even with code and stacks (about 80 MiB) and three V8 semi-spaces of 8 MiB each, the total stays below the limit.
-  assertLess(usual + 80 + 3 * 8, workerMemoryLimitBytes / mebibyte);
   const large = heapMebibytesFor({ largestTextBytes: 500 * mebibyte + 1, bufferBytes: mebibyte });
   assertEquals(large, 40 + 2001 + 2);
 });

@@ -52,7 +52,7 @@ export class RareEvents {
 
   /** A log has changed. */
   logChanged({ before }: NodeView, { removed, added }: LogChange): void {
-    if (removed.length > 0 && added.length + removed.length > 0 && (removed[0]?.index ?? 0) <= before.last.index) {
+    if (removed.length > 0 && (removed[0]?.index ?? 0) <= before.last.index) {
       this.#counters.add("log truncated by a conflict");
     }
     for (const { index, term } of removed) {
