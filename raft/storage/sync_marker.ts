@@ -253,8 +253,8 @@ export class SyncMarker {
 
   /** Makes the last note durable. */
   async flush(): Promise<void> {
-    while (this.#flushing !== null) await this.#flushing;
-    while (this.#writing !== null) await this.#writing;
+    // Check both again after each wait, because another call may have started an fsync in the meantime.
+    while (this.#flushing !== null || this.#writing !== null) await (this.#flushing ?? this.#writing);
     if (!this.#dirty || this.#closed) return;
     this.#dirty = false;
     this.#slot = (this.#slot + 1) % slotOffsets.length;

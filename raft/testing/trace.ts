@@ -1,6 +1,6 @@
 /**
- * A hash of all events of a simulation. Two different runs have the same hash with a probability of only 2^-64. The
- * trace can also record the events as lines of text.
+ * A hash of all events of a simulation. Two different runs are very unlikely to have the same hash. The trace can also
+ * record the events as lines of text.
  *
  * @module
  */

@@ -96,3 +96,22 @@ Deno.test("the first unflushed note starts the timer, which flushes all notes wr
   assert(timers.length === 2);
   await syncMarker.close(true);
 });
+
+Deno.test("close waits for the fsync of another flush, even if both were waiting for the same write", async () => {
+  const fileSystem = new CrashFileSystem();
+  await (await open(fileSystem, note(1))).close(true);
+  const steps: string[] = [];
+  const openFile = fileSystem.open.bind(fileSystem);
+  fileSystem.open = async (name, options) => {
+    const file = await openFile(name, options);
+    return Object.assign(file, {
+      sync: () => settled().then(() => void steps.push("synced")),
+      close: () => void steps.push("closed"),
+    });
+  };
+  const marker = await open(fileSystem, note(2));
+  steps.length = 0;
+  marker.note(note(3));
+  await Promise.all([marker.flush(), marker.close(true)]);
+  assertEquals(steps, ["synced", "closed"]);
+});
