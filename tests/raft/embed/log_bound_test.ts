@@ -16,7 +16,7 @@ const maxRaftStateBytes = 25_000;
 const boundBytes = 100_000;
 const urgentBytes = 50_000;
 
-/** A `LogPace` over a log whose size the test controls. */
+/** A `LogPace`, which throttles commands, over a log whose size the test controls. */
 class Bench {
   readonly clock = new ManualClock();
   logBytes = 0;
@@ -117,11 +117,12 @@ Deno.test("a snapshot that takes ten times as long as expected throttles command
   }
 });
 
-Deno.test("a command that exceeds the allowance delays the following commands", () => {
+Deno.test("a command that exceeds the quota delays the following commands", () => {
   const bench = new Bench();
   bench.logBytes = urgentBytes;
   assertEquals(bench.run(5, 10_000), 1);
-  // The command leaves a debt of just under 10,000 bytes, which is repaid at 40,000 bytes per second.
+  // The command exceeds the quota by just under 10,000 bytes. The quota recovers at 40,000 bytes per second, so the
+  // next command waits about 250 ms.
   assertEquals(bench.run(240, 10_000), 0);
   assertEquals(bench.run(10, 10_000), 1);
 });

@@ -55,7 +55,7 @@ Deno.test("when the leader stops, another member takes over and nothing is lost"
   assertEquals(second.journal.lines, ["before", "after"]);
 });
 
-Deno.test("a caller of a deposed leader learns that another command has taken the log index of the caller's command", async () => {
+Deno.test("if another command takes the log index of a deposed leader's command, the caller is notified", async () => {
   await using cluster = await Cluster.start(3);
   const old = await cluster.elect();
   cluster.network.isolate(old.id);
@@ -90,7 +90,7 @@ Deno.test("a permanently partitioned leader reports an unknown outcome when the 
   assertEquals(error.reason, "timeout");
 });
 
-Deno.test("a partitioned leader fails pending commands after an election timeout, and later commands immediately", async () => {
+Deno.test("a partitioned leader fails pending commands after an election timeout, and fails later commands immediately", async () => {
   await using cluster = await Cluster.start(3);
   const { id, replica } = await cluster.elect();
   await cluster.clock.advance(100);

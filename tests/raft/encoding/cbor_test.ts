@@ -4,7 +4,10 @@ import { CborError, type CborValue, decodeCbor, encodeCbor, maxDepth, maxItems }
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
 import { acceptedVectors, refusedVectors } from "./rfc8949_vectors.ts";
 
-/** Returns a copy in which decoded maps, which have no prototype, are ordinary objects and so equal object literals. */
+/**
+ * Copies a decoded value so that it can be compared with object literals. Decoded maps have no prototype, but their
+ * copies are ordinary objects.
+ */
 function plain(value: CborValue): CborValue {
   return structuredClone(value);
 }

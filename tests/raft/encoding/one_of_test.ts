@@ -1,6 +1,6 @@
 /**
- * Tests items that are defined by a field visitor. Valid items round-trip, and invalid items are refused both when they
- * are written and when they are read.
+ * Tests `OneOf`, which encodes several kinds of items. Each kind is defined by a function that visits its fields. Valid
+ * items round-trip. Invalid items are refused both when they are written and when they are read.
  */
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { CborError, type CborValue, encodeCbor } from "../../../raft/encoding/cbor.ts";

@@ -1,5 +1,6 @@
 /**
- * Generates random items from any definition, so that property tests cover every kind of item, including future kinds.
+ * Generates random items, such as commands, from the `Definition` of their encoding. Property tests therefore cover
+ * every kind of item, including kinds that are added later.
  *
  * @module
  */

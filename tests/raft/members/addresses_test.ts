@@ -209,7 +209,8 @@ Deno.test("a node uses the address that a peer announces if the peer's address i
     const leader = world.leader() ?? "";
     const victim = world.names.find((id) => id !== leader) ?? "";
     world.kill(victim);
-    // This address was never in the configuration, so the node could mistake it for the address of a proxy.
+    // The victim's --peers get a wrong address for the leader. That address was never in the configuration, so the
+    // victim could mistake it for the address of a proxy.
     await world.start(victim, world.flagsWith(victim, { ...world.peers, [leader]: addressesAfter(5)[leader] ?? "" }));
     const others = world.names.filter((id) => id !== victim && id !== leader);
     for (const other of others) world.kill(other);

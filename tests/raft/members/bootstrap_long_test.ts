@@ -12,8 +12,8 @@ import { dataDir } from "../../support/simulated_cluster.ts";
 const policies: readonly CrashPolicy[] = ["none", "all", "prefix", "random"];
 
 /**
- * Each disk operation has two phases, "before" and "after". The tests crash only at every third phase, which still
- * covers both "before" and "after" phases. Testing every phase would take a minute.
+ * Each disk operation has two phases, "before" and "after". The tests crash a node only at every third phase, because
+ * testing every phase would take a minute. The step is odd, so both kinds of phase are covered.
  */
 const step = 3;
 
@@ -157,7 +157,7 @@ Deno.test("a wrong address in --peers does not pull a new node of another deploy
   await world.simulation.run(async () => {
     const theirs = { n1: at(7101), n2: at(7102), n3: at(7103) };
     const start = (id: keyof typeof theirs) => world.start(`their ${id}`, { id, listen: theirs[id], peers: theirs });
-    // Their n3 is not running yet.
+    // Start n1 and n2 of the other deployment. Its n3 stays down, so that deployment cannot bootstrap yet.
     await start("n1");
     await start("n2");
     await world.start("n1", world.flagsWith("n1", { n2: theirs.n2 }));
@@ -219,8 +219,8 @@ Deno.test("if two of three disks are lost while one node holds a draft, the node
 Deno.test("a node that holds a draft enters its cluster even if it is restarted with --join", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
-    // The founder is the last node to write the draft. By then n2 holds the draft, but n2 dies before it learns that
-    // the bootstrap has succeeded.
+    // The founder (n1, which coordinates the bootstrap) is the last node to persist the draft. So n2 already has the
+    // draft at that point, but n2 dies before it learns that the bootstrap has succeeded.
     await cutWhenHeld(world, "n1", ["n2"]);
     await world.until("a leader", () => world.leader() !== null);
     const { n1 = "", n2 = "", n3 = "" } = world.peers;

@@ -1,7 +1,7 @@
 /**
- * All nodes of a cluster lose power simultaneously, before or after each operation on any of their disks. Depending on
- * the crash policy, the disks keep all unsynced writes, none of them, a prefix, or a random subset. A client appends
- * throughout, and no acknowledged append may be lost.
+ * Crash tests in which all nodes of a cluster lose power simultaneously. The power fails just before or just after an
+ * operation on any of their disks. Depending on the crash policy, the disks keep all unsynced writes, none of them, a
+ * prefix, or a random subset. A client appends throughout, and no acknowledged append may be lost.
  *
  * @module
  */
@@ -23,11 +23,11 @@ export interface ClusterCrashTally {
   readonly violations: readonly string[];
 }
 
-/** Waits for the given number of disk operations, counted across all nodes, then cuts the power of all nodes. */
+/** Cuts the power of all nodes after `operations` phases of disk operations, counted across all nodes. */
 function cutPowerAfter(world: MembersWorld, operations: number, policy: CrashPolicy): Promise<void> {
   const { promise, resolve } = Promise.withResolvers<void>();
   const disks = world.names.map((id) => world.simulation.process(id).disk);
-  // Each operation is counted twice: before it starts, and after it has completed but before its caller is notified.
+  // Each operation has two phases: before it starts, and after it has completed but before its caller is notified.
   let left = operations;
   for (const disk of disks) {
     disk.observer = () => {

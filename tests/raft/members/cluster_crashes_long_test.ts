@@ -1,5 +1,5 @@
 /**
- * A small sample of the whole-cluster part of `deno task crash-states`.
+ * A small sample of the whole-cluster power failures that `deno task crash-states` tests.
  *
  * @module
  */

@@ -1,5 +1,9 @@
 /**
- * Two processes that both run as the first node never bootstrap two clusters.
+ * Tests that only one cluster is bootstrapped, even if two processes both run as the founder.
+ *
+ * The *founder* is the node that coordinates the bootstrap. As in Paxos, each attempt is a numbered *round*. The
+ * founder first asks the other nodes to *promise* that they will reject earlier rounds. It then asks them to *hold*
+ * (persist) the *draft*, which is the proposed initial configuration.
  *
  * @module
  */
@@ -87,7 +91,7 @@ Deno.test("of two founders in the same round, the one with the greater id wins, 
   assertEquals((await hold(again, draftOf(second))).kind, "done");
 });
 
-Deno.test("when a draft and a later round race in one node, either the draft is refused or the later round's founder receives the draft", async () => {
+Deno.test("if a node gets a draft and a promise request for a later round concurrently, it either refuses the draft or returns the draft with its promise", async () => {
   const [first, second] = [{ number: 1, founder: "n1#d0" }, { number: 2, founder: "n1#d3" }];
   for (const isHeldFirst of [true, false]) {
     const { node } = await newNode();
@@ -113,7 +117,7 @@ Deno.test("a process that has closed its directory no longer writes to it", asyn
   assertEquals((await written()).promised?.number, 1);
 });
 
-Deno.test("a node promises nothing if its --peers do not lead to the founder, or list other node names than the founder's", async () => {
+Deno.test("a node promises nothing if its --peers do not lead to the founder, or if the two nodes' --peers list different names", async () => {
   const { node, written } = await newNode();
   const round = { number: 1, founder: "n1#d0" };
   const elsewhere = await node.promise({ kind: "promise", round, names }, false);
@@ -152,7 +156,8 @@ Deno.test("exactly one cluster is bootstrapped even if two processes run as n1, 
         await restart(machine);
       }
       if (world.ledClusters.size === 0) bootstrappedLate++;
-      // The operator stops one of the two n1 processes: the one that is in no cluster, or that the other has replaced.
+      // The operator stops one of the two n1 processes and keeps the one that is a member. The stopped process either
+      // is in no cluster or has been replaced.
       const progress = (machine: string): number => world.status(machine)?.lastApplied ?? -1;
       const [latest = ""] = machines.toSorted((one, other) => progress(other) - progress(one));
       const { voters } = world.configuration(latest);

@@ -1,4 +1,7 @@
-/** How a recovered node treats the cluster that it was recovered from. */
+/**
+ * Disaster recovery creates a new cluster from one node's data directory. These tests check how a recovered node treats
+ * its former cluster.
+ */
 import { assertEquals, assertMatch } from "@std/assert";
 import { currentVersion } from "../../../raft/core/version.ts";
 import { recoverDataDirectory } from "../../../raft/admin/disk.ts";
@@ -53,7 +56,7 @@ Deno.test("if a learner had no log when its cluster was recovered on another nod
   });
 });
 
-Deno.test("a recovered cluster remembers its members' former addresses, so that outdated flags do no harm", async () => {
+Deno.test("a recovered cluster remembers its members' former addresses, which outdated flags may still list", async () => {
   const world = new MembersWorld(2);
   for (const name of world.names) world.versions.set(name, currentVersion);
   await world.simulation.run(async () => {

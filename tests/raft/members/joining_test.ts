@@ -176,7 +176,7 @@ Deno.test("nodes whose --peers lead to a node of another cluster wait, and do no
   });
 });
 
-Deno.test("a node that entered the cluster through an entry that was later truncated can still be added", async () => {
+Deno.test("if the entry that added a node is truncated, the node can be added again", async () => {
   for (let seed = 1; seed <= 5; seed++) {
     const world = new MembersWorld(seed);
     await world.simulation.run(async () => {
@@ -186,7 +186,8 @@ Deno.test("a node that entered the cluster through an entry that was later trunc
       const others = world.names.filter((id) => id !== leader);
       await world.start("n4", joining([world.peers[leader] ?? ""]));
       await world.until("n4 to wait", () => world.status("n4")?.state === "waiting");
-      // The leader still hears from the other nodes when it gets the request, but its entry does not reach them.
+      // Block only the leader's outgoing messages. The leader still hears from the other nodes, so it accepts the
+      // request to add n4. But the new configuration entry does not reach those nodes.
       for (const other of others) world.simulation.network.block(leader, other);
       assertEquals((await add(world)).kind, "done");
       await world.until("n4 to enter", () => (world.status("n4")?.clusterId ?? "") !== "");

@@ -1,6 +1,7 @@
 /**
- * A disk acknowledges writes that a power failure then erases without a trace. The leader reminds the follower
- * of the index that it acknowledged, so the follower detects the loss and stops.
+ * A follower's disk acknowledges writes, but a power failure then erases them without a trace. The leader sends the
+ * follower the last index that the follower acknowledged. The follower's log ends before that index, so the follower
+ * detects the loss and stops.
  *
  * After an operator empties the node's directory, the node rejoins.
  *
@@ -48,7 +49,7 @@ Deno.test("a follower that has lost acknowledged entries stops, and rejoins once
       world.simulation.process(victim).disk.restore(dataDir, before);
       await world.start(victim);
       await untilStopped(world, victim);
-      // A restart by a supervisor does no harm, and changes nothing.
+      // If a supervisor restarts the node, the node stops again with the same error.
       await world.start(victim);
       await untilStopped(world, victim);
       expected += await world.append(10, 5);
@@ -73,7 +74,8 @@ Deno.test("a node that lost entries and then got an empty directory does not hel
       // Only the leader and the victim get the next entries.
       world.kill(other);
       expected += await world.append(5, 3);
-      // Restart within an election timeout, because a leader that loses its quorum forgets the acknowledged indexes.
+      // Restart the victim within an election timeout. Otherwise the leader would lose its quorum and forget the index
+      // that the victim acknowledged, and the victim could not detect its loss.
       world.kill(victim, "process");
       world.simulation.process(victim).disk.restore(dataDir, before);
       await world.start(victim);

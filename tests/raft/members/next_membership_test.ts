@@ -279,7 +279,7 @@ Deno.test("former addresses are kept, newest first, until they are in use again"
   assertEquals(move(Array.from({ length: 32 }, (_, index) => `F${index}`), "B", "M").length, 32);
 });
 
-Deno.test("when a member is moved, the address that the leader's --peers give for it is recorded as a former address", () => {
+Deno.test("when a member is moved, its address in the leader's --peers is recorded as a former address", () => {
   const view = { ...viewOf({ title: "", members: three }), configuredAddress: (name: string) => `${name}'s flag` };
   for (const found of ["n2#b", "n2#new"]) {
     const answer = changedMembership(view, { action: "move", name: "n2", address: "M" }, found);

@@ -59,7 +59,8 @@ class Operator {
       case "empty":
         this.world.kill(machine);
         this.world.empty(machine);
-        // Without a log, the node can rely only on its flags, and its old flags may be outdated.
+        // Without a log, the node can find the cluster only through its flags. The old flags may be outdated, so pass
+        // current flags.
         await this.world.start(machine, this.#flags(name, random.chance(0.5)));
         break;
       case "readdress":

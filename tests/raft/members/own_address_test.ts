@@ -1,4 +1,4 @@
-/** The address at which a node listens is not taken for the address at which others reach it. */
+/** Tests that a node distinguishes its listen address from its advertised address, at which other nodes reach it. */
 import { assertEquals, assertMatch } from "@std/assert";
 import { KvServer, type KvServerOptions } from "../../../kv/mod.ts";
 import { recoverDataDirectory } from "../../../raft/admin/disk.ts";
@@ -80,7 +80,7 @@ Deno.test("the advertised address comes from the options, and from the log only 
 });
 
 for (const listen of ["0.0.0.0:7001", "10.0.0.1:7001", "n1.test:7001"]) {
-  Deno.test(`a node that is recovered with join, and listens on ${listen}, keeps its host name`, () =>
+  Deno.test(`a recovered node keeps its host name when it starts with --join and listens on ${listen}`, () =>
     onHosts(async (hosts) => {
       await hosts.bootstrap();
       await hosts.recover();
@@ -95,7 +95,7 @@ for (const listen of ["0.0.0.0:7001", "10.0.0.1:7001", "n1.test:7001"]) {
     }));
 }
 
-Deno.test("advertise gives a recovered node a new address, and appears in a new node's advice", () =>
+Deno.test("--advertise gives a recovered node a new address, which appears in the add command that a new node suggests", () =>
   onHosts(async (hosts) => {
     await hosts.bootstrap();
     await hosts.recover();
@@ -107,7 +107,7 @@ Deno.test("advertise gives a recovered node a new address, and appears in a new 
     assertEquals(await hosts.logged(), { n1: "n1.new:7001", n2: "n2.new:7001" });
   }));
 
-Deno.test("a changed advertise is recorded although the former address still works", () =>
+Deno.test("a new advertised address is recorded although the former address still works", () =>
   onHosts(async (hosts) => {
     await hosts.bootstrap();
     await hosts.stopAll();
@@ -127,7 +127,7 @@ Deno.test("an advertised address that does not work is reported, and not recorde
     assertEquals(await hosts.logged(), peers);
   }));
 
-Deno.test("a node without any address says so, and advertise corrects the log", () =>
+Deno.test("a node without a known address asks for --advertise, and the advertised address is then recorded in the log", () =>
   onHosts(async (hosts) => {
     await hosts.start("n1", { peers: { n1: "0.0.0.0:0" } });
     await hosts.until("n1 to lead", () => hosts.leader() === "n1");

@@ -74,7 +74,8 @@ export async function stoppedCluster(seed: number, isVaried: boolean): Promise<S
       await world.until("a leader", () => world.leader() !== null);
       await append(random.between(1, 3));
     }
-    // Wait until everything is replicated and the sync markers are flushed.
+    // Wait until everything is replicated, and each node has flushed its sync marker (the file that records which
+    // writes are durable).
     await world.simulation.sleep(1_000);
     if (isVaried && random.chance(0.5)) {
       world.kill(world.names.find((id) => id !== world.leader()) ?? "");
@@ -85,7 +86,7 @@ export async function stoppedCluster(seed: number, isVaried: boolean): Promise<S
   }, { timeoutMs: 3_600_000 });
   const images = new Map(world.names.map((id) => [id, world.image(id)]));
   const places = new Map([...images].map(([id, image]) => [id, entryPlaces(image)]));
-  // An entry that two of the three nodes have at the end is committed, because no change was in progress.
+  // An entry is committed if two of the three nodes have it, because the cluster was idle when it stopped.
   const all = [...new Set([...places.values()].flatMap((own) => [...own.keys()]))].sort((one, other) => one - other);
   const committed = all.filter((index) => [...places.values()].filter((own) => own.has(index)).length >= 2);
   const indexes = [...committed];

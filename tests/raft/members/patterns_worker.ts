@@ -1,5 +1,6 @@
 /**
- * A worker of `repair_patterns.ts`: checks a share of the patterns, and replies with the counts.
+ * A worker of `repair_patterns.ts`. It checks a share of the patterns (combinations of corrupted log entries), and
+ * replies with the counts of their outcomes.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Logs with holes are repaired from the nodes that have the missing entries. These tests check a sample of the patterns
- * of `deno task repair-patterns`, and the limits of what a repair can do.
+ * A node repairs damaged entries in its log by fetching them from other nodes. These tests check a sample of the damage
+ * patterns that `deno task repair-patterns` covers. They also check the limits of a repair.
  *
  * @module
  */

@@ -1,7 +1,7 @@
 /**
- * Tests of lost disks, damaged logs and outdated copies of a data directory. A node with an empty directory at a
- * member's address replaces that member without an operator. A node refuses to start from an outdated copy. No
- * acknowledged write is lost, and no data is modified when no quorum is left.
+ * Tests of lost disks, damaged logs and outdated copies of a data directory. If a node starts with an empty directory
+ * at a member's address, it replaces that member without an operator. A node refuses to start from an outdated copy. No
+ * acknowledged write is lost. If no quorum is left, no data is modified.
  *
  * @module
  */
@@ -80,7 +80,8 @@ async function strike(world: MembersWorld, disaster: Disaster, victimLeads: bool
   await world.untilMember(victim);
   await world.untilCaughtUp(victim);
   const former = world.status(victim)?.memberId ?? "";
-  // Damage to the last batch can be distinguished from an unfinished write only once the sync marker covers that batch.
+  // Wait for the node to flush its sync marker, the file that records which batches are durable. Until then, damage to
+  // the last batch would look like an unfinished write.
   await world.simulation.sleep(2 * flushDelayMs);
   world.kill(victim);
   const appends = world.append(25, 20);
@@ -233,7 +234,7 @@ function tearLog(world: MembersWorld, id: string): void {
   world.simulation.process(id).disk.restore(dataDir, image.set(segment, Uint8Array.of(...log, ...log.slice(-40, -20))));
 }
 
-Deno.test("with a bare majority running, a log tail that may be either a torn write or damage delays the election by only a few election timeouts", async () => {
+Deno.test("a bare majority elects a leader within a few election timeouts, even if one node cannot tell whether its log tail is torn or damaged", async () => {
   const timeoutMs = 100;
   for (let seed = 1; seed <= 5; seed++) {
     const world = new MembersWorld(seed, 3, { tickMs: timeoutMs / 10, electionTimeoutTicks: 10 });
@@ -242,7 +243,8 @@ Deno.test("with a bare majority running, a log tail that may be either a torn wr
       const leader = world.leader() ?? "";
       const [victim = "", other = ""] = world.names.filter((id) => id !== leader);
       world.kill(other, "process");
-      // Nothing that is written from now on will be covered by the sync marker when the power fails.
+      // Let the sync marker catch up now. The power fails before the next flush of the marker, so the marker will not
+      // record the following appends as durable.
       await world.simulation.sleep(2 * flushDelayMs);
       let expected = await world.append(0, 2);
       world.kill(victim, "power", "none");
@@ -261,7 +263,7 @@ Deno.test("with a bare majority running, a log tail that may be either a torn wr
   }
 });
 
-Deno.test("a node with a torn log completes a bare majority, even if the other node has compacted the entries that follow", async () => {
+Deno.test("a node with a torn log forms a majority with one other node, even if that node has compacted the entries after the tear", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
     await world.bootstrap();

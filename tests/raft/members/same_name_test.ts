@@ -134,7 +134,8 @@ Deno.test("if two processes have the same member id, the nodes that hear from bo
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
     const { leader, former } = await bootstrapWithFollowerN2(world);
-    // An operator adopts a copy as the newest state of n2, while n2 is still running.
+    // While n2 is still running, an operator copies its directory to another machine, and declares the copy to be the
+    // newest state of n2 (`balsa disk adopt`).
     const { disk } = world.simulation.process(spare);
     disk.restore(dataDir, world.image("n2"), true);
     await adopt(world, spare);

@@ -21,7 +21,10 @@ export function at(port: number): string {
   return `127.0.0.1:${port}`;
 }
 
-/** Machines with one node each, and the operator's actions on them. A machine is named after its first node. */
+/**
+ * Machines with one node each, and the operator's actions on them. A machine is named after the first node that ran on
+ * it.
+ */
 export class MembersWorld {
   readonly simulation: Simulation;
   /** The addresses of the initial nodes, by name. */

@@ -12,8 +12,8 @@ import { Bench } from "./support/bench.ts";
 import { Cluster, type Member } from "./support/cluster.ts";
 
 /**
- * Delivers an AppendEntries from the leader of `term`. It starts at index 1 and has one entry for each element of
- * `terms`.
+ * Delivers an AppendEntries from the leader of `term`. The message's entries start at index 1, and `terms` lists their
+ * terms.
  */
 async function receiveEntries(
   bench: Bench,

@@ -96,7 +96,7 @@ Deno.test("a proposer receives the entry id if its command is accepted, and othe
   assertEquals(host.commands.size, 0);
 });
 
-Deno.test("a command that has waited for the whole interval between two overdue checks is refused as overloaded, but later commands are not", () => {
+Deno.test("refuseOverdue() refuses a command as overloaded only if the command was already queued at the previous call", () => {
   const host = new FakeHost();
   host.submit("1");
   host.submit("2");

@@ -28,7 +28,9 @@ async function makeLeader(bench: Bench, node: RaftNode): Promise<void> {
   assertEquals(bench.applied.length, 1, "the no-op");
 }
 
-/** Replies to the latest round as n2 and n3, whose logs match the leader's up to `matchIndex`. */
+/**
+ * Delivers the replies of n2 and n3 to the latest heartbeat round. Their logs match the leader's up to `matchIndex`.
+ */
 function answerRound(bench: Bench, matchIndex: number): void {
   const rounds = bench.sent.map((message) => message.type === "AppendEntries" ? message.readRound : 0);
   const reply = { type: "AppendEntriesReply", to: "n1", term: 1, success: true, hint: { index: 0, term: 0 } } as const;

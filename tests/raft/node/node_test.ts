@@ -70,7 +70,7 @@ Deno.test("a disk that blocks the event loop does not delay sending entries to f
   assertEquals(order, ["AppendEntries to n2", "AppendEntries to n3", "write"]);
 });
 
-Deno.test("a follower acknowledges entries before it applies earlier ones, unless its disk is slow", async () => {
+Deno.test("a follower acknowledges new entries before it applies earlier committed entries, unless its disk is slow", async () => {
   const bench = new Bench(["n1", "n2", "n3"]);
   await using _node = await bench.start();
   const order: string[] = [];

@@ -43,7 +43,9 @@ class Bench {
     }),
   }, this);
 
-  /** Index of the last entry that must not be replayed after a restart. */
+  /**
+   * Index of the last entry that must not be replayed after a restart. A snapshot is due until one covers this entry.
+   */
   snapshotDue = 0;
   /** Index of the last entry that shrank the state substantially. */
   shrunkAt = 0;

@@ -1,5 +1,7 @@
 /**
- * Tests that steps of wall clocks neither end a lease early nor keep it alive, in virtual time.
+ * A *step* is a jump of a wall clock. These tests check, in virtual time, that a step neither ends a lease early nor
+ * keeps it alive indefinitely. Whenever the time may have jumped, the leader *marks* its next entry with `elapsedMs`,
+ * the monotonic time since the previous timestamp.
  */
 import { assert, assertAlmostEquals, assertEquals } from "@std/assert";
 import { type Clerk, Lock } from "../../../mod.ts";
@@ -26,7 +28,8 @@ Deno.test("timestamps: the first entry of a term and the first entry after a for
   assertEquals([append(100, 1), append(0.7, 1), append(500.7, 1), append(200.5, 2)], [98, undefined, undefined, 198]);
   clock.wallOffsetMs = -hourMs;
   assertEquals(append(100, 2), undefined);
-  // Undoing a backward step is a forward step. An entry that is refused does not use up the mark.
+  // Undoing a backward step is a forward step. The first timestamp after the step is never appended, as if its entry
+  // had been refused. So the following entry must still be marked.
   clock.wallOffsetMs = 0;
   timestamps.next(2, 7);
   assertEquals([append(300.5, 2), append(100, 2)], [298, undefined]);
@@ -34,7 +37,7 @@ Deno.test("timestamps: the first entry of a term and the first entry after a for
   assertEquals(append(100, 3, 6), undefined, "earlier releases cannot read the mark");
 });
 
-Deno.test("timestamps: a new leader counts from when the last timestamp arrived, in an entry or in a snapshot", () => {
+Deno.test("timestamps: a new leader measures elapsedMs from the arrival of the last timestamp, in an entry or in a snapshot", () => {
   const last = { index: 1, term: 1 };
   const appending = (clusterTimeMs: number): RaftEvent => ({
     type: "message",

@@ -1,4 +1,4 @@
-/** The real clock. It must work around `setTimeout`, which fires immediately for delays above 2^31 - 1 ms. */
+/** Tests the real clock. It must work around a limit of `setTimeout`: a delay above 2^31 - 1 ms fires immediately. */
 import { assertEquals } from "@std/assert";
 import { realClock } from "../../../raft/ports/clock.ts";
 

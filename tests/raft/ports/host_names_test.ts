@@ -1,4 +1,4 @@
-/** Tests host names with the runtime's own lookup. It also runs on Node and Bun. */
+/** Tests host names with the runtime's own DNS lookup. This test also runs on Node and Bun. */
 import { assert, assertEquals } from "@std/assert";
 import { parseAddress } from "../../../raft/ports/network.ts";
 import { discardSocket } from "../../../raft/ports/race.ts";

@@ -177,7 +177,7 @@ const checks: Record<string, Check> = {
     const { near, far, listener } = await connect(harness);
     far.socket.setPaused(true);
     near.socket.write(pattern(200_000));
-    // Round trips on a second connection give the bytes enough time to arrive.
+    // Make round trips on a second connection. Meanwhile the bytes have enough time to reach the paused end.
     const beside = await connect(harness);
     beside.far.onData = (bytes) => beside.far.socket.write(bytes.slice());
     for (let trip = 1; trip <= 20; trip++) {
@@ -205,8 +205,8 @@ const checks: Record<string, Check> = {
   async "isFinished is set only for the end whose peer closed the connection"(harness) {
     for (const flush of [false, true]) {
       const { near, far, listener } = await connect(harness);
-      // Make sure that the bytes that TLS sends after its handshake have been read. Closing a socket with unread bytes
-      // would reset the connection.
+      // TLS sends some bytes after its handshake. Wait until `near` has read them, because closing a socket with unread
+      // bytes would reset the connection.
       far.socket.write(pattern(1));
       await harness.until(() => near.received.length === 1);
       near.socket.close("had enough", { flush });

@@ -7,8 +7,9 @@ import { networkContract } from "./network_contract.ts";
 import { until } from "../../support/until.ts";
 
 /**
- * Returns an address that no other process uses. A system-assigned port is not suitable: once closed, it could be
- * reassigned to another test, or to an outgoing connection that then connects to itself.
+ * Returns an address that no other process uses. A system-assigned port is not suitable, because the system may reuse
+ * the port once it is closed. Another test could then get the port. So could an outgoing connection to that port, which
+ * would connect to itself.
  */
 function freeAddress(): string {
   return `127.0.0.1:${freePorts(1)[0]}`;

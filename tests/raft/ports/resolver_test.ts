@@ -1,4 +1,4 @@
-/** Tests that DNS lookups are shared, limited and remembered. */
+/** Tests that concurrent dials share a DNS lookup, that few lookups run at once, and that answers are cached. */
 import { assertEquals } from "@std/assert";
 import { settle } from "../../support/manual_clock.ts";
 import { ScriptedDns, track } from "./scripted_dns.ts";
@@ -12,7 +12,7 @@ async function abandon({ resolver }: ScriptedDns, hostname: string): Promise<voi
   assertEquals(attempt.result, "timed out");
 }
 
-Deno.test("resolver: dials that time out during an outage leave one lookup for each name, and few in all", async () => {
+Deno.test("resolver: when dials time out during a DNS outage, at most one lookup per name keeps running, and only a few in total", async () => {
   const dns = new ScriptedDns();
   for (let round = 0; round < 10; round++) for (const name of ["a", "b", "c", "d"]) await abandon(dns, name);
   assertEquals(dns.asked, ["a", "b"]);
@@ -31,7 +31,7 @@ Deno.test("resolver: concurrent dials share a lookup, and each later dial sees t
   assertEquals([moved.result, dns.clock.pendingTimers], [{ ips: ["10.0.0.3"], problem: "" }, 0]);
 });
 
-Deno.test("resolver: a late answer is kept, and a slow lookup delays dials only at its start", async () => {
+Deno.test("resolver: a late answer is cached, and dials wait only for the first 200 ms of a slow lookup", async () => {
   const dns = new ScriptedDns();
   await abandon(dns, "a");
   await dns.answer("a", "10.0.0.1");
@@ -64,7 +64,7 @@ for (
   });
 }
 
-Deno.test("resolver: a name without an answer is looked up before a known name is refreshed", async () => {
+Deno.test("resolver: a name without a cached answer is looked up before a cached name is refreshed", async () => {
   const dns = new ScriptedDns();
   await abandon(dns, "known");
   await dns.answer("known", "10.0.0.1");

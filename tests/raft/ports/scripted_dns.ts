@@ -1,5 +1,5 @@
 /**
- * A resolver whose lookups the test answers.
+ * A DNS resolver for tests. The test supplies the result of each lookup.
  *
  * @module
  */
@@ -38,7 +38,7 @@ export class ScriptedDns {
   }
 }
 
-/** Returns an object that shows how a promise has settled: with its value, or with the message of its error. */
+/** Returns an object whose `result` is set when the promise settles: to the value, or to the error's message. */
 export function track<Value>(promise: Promise<Value>): { result?: Value | string } {
   const tracked: { result?: Value | string } = {};
   promise.then((value) => tracked.result = value, (error) => tracked.result = error.message);

@@ -19,7 +19,7 @@ const authority = "basicConstraints=critical,CA:TRUE";
 for (const [name, make] of Object.entries({ real: () => new DenoNetwork(), memory: () => new MemoryNetwork() })) {
   networkContract(`tls over the ${name} network`, () => ({
     network: new TlsNetwork(make(), certificates.of("node")),
-    // Once closed, a system-assigned port could be reassigned to another test.
+    // Do not use a system-assigned port: once it is closed, the system could assign it to another test.
     get listenAddress() {
       return `127.0.0.1:${freePorts(1)[0]}`;
     },

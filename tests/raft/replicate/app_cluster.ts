@@ -14,7 +14,10 @@ import type { Simulation } from "../../../raft/testing/mod.ts";
 import { type ClusterOptions, SimulatedCluster } from "../../support/simulated_cluster.ts";
 import type { ServiceOptions } from "../../../raft/service/server/server.ts";
 
-/** In the options of a simulated server, `version` selects the release. The program's own version goes in `program`. */
+/**
+ * The options of a simulated node. Here `version` selects the Balsa release to simulate, so a test must pass the
+ * version of the application's program as `program.version`.
+ */
 type AppOptions<State extends object, Commands> = ReplicateOptions<State, Commands> & {
   readonly program?: Partial<ReplicateOptions<State, Commands>>;
 };

@@ -98,7 +98,7 @@ function replaceWhole(state: Properties, random: SeededRandom): void {
   }
 }
 
-/** Changes an item that has moved since the command found it. */
+/** Finds items in an array, moves them within the array, and then changes them through the earlier references. */
 function changeMoved(list: unknown, random: SeededRandom): void {
   if (!Array.isArray(list)) return;
   list.push({ count: 0 }, { count: 1 });
@@ -131,8 +131,8 @@ Deno.test("changes: random commands have the same effect on the leader, on a fol
     const random = new SeededRandom(`changes ${seed}`);
     let model = copyPlain(randomState(random), "model");
     const [leader, follower] = [new PlainState(model), new PlainState(model)];
-    /** The changes of one or several commands. */
     const clusterVersion = seed % 5 === 0 ? 6 : currentVersion;
+    /** Records the changes of one or several commands. */
     let recorder = { to: new CborWriter(), last: null as object | null, maxBytes: () => Infinity, clusterVersion };
     for (let command = 0; command < 12; command++) {
       const steps = random.integer(30);

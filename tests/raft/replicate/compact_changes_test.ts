@@ -1,4 +1,7 @@
-/** From cluster version 7 on, the log gets the changed bytes of an array, and a reference to a moved ReplicatedMap. */
+/**
+ * From cluster version 7 on, changes are logged compactly. For a Uint8Array, only the changed bytes are logged. For a
+ * ReplicatedMap that moves within the state, only a reference is logged.
+ */
 import { assert, assertEquals } from "@std/assert";
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
 import { compactVersion } from "../../../raft/replicate/changes.ts";
@@ -19,7 +22,10 @@ const initial = (): Shop => ({
   canvas: new Uint8Array(10_000),
 });
 
-/** Returns the changes of a command, after checking that they give a follower the leader's state. */
+/**
+ * Runs a command on a leader, and returns the recorded changes. Also checks that a follower reaches the leader's state
+ * by replaying them.
+ */
 function changesOf(command: (state: Shop) => unknown, clusterVersion: number, state = initial()): Uint8Array {
   const [leader, follower, to] = [new PlainState(state), new PlainState(state), new CborWriter()];
   leader.run((state) => void command(state), { to, last: null, maxBytes: () => Infinity, clusterVersion });
@@ -53,7 +59,7 @@ Deno.test("changes: a moved map and a changed byte take a few bytes, but only fr
   }
 });
 
-Deno.test("changes: a map is logged whole if another map of the state has its digest", () => {
+Deno.test("changes: a map is logged whole if another map in the state has the same digest", () => {
   const byDigest = new Map<number, Orders>();
   const padding = "x".repeat(300);
   // A search for the first collision of 32-bit digests; it takes about 100,000 steps.

@@ -1,4 +1,7 @@
-/** The data of a command's error reaches the caller, and earlier releases can still read the result. */
+/**
+ * Tests that the details of a command's error reach the caller, and that earlier releases can still decode the
+ * command's result.
+ */
 import { assert, assertEquals, assertInstanceOf, assertMatch, assertRejects } from "@std/assert";
 import type { NodeEvent } from "../../../raft/monitoring/events.ts";
 import { detailsOf, errorFrom } from "../../../raft/replicate/error_details.ts";
@@ -54,7 +57,7 @@ Deno.test("errors: the name, stack and plain properties reach the caller, and a 
   });
 });
 
-Deno.test("errors: a cluster of an earlier version logs no details", async () => {
+Deno.test("errors: at an earlier cluster version, a command's result carries no error details", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
     const [node] = await new AppCluster(simulation, { state, commands, version: 6 }).startAll();
@@ -63,7 +66,7 @@ Deno.test("errors: a cluster of an earlier version logs no details", async () =>
   });
 });
 
-Deno.test("errors: a client of an earlier version gets no details, which it could not decode", () => {
+Deno.test("errors: a client of an earlier version gets no details, because it could not decode them", () => {
   const error = Object.assign(new Error("taken"), { code: 409 });
   const result = failureOf(error, detailsOf(error));
   assertEquals(objectProtocol.resultFor?.(result, 6), { kind: "threw", message: "taken", code: 409 });

@@ -37,7 +37,7 @@ function start(feed: Feed): StateChunk {
   return chunkOf(feed.answer({ kind: "since", id: 0 }));
 }
 
-/** Returns the oldest id (at most `last`) for which the feed still has all later changes. */
+/** Returns the smallest id (at most `last`) such that the feed still has every change after that id. */
 function oldestKept(feed: Feed, last: number): number {
   let [missing, kept] = [0, last];
   while (kept - missing > 1) {

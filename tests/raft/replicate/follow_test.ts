@@ -1,4 +1,7 @@
-/** `app.follow()` yields the current answer, and a new answer after each change that affects it. */
+/**
+ * `app.follow(selector)` yields the selector's current result (the answer), and a new answer after each change that
+ * affects it.
+ */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { MemoryPlatform } from "../../../raft/embed/platform.ts";
 import { CallError, replicate } from "../../../raft/replicate/replicate.ts";

@@ -45,6 +45,7 @@ test("every process gets the first result, also after a restart", {}, async (clu
   assertEquals(await client.read((state) => state), { sales: 19 });
 });
 
+// A command's error is stored like a result, so a retry with the same key gets the same error.
 test("an error is a result", {}, async (cluster) => {
   const { call } = cluster.server("n1");
   for (let round = 0; round < 2; round++) {
@@ -70,6 +71,7 @@ test("misuse is rejected, and changes nothing", {}, async (cluster) => {
   assertEquals(await read(({ sales }) => sales), 1);
 });
 
+// Stored results may use at most `maxBytes`. At that limit, a call with a new key is rejected until old keys expire.
 test("when the memory is full, new keys wait for old ones to expire", {
   idempotency: { retentionMs: 5000, maxBytes: 300 },
 }, async (cluster) => {

@@ -1,5 +1,8 @@
 // deno-lint-ignore-file no-prototype-builtins
-/** The state behaves like JavaScript, rejects the command, or warns with the path. */
+/**
+ * Tests that the replicated state behaves like ordinary JavaScript objects. Where it cannot, either the command is
+ * rejected, or a warning names the path of the affected value.
+ */
 import { assert, assertEquals, assertRejects, assertStringIncludes, assertThrows } from "@std/assert";
 import { Buffer } from "node:buffer";
 import { isDeepStrictEqual } from "node:util";
@@ -20,7 +23,7 @@ type Step<State = Plain, Argument = undefined> = (
   context: ReplicatedContext,
 ) => unknown;
 
-/** Starts a node whose command `run` calls any function. */
+/** Starts a node with a command `run`, which calls whatever function the test supplies. */
 async function start<State extends object>(state: () => State) {
   const listen = "127.0.0.1:7001";
   const warnings: string[] = [];
@@ -53,7 +56,7 @@ const initial = () => ({
   bytes: new Uint8Array(4),
 });
 
-Deno.test("state: idioms have the same results and effects as on ordinary objects", async () => {
+Deno.test("state: common JavaScript idioms have the same results and effects as on ordinary objects", async () => {
   const argument = { patch: { name: undefined }, same: new Set([1]), parsed: JSON.parse('{"__proto__":{"x":1}}') };
   const steps: Step<Plain, typeof argument>[] = [
     (s, a) => [s.user.hasOwnProperty("name"), s.user.hasOwnProperty("x"), a.hasOwnProperty("patch")],
@@ -82,7 +85,7 @@ Deno.test("state: idioms have the same results and effects as on ordinary object
   assertEquals(node.warnings, []);
 });
 
-Deno.test("state: a name that a command has computed or stored is not inherited", async () => {
+Deno.test("state: a computed or stored key such as 'constructor' does not find a member of Object.prototype", async () => {
   await using node = await start(() => ({ accounts: {} as Record<string, { cents: number }>, payee: "constructor" }));
   const pay = (account: { cents: number } | undefined): boolean => account !== undefined && ++account.cents !== 0;
   assertEquals(await node.run((s, name) => pay(s.accounts[name.toLowerCase()]), "Constructor"), false);
@@ -92,7 +95,7 @@ Deno.test("state: a name that a command has computed or stored is not inherited"
   assertEquals(await node.read((s) => s.accounts[name] === undefined && s.payee.toString()), "constructor");
 });
 
-Deno.test("state: the values of a ReplicatedMap inherit like the rest of the state", async () => {
+Deno.test("state: the values of a ReplicatedMap inherit from Object.prototype in the same way as the rest of the state", async () => {
   const poll = () => ({ votes: {} as Record<string, number>, rounds: [{} as Record<string, number>] });
   await using node = await start(() => ({ polls: new ReplicatedMap([[1, poll()]]) }));
   const { run, read } = node;
@@ -116,7 +119,7 @@ Deno.test("state: the values of a ReplicatedMap inherit like the rest of the sta
   }
 });
 
-Deno.test("state: a name of Object.prototype is an ordinary key where it is data", async () => {
+Deno.test("state: a name such as 'toString' is an ordinary key when a command uses it as data", async () => {
   await using node = await start(() => ({
     counts: {} as Record<string, number>,
     lists: {} as Record<string, number[]>,
@@ -140,7 +143,8 @@ Deno.test("state: a name of Object.prototype is an ordinary key where it is data
   const has = (object: object) => object.hasOwnProperty("ann");
   assertEquals(await read((s) => [has(s.users)]), [false]);
   await assertRejects(() => run((s) => has(s.users) || s.users.ann!.isAdmin), CommandError, "reading 'isAdmin'");
-  // A run that is repeated schedules only once.
+  // If Balsa guesses wrongly whether a name is a key or an inherited method, it undoes the command and runs it again.
+  // The command's timer must still be scheduled only once.
   await run((s, _, context) => {
     context.after(3_600_000, "run");
     const name: string = "valueOf";
@@ -149,7 +153,7 @@ Deno.test("state: a name of Object.prototype is an ordinary key where it is data
   assertEquals(app.status().figures.timers, 1);
 });
 
-Deno.test("state: what cannot be kept is rejected with its path, and nothing changes", async () => {
+Deno.test("state: a change or value that cannot be stored is rejected with its path, and nothing changes", async () => {
   class Timer {
     getTime(): number {
       return 5;
@@ -168,7 +172,7 @@ Deno.test("state: what cannot be kept is rejected with its path, and nothing cha
   assertEquals(await node.run((s) => s), initial());
 });
 
-Deno.test("state: a value that is stored differently causes one warning with its paths", async () => {
+Deno.test("state: if storing a value alters it, one warning names the affected paths", async () => {
   const own = { count: 0 };
   const cases: (readonly [Step, string])[] = [
     [(s) => void (s.a = s.user), "state.user and state.a are one object"],
@@ -262,7 +266,7 @@ Deno.test("state: commands of old log entries keep the behaviour of their releas
   ]]);
 });
 
-Deno.test("state: the status has the number of entries, and growth to 80 % of the limit causes one warning", async () => {
+Deno.test("state: the status reports the number of entries, and growth to 80 % of the limit causes one warning", async () => {
   await using node = await start(() => ({ name: "a", list: [] as number[] }));
   const resize = (entries: number) => node.run((s) => void (s.list = Array(entries - 2).fill(0)));
   await resize(7999);

@@ -24,7 +24,10 @@ function initialized(commands: Record<string, (state: State) => void>): ObjectMa
   return machine;
 }
 
-/** Runs a write followed by `action` as the leader does, and asserts that the command fails without any effect. */
+/**
+ * Runs a command as the leader does. The command changes the state and then calls `action`. Asserts that the command
+ * fails without any effect.
+ */
 function assertFails(action: (state: State) => void, kind: ObjectResult["kind"], text: string): ObjectResult {
   const running = initialized({
     command(state) {
@@ -52,7 +55,7 @@ Deno.test("replicate: `state` must be a function that returns an object, and `co
   });
 });
 
-Deno.test("commands: a thrown value without a text or with an unreadable code still fails the command", () => {
+Deno.test("commands: a command fails cleanly even if the thrown value has no string form, or its `code` getter throws", () => {
   assertFails(
     () => {
       throw Object.create(null);
@@ -71,7 +74,7 @@ Deno.test("commands: a thrown value without a text or with an unreadable code st
   assertEquals(assertFails(throwError, "threw", "sold out"), { kind: "threw", message: "sold out" });
 });
 
-Deno.test("commands: a Map cannot get a property, or be changed past its own methods", () => {
+Deno.test("commands: setting a property on a Map is rejected, and so is changing the Map through Map.prototype", () => {
   assertFails(({ map }) => Object.assign(map, { a: 1 }), "wrong", "Cannot set the property a of state.map");
   assertFails(({ map }) => Map.prototype.set.call(map, "a", 1), "wrong", "Cannot change state.map with a method");
 });

@@ -12,6 +12,7 @@ Deno.test("replicate: a read without a majority says that the leader is missing"
     await n1.read(({ count }) => count);
   }
   await until("the loss of the leader", () => n1.status().leader === null);
-  // If the deadline passes during an attempt, the reason is "timeout", whose message also says "no leader".
+  // The error's reason may be "timeout", if the deadline passes during an attempt. The message says "no leader" in that
+  // case too.
   await assertRejects(() => n1.read(({ count }) => count, { timeoutMs: 50 }), NotDoneError, "no leader");
 });

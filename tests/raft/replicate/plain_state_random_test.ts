@@ -46,7 +46,8 @@ Deno.test("plain state: random commands have the same effect as on ordinary obje
       const next = copyPlain(model, "model");
       try {
         expected = program(next);
-        // An object that is stored in two places becomes two objects, as it does in the state under test.
+        // Copy the model's result. If one object is stored in two places, the copy has two separate objects, as the
+        // state under test does.
         same = new PlainState(next);
       } catch (error) {
         assert(error instanceof StateError, `seed ${seed}, command ${command}: ${error}`);

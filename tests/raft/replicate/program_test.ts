@@ -1,4 +1,7 @@
-/** Later versions of a program: new fields, migrations, and leaders that cannot serve. */
+/**
+ * Tests deploying a new version of an application's program: new fields, migrations, and leaders whose program cannot
+ * run on the stored state.
+ */
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import {
   CallError,
@@ -36,7 +39,10 @@ const second: Program = {
 class Shops extends AppCluster<Shop, typeof commands> {
   readonly events: string[] = [];
 
-  /** Restarts nodes with a program, and with the release that has the cluster version `release`. */
+  /**
+   * Restarts nodes with a program. `release` selects the Balsa release, by the highest cluster version that it
+   * supports.
+   */
   async deploy(program: Program, ids = this.ids, release = 7): Promise<void> {
     for (const id of ids) await this.stop(id);
     const onEvent = ({ event, message }: { event: string; message: string }): void =>
@@ -92,6 +98,7 @@ test("a field that was deleted before cluster version 7 stays deleted", async (s
   assertEquals([Object.keys(await shops.state()), shops.hasEvent("fieldMissing")], [["price"], true]);
 });
 
+// The option `every` runs a command periodically. Here, only those commands run while the cluster is upgraded.
 test("a field that was deleted before cluster version 7 stays deleted if `every` causes the switch", async (shops) => {
   await shops.deploy(first, shops.ids, 6);
   await shops.server("n1").call.drop("coupon");
@@ -130,6 +137,8 @@ test("a migration takes effect once, before the first read, and not in a new clu
   assertEquals([programVersion, stateVersion], [2, 2]);
 });
 
+// A leader is outdated if its program is older than the stored state. It transfers leadership once another node runs
+// the newer program.
 test("an outdated leader runs nothing, and yields when it can", async (shops) => {
   await shops.deploy(second);
   await shops.server("n1").call.sell();
@@ -168,6 +177,8 @@ for (
   });
 }
 
+// The new program version needs cluster version 7. One member still runs an earlier Balsa release, so that member leads
+// and serves with the old program until it is upgraded.
 test("a version waits for the last member of an earlier release, which serves until then", async (shops) => {
   await shops.deploy(first, shops.ids, 6);
   await shops.server("n1").call.sell();
@@ -179,7 +190,7 @@ test("a version waits for the last member of an earlier release, which serves un
   assertEquals(await shops.server(leader).call.sell(), 400);
 });
 
-Deno.test("program: a leader founds the state with its own fields and version, whatever another node sends", () => {
+Deno.test("program: a leader initializes the state with its own fields and version, and ignores the initial state that another node sends", () => {
   const foreign = { kind: "initialize", state: new PlainState({ other: 1 }).encode() } as const;
   for (const program of [first, second]) {
     const machine = new ObjectMachine(program.state(), {}, undefined, undefined, program);
