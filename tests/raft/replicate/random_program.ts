@@ -49,13 +49,14 @@ export function randomPlain(random: SeededRandom, depth: number): unknown {
 /** Executes `steps` random operations on the state. Returns the values that the operations read. */
 export function runProgram(state: object, random: SeededRandom, steps: number): unknown[] {
   const seen: unknown[] = [];
-  // The parts of the state that the program has read, including parts that it has since removed.
+  // The objects that the next operation may act on: the state itself, and nested objects that the program has read.
+  // Some of these objects may since have been removed from the state.
   const parts: object[] = [state];
   for (let step = 0; step < steps; step++) {
     const part = random.pick(parts);
     const found = change(part, random, () => {
       if (random.chance(0.8)) return randomPlain(random, 2);
-      // Reusing a part puts the same object in two places, or creates a cycle.
+      // Storing an existing object puts it in two places in the state, or creates a cycle.
       const other = random.pick(parts);
       return random.chance(0.5) ? other : copyPlain(other, "copy");
     });
@@ -66,7 +67,7 @@ export function runProgram(state: object, random: SeededRandom, steps: number): 
   return seen;
 }
 
-/** Performs one random write or read. Returns the part of the state that the operation found. */
+/** Performs one random write or read on `part`, an object of the state. Returns the result of the operation. */
 function change(part: object, random: SeededRandom, value: () => unknown): unknown {
   if (part instanceof Date) return part.setTime(random.integer(1000));
   if (part instanceof Uint8Array) return changeBytes(part, random);

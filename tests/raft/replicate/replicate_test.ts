@@ -122,7 +122,7 @@ Deno.test("replicate: replicas do not diverge if a command throws a different er
     });
     const cluster = new AppCluster(simulation, {
       state: () => ({}),
-      // From version 4 on, only the leader would run the command.
+      // In cluster version 3, every replica runs the command. From version 4 on, only the leader runs it.
       version: 3,
       commands: commandsOf(""),
       onStopped: (error) => error !== null && stops.push(error),

@@ -145,7 +145,7 @@ Deno.test("replicated map: values are copied, and mutating a returned value thro
   assertEquals(state.read(({ orders }) => orders.get(1)?.items), ["salt"]);
 });
 
-Deno.test("replicated map: update takes a change in place or a new value, and rejects both at once", () => {
+Deno.test("replicated map: the callback of update() may mutate the value or return a new value, but not both", () => {
   const orders = new ReplicatedMap<number, { items: string[] }>([[1, { items: ["tea"] }]]);
   assertEquals(orders.update(1, (order) => void order.items.push("rice")), { items: ["tea", "rice"] });
   orders.update(2, ({ items }) => ({ items: [...items, "salt"] }), { items: [] });
@@ -169,7 +169,7 @@ Deno.test("replicated map: printing, JSON and comparisons see the entries, and a
   assertStringIncludes(Deno.inspect(long), "and 50 more");
 });
 
-Deno.test("replicated map: a command can create, move and remove a map without changing the program's own map", () => {
+Deno.test("replicated map: a command can create, move and remove a map and storing a map in the state copies it", () => {
   interface State {
     maps: Record<string, ReplicatedMap<string, number>>;
   }

@@ -46,7 +46,7 @@ const second = {
 };
 
 for (const seed of [1, 2]) {
-  Deno.test(`a rolling upgrade from 13b5482 under calls, with a rollback, loses nothing (seed ${seed})`, async () => {
+  Deno.test(`a rolling upgrade from 13b5482 loses no concurrent call, even with a rollback (seed ${seed})`, async () => {
     using simulation = new Simulation({ seed });
     await simulation.run(async () => {
       const cluster = new SimulatedCluster<App, { release: Release; program: object }, never, never>(simulation, {
@@ -81,7 +81,7 @@ for (const seed of [1, 2]) {
       }));
       const upgrading = (async () => {
         await deploy(cluster.ids, current, first);
-        // An unchanged program has written nothing that the former release cannot read.
+        // Roll back. The program has not changed yet, so the former release can read everything that was written.
         await deploy(cluster.ids, former, first);
         await deploy(cluster.ids, current, first);
         acknowledged.push(await newClient.call.sell(undefined, keyed));

@@ -72,7 +72,7 @@ function test(name: string, program: ProgramOptions<Diary>, body: (cluster: Diar
   });
 }
 
-test("timers run in order, not early, and a key replaces or cancels", {}, async (cluster) => {
+test("timers run in order and never early, and can be replaced or cancelled by key", {}, async (cluster) => {
   await cluster.startAll();
   await cluster.run(({ after }) => {
     after(2000, "note", "second");
@@ -140,7 +140,7 @@ test("a timer that throws is removed and reported", {}, async (cluster) => {
   assertEquals([await cluster.notes(), cluster.figure("timers")], [[], undefined]);
 });
 
-test("a timer waits for a program that has its command, without blocking others", {}, async (cluster) => {
+test("a timer is postponed while its command is unknown, and blocks no other timer", {}, async (cluster) => {
   const newer = { ...commands, shout: (state: Diary) => state.notes.push("HEY") };
   await cluster.startAll({ commands: newer });
   await cluster.run(({ after }) => [after(1000, "shout"), after(1001, "note")]);
@@ -171,7 +171,7 @@ test("invalid requests are rejected with the reason", {}, async (cluster) => {
   assertEquals([await cluster.notes(), cluster.figure("timers")], [[], undefined]);
 });
 
-test("recurring work keeps its due time across restarts, and collapses missed periods", {
+test("recurring work keeps its due time across restarts, and runs only once for all missed periods", {
   every: { note: 5000, fail: 1000 },
 }, async (cluster) => {
   await cluster.startAll();
@@ -236,7 +236,7 @@ test("effects that outlast their timeout block no others, and are not started tw
   assertEquals(started.length, 70);
 });
 
-test("the first timer raises the cluster version, or names the member that prevents it", {}, async (cluster) => {
+test("the first timer raises the cluster version, or fails and names the outdated member", {}, async (cluster) => {
   await cluster.startAll({ version: 6 });
   for (const id of ["n1", "n2"]) await cluster.stop(id).then(() => cluster.start(id));
   await cluster.until("a leader", () => cluster.leader() !== null);

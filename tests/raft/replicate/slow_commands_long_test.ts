@@ -13,9 +13,9 @@ class World {
   readonly simulation: Simulation;
   readonly cluster: AppCluster<State, ReturnType<World["commandsOf"]>>;
   readonly events: NodeEvent[] = [];
-  /** The node of each run. */
+  /** For each execution of slow code, the id of the node that executed it. */
   readonly runs: string[] = [];
-  /** The number of runs that are slow. */
+  /** Only the first `slowRuns` executions block the node. Later executions are fast. */
   slowRuns = Infinity;
 
   constructor(simulation: Simulation, size: number) {
@@ -47,7 +47,11 @@ class World {
     return Promise.all(this.cluster.ids.map((id) => this.start(id, program)));
   }
 
-  /** Code takes no virtual time. So the node's clock jumps, and the node is silent until the others have caught up. */
+  /**
+   * Simulates code that blocks node `id` for `ms` milliseconds. Running code takes no virtual time, so this method
+   * advances the node's clock by `ms`. It then pauses and disconnects the node until that time has also passed for the
+   * other nodes.
+   */
   block(id: string, ms: number): void {
     if (this.runs.push(id) > this.slowRuns) return;
     const { network, clock } = this.simulation;
@@ -79,7 +83,7 @@ function test(name: string, body: (world: World, seed: number) => Promise<void>,
 
 const durationsMs = [1500, 700, 5000, 2500];
 
-test("a call runs at most twice, and then fails with its name and duration", async (world, seed) => {
+test("a call runs at most twice, and its error gives the command and the duration", async (world, seed) => {
   const ms = durationsMs[seed % durationsMs.length];
   await world.startAll();
   await using client = world.cluster.client("client", { timeoutMs: 60_000 });
@@ -106,7 +110,7 @@ test("a scheduled command runs at most twice, and is then reported", async (worl
   assert(world.runs.length <= 2, `seed ${seed}: ${world.runs}`);
 }, { seeds: 8 });
 
-test("a recurring command pauses after its refusal", async (world) => {
+test("a recurring command is suspended after it was refused as too slow", async (world) => {
   const [node] = await world.startAll({ every: { slow: 1000 } });
   await world.simulation.sleep(20_000);
   assertEquals(await node?.call.quick(), 1);

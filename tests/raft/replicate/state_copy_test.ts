@@ -1,4 +1,4 @@
-/** Tests the state copy of a `connect()` client against a node whose answers the test controls. */
+/** Tests the local copy of the state that a `connect()` client keeps. The test controls the node's answers. */
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
 import { sleep } from "../../../raft/ports/clock.ts";
@@ -15,7 +15,7 @@ interface State {
   text: string;
 }
 
-/** One node, whose state has ten chunks and whose answers take 10 ms. */
+/** A node and a client's copy of its state. The state is sent in ten chunks, and each answer takes 10 ms. */
 class World {
   readonly machine: ObjectMachine<State>;
   readonly copy: StateCopy;

@@ -48,7 +48,8 @@ const programs = {
         add(state, todo: Todo) {
           // @ts-expect-error: TypeScript cannot infer the item type of an empty array.
           state.todos.push(todo);
-          // The inferred item type is the text of the error message, so only that string is accepted.
+          // For an untyped empty array, the parameter type of `push` is a string literal with advice, so that the
+          // advice appears in the compiler error. Only that exact string is accepted.
           state.todos.push("Give the empty list its type, as in `todos: [] as Todo[]`");
         },
         // A command can declare the item type, or replace the array.

@@ -1,6 +1,7 @@
 /**
- * Tests the upgrade to cluster version 4. Before the upgrade, the log contains the commands themselves. Afterwards it
- * contains the changes that commands make. Acknowledged calls must survive, even when the program is edited.
+ * Tests the upgrade to cluster version 4. Before the upgrade, log entries contain the commands themselves; the tests
+ * call these "old entries". Afterwards, entries contain the changes that commands make. Acknowledged calls must
+ * survive, even when the program is edited.
  */
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { StateError } from "../../../raft/replicate/replicate.ts";
@@ -74,7 +75,7 @@ Deno.test("upgrade: calls from before and after the upgrade survive, even with a
   });
 });
 
-Deno.test("upgrade: a leader that ran old entries with a different program stops, and the other nodes continue", async () => {
+Deno.test("upgrade: if the leader ran old entries with a different program, it stops and the other nodes continue", async () => {
   using simulation = new Simulation({ seed: 2 });
   await simulation.run(async () => {
     const shops = new Shops(simulation);

@@ -1,4 +1,7 @@
-/** The work for many `follow()` iterators: shared, interrupted by pauses, and without leftovers. */
+/**
+ * Tests many concurrent `follow()` iterators, called viewers. Viewers with the same selector share its evaluation. Long
+ * evaluations yield to the event loop, and a viewer that has ended leaks no memory.
+ */
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
@@ -48,7 +51,7 @@ class World {
   }
 }
 
-Deno.test("viewers: one selector runs once per change, and each viewer owns its value", async () => {
+Deno.test("viewers: a shared selector runs once per change, and each viewer gets its own copy of the value", async () => {
   const world = new World();
   let runs = 0;
   const selector = ({ seats }: State): number[] => (runs++, seats);
@@ -64,7 +67,7 @@ Deno.test("viewers: one selector runs once per change, and each viewer owns its 
   assertEquals(new Set(viewers.flat()).size, 600);
 });
 
-Deno.test("viewers: the work pauses for timers, and a change during a pause reaches every viewer", async () => {
+Deno.test("viewers: the evaluation of selectors pauses so that timers can run, and a change during a pause reaches every viewer", async () => {
   const world = new World();
   let runs = 0;
   const shared = ({ visits }: State): number => visits;

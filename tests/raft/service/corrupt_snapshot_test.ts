@@ -20,7 +20,7 @@ Deno.test("session snapshot: the head frame may arrive byte by byte, but must be
   await assertRejects(() => rewrite(headFrame(head).subarray(0, -1)), ShapeError, "truncated");
 });
 
-Deno.test("session snapshot: the repair loads no session whose id, activity time or serial is impossible", () => {
+Deno.test("session snapshot: the repair rejects a session with an impossible id, activity time or serial number", () => {
   const repair = (fields: number[]): [affected: number[], loaded: number] => {
     const sessions = new SessionTable<string | null>(undefined);
     return [repairSessions(fields, head, sessions, protocol.result), sessions.size];

@@ -36,7 +36,7 @@ export const protocol: Protocol<string, string, string, string> = {
   answer: text,
 };
 
-/** Returns the protocol of the given program version. A word that starts with "v4" requires version 4. */
+/** Returns the protocol of a node of the given version. A word that starts with "v4" requires version 4. */
 export function protocolOf(version: number): Protocol<string, string, string, string> {
   const sinceOf = (word: string): number => Number(/^v(\d)/.exec(word)?.[1] ?? 0);
   const read: Shape<string>["read"] = (from) => {

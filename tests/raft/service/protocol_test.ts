@@ -179,7 +179,7 @@ Deno.test("service protocol: a corrupted request is either rejected or round-tri
     } catch (error) {
       assert(error instanceof ShapeError || error instanceof CborError, String(error));
     }
-    // The test protocol reads an empty word, but refuses to write one.
+    // Skip commands with an empty word, because the test protocol can decode an empty word but not encode it.
     if (command !== null && (command.kind === "open" || !command.commands.some((one) => one === ""))) {
       assertEquals(codec.encode(command).toHex(), bytes.toHex());
       accepted++;

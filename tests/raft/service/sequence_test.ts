@@ -6,12 +6,12 @@ import { firstSequence, sequenceAfterLoss, skippedNumbers } from "../../../raft/
 const dayMs = 86_400_000;
 const nowMs = Date.UTC(2027, 0);
 
-Deno.test("sequence: the formulas give fixed values, because they affect the replicated state", () => {
+Deno.test("sequence: the results of the formulas must never change, because they affect the replicated state", () => {
   assertEquals(firstSequence(nowMs), 115_120_742_400_000);
   assertEquals(sequenceAfterLoss(7, nowMs - dayMs, nowMs), 115_120_742_400_000 + 2 ** 39);
 });
 
-Deno.test("sequence: a restored cluster issues higher numbers than clusters that were created or restored earlier, whichever backup it uses", () => {
+Deno.test("sequence: whichever backup is restored, the restored cluster issues higher numbers than earlier clusters", () => {
   const first = firstSequence(nowMs - 90 * dayMs);
   for (const sequence of [0, first, sequenceAfterLoss(first, nowMs - 9 * dayMs, nowMs - 8 * dayMs)]) {
     const yesterdays = sequenceAfterLoss(sequence + 100, nowMs - dayMs, nowMs);
@@ -21,7 +21,7 @@ Deno.test("sequence: a restored cluster issues higher numbers than clusters that
   }
 });
 
-Deno.test("sequence: whatever the clock shows, the numbers of lost commands are skipped and enough unused numbers remain", () => {
+Deno.test("sequence: whatever the clock shows, a restore skips the numbers of any lost commands and leaves enough unused numbers", () => {
   const sequence = firstSequence(nowMs);
   for (const clockMs of [0, nowMs - 1, nowMs, Date.UTC(2100, 0), 8e15]) {
     const next = sequenceAfterLoss(sequence, nowMs, clockMs);

@@ -32,7 +32,7 @@ function idOf(reply: ViewChunk | Refusal): number {
 }
 
 function assertRefused(reply: ViewChunk | Refusal, message: string): void {
-  // Checked first, because a diff that includes a chunk would take minutes.
+  // Check this first. If the reply were a chunk, `assertEquals` would take minutes to compute its diff.
   assert("kind" in reply, "the request was served");
   assertEquals(reply, { kind: "unavailable", message });
 }

@@ -61,8 +61,9 @@ export function waysToLosePower(
 }
 
 /**
- * Opens a subset of the crash states, namely those left by a crash before operation `index`, `index + count` and so on.
- * Each crash point is tried with four fixed variants of a power failure, plus `2 * random` randomly generated variants.
+ * Opens a subset of the crash states. A crash state is the directory that a power failure leaves behind. Power fails
+ * before file operation `index`, `index + count` and so on. Each of these crash points is tried with four fixed
+ * variants of a power failure, plus `2 * random` random variants.
  */
 export async function runCrashStates(
   share: { readonly index: number; readonly count: number },

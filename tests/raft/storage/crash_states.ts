@@ -10,7 +10,7 @@ import type { ClusterCrashTally } from "../members/cluster_crashes.ts";
 import { runCrashStates } from "./crash_run.ts";
 import { printTable } from "./print_table.ts";
 
-/** Runs the whole-cluster part in a separate thread. */
+/** Runs the power failures of whole clusters in a separate thread. */
 function crashClusters(): Promise<ClusterCrashTally[]> {
   const worker = new Worker(new URL("./crash_worker.ts", import.meta.url), { type: "module" });
   const { promise, resolve, reject } = Promise.withResolvers<ClusterCrashTally[]>();

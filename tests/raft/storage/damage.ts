@@ -22,7 +22,7 @@ export const sectorBytes = 512;
 /** A sample directory, and the states that opening it may recover. */
 export interface Shape {
   readonly files: Files;
-  /** The states that hold all acknowledged data, formatted by {@link stateOf}. */
+  /** The states that recovery may produce, formatted by {@link stateOf}. Each contains all acknowledged data. */
   readonly allowed: ReadonlySet<string>;
   /** The segment sizes of the directory's log. */
   readonly walLimits: { readonly segmentBytes: number; readonly minimumSegmentBytes: number };
@@ -130,7 +130,10 @@ export async function buildShape(size: ShapeSize): Promise<Shape> {
   return { files, allowed, walLimits };
 }
 
-/** Adds a batch that the sync marker does not record, so recovery may either keep or drop the batch. */
+/**
+ * Adds an unacknowledged batch to the log. The sync marker (the file that records the last durable batch) does not
+ * record this batch, so recovery may either keep or drop it.
+ */
 export async function withUnacknowledged(shape: Shape): Promise<TornShape> {
   const fileSystem = CrashFileSystem.of(shape.files);
   const last = 1_000_000;
@@ -170,7 +173,7 @@ export async function classify(shape: Shape, damage: Damage): Promise<Verdict> {
     const state = await stateOf(opened);
     if (!shape.allowed.has(state)) return { kind: "silent", found: state };
     const { torn } = opened.recovery;
-    // Dropped bytes must not come back after the next write.
+    // The recovered storage must accept a further write.
     const next = (opened.initial.entries.at(-1)?.index ?? 0) + 1;
     await opened.write(batch([command(next, 10, "afterwards")]));
     return { kind: torn === null ? "whole" : "dropped" };

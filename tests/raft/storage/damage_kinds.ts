@@ -130,7 +130,7 @@ export const damageKinds: readonly DamageKind[] = [
   { name: "file emptied", damages: lostFiles },
 ];
 
-/** Yields the states in which a crash, or later damage, may leave an unacknowledged write. */
+/** Yields damaged versions of an unacknowledged write, as a crash or later disk damage may leave it. */
 export function* tornTails({ files, log, start }: TornShape): Generator<Damage> {
   const bytes = files.get(log) ?? new Uint8Array(0);
   for (let length = start; length <= bytes.length; length++) {

@@ -1,6 +1,6 @@
 /**
- * Runs one share of all damage cases and counts the results. Cases are assigned round-robin, so that several threads
- * finish at about the same time.
+ * Runs one share (a subset) of all damage cases and counts the results. Each thread runs one share. Cases are assigned
+ * to shares round-robin, so that the threads finish at about the same time.
  *
  * @module
  */
@@ -73,8 +73,8 @@ async function run(
 
 /**
  * Applies every kind of damage to a directory of the given size. If all writes are acknowledged, recovery must not drop
- * any of them. If the last write is unacknowledged, recovery must handle a torn version of it without an operator, but
- * must refuse to open the directory if earlier data is damaged.
+ * any of them. If only an unacknowledged last write is torn, recovery must succeed without an operator. If data before
+ * that write is damaged, recovery must refuse to open the directory.
  */
 export async function runDamage(size: ShapeSize, share: Share): Promise<DamageTally[]> {
   const shape = await buildShape(size);

@@ -1,6 +1,6 @@
 /**
- * Tests the salvaging of a damaged log. Everything that is read must be correct, all missing entries must be
- * identified, and the patched log must replace the damaged log atomically.
+ * Tests the salvaging of a damaged log. Everything that is read must be correct, and all missing entries must be
+ * identified. Once the missing entries are filled in, the patched log must replace the damaged log atomically.
  *
  * @module
  */
@@ -112,7 +112,8 @@ Deno.test("a torn last batch causes no missing entries, but makes the tail uncer
     assertEquals(error.code, "uncertain", what);
     if (torn % 20 !== 0) continue;
     assertEquals((await examineDirectory(CrashFileSystem.of(files))).isConfirmed, false, what);
-    // Harmless damage to the first preamble must not hide that the tail is uncertain.
+    // An uncertain tail means that the torn batch may have been acknowledged. This must still be reported if the first
+    // segment also has harmless damage in its preamble.
     files.set(first, (files.get(first) ?? noBytes).with(3, 0));
     const { repair, problems } = await examineDirectory(CrashFileSystem.of(files));
     assertEquals([repair?.missing, repair?.isTailUncertain], [[], true], what);

@@ -1,5 +1,5 @@
 /**
- * `balsa disk verify` reports all damage that makes startup fail, with file and offset, and modifies no file.
+ * If damage prevents startup, `balsa disk verify` reports its file and offset. The command modifies no file.
  *
  * @module
  */
@@ -47,7 +47,7 @@ Deno.test("examining an intact directory reports its content and changes no file
   assertEquals(fileSystem.snapshot(), files);
 });
 
-Deno.test("every flipped bit that makes startup fail is reported with its file, and nothing is changed", async () => {
+Deno.test("if a flipped bit prevents startup, the damaged file is reported, and nothing is changed", async () => {
   const files = await build();
   let refused = 0;
   for (const [name, bytes] of files) {

@@ -60,7 +60,10 @@ function save(index: number, term: number): Step {
   };
 }
 
-/** Returns steps that receive a snapshot and then restart the log after it. The snapshot must be newer than the log. */
+/**
+ * Returns steps that receive a snapshot and then reset the log, so that it starts after the snapshot. The snapshot must
+ * be newer than the log.
+ */
 export function install(index: number, term: number): Step[] {
   const bytes = snapshotBytes(index);
   const snapshot = snapshotAt(index, term);

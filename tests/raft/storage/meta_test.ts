@@ -1,5 +1,6 @@
 /**
- * The `meta` file: damage, crashes, and the detection of copied directories.
+ * Tests the `meta` file: damage, crashes, and the detection of copied directories. The file has two halves, so that its
+ * content survives damage to either half.
  *
  * @module
  */
@@ -20,8 +21,8 @@ import { configuration, owner } from "./samples.ts";
 const self = owner.newMemberId;
 
 /**
- * Returns the files of a cluster member's directory. `formerAddresses` is the number of former addresses in the cluster
- * configuration.
+ * Returns the files of a cluster member's directory. `formerAddresses` is the number of former member addresses to list
+ * in the cluster configuration. A longer list makes the `meta` file larger.
  */
 async function directoryOf(formerAddresses: number): Promise<{ files: Map<string, Uint8Array>; meta: Meta }> {
   const fileSystem = new CrashFileSystem();
@@ -150,7 +151,8 @@ async function copyDirectory(from: string, to: string): Promise<void> {
   await Deno.mkdir(to);
   for await (const { name } of Deno.readDir(from)) await Deno.copyFile(`${from}/${name}`, `${to}/${name}`);
   const madeAt = async (directory: string) => (await Deno.stat(`${directory}/meta`)).birthtime?.getTime();
-  // A file system's clock may have a resolution of several milliseconds.
+  // Storage recognizes a copy by the creation time of `meta`. A file system's clock may have a resolution of several
+  // milliseconds, so copy the file again until the two creation times differ.
   while (await madeAt(to) !== undefined && await madeAt(to) === await madeAt(from)) {
     await Deno.remove(`${to}/meta`);
     await Deno.copyFile(`${from}/meta`, `${to}/meta`);

@@ -218,8 +218,8 @@ Deno.test("a file copied from another directory with the same node name is refus
     const mixed = CrashFileSystem.of(new Map([...files, [file, bytes]]));
     try {
       const { initial, recovery } = await openTiny(mixed);
-      // Recovery still succeeds if it loses the sync marker or the only snapshot, because the log holds the same
-      // information.
+      // Recovery may ignore a foreign sync marker or a foreign snapshot instead of failing, because the log holds the
+      // same information.
       assert(file === "sync-marker" || recovery.damagedSnapshots.includes(file), `${file} was accepted`);
       if (file === "sync-marker") assertEquals(describe(initial), expected);
       else assertEquals(initial.entries, commands(1, 10, 1));

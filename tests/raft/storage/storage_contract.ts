@@ -216,7 +216,8 @@ function savingTests(test: Register): void {
     const parts: Uint8Array[] = [];
     for await (const chunk of storage.readSnapshot()) {
       parts.push(chunk);
-      // Only the first iteration has an effect. It makes the snapshot that is being read the third newest.
+      // Save two newer snapshots, so that storage no longer retains the one being read. Later iterations save the same
+      // two snapshots again, which has no effect.
       await storage.saveSnapshot(snapshotAt(2, 1), inChunks(pattern(3), 3));
       await storage.saveSnapshot(snapshotAt(3, 1), inChunks(pattern(3), 3));
     }

@@ -1,5 +1,6 @@
 /**
- * The sync marker in isolation: its content after a power failure, and when it is flushed.
+ * Tests the sync marker in isolation: its content after a power failure, and when it is flushed. The sync marker is a
+ * file that identifies the last durable write to the log. Each record in this file is called a note.
  *
  * @module
  */

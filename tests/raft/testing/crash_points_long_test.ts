@@ -28,7 +28,7 @@ async function crashAndRestart(
 ): Promise<CrashRun> {
   using simulation = new Simulation({ seed, disk: instantDiskProfile });
   const process = simulation.process("n1");
-  // The log size limit is so small that the run takes one or two snapshots.
+  // The small `maxRaftState` causes one or two snapshots during the run.
   const cluster = new KvCluster(simulation, { size: 1, maxRaftState: 600 });
   const clerk = cluster.client("client", { attemptTimeoutMs: 200, timeoutMs: Infinity });
   let acknowledged = 0;

@@ -245,7 +245,7 @@ Deno.test("writes covered by a failed sync are lost in the next power failure, e
   assertEquals(process.disk.bytes(directory, "log"), new Uint8Array(0));
 });
 
-Deno.test("writes synced after a failed sync are durable, even where they overwrite dropped writes", async () => {
+Deno.test("after a failed sync, new writes can be synced, even where they overwrite the dropped writes", async () => {
   const { simulation, process, files } = world(1);
   await simulation.run(async () => {
     const fileSystem = files();

@@ -152,7 +152,7 @@ Deno.test("without faults, frames arrive in order, and the writes of one turn ar
   assertEquals(new Set(far.arrivals).size <= 4, true);
 });
 
-Deno.test("the course's unreliable network delays requests by 0 to 26 ms, and loses 10 % of requests and replies", async () => {
+Deno.test("the unreliable network of MIT 6.5840 delays requests by 0 to 26 ms, and loses 10 % of requests and replies", async () => {
   let requests = 0, replies = 0;
   for (let seed = 0; seed < 60; seed++) {
     const { simulation, far, near } = await connected(seed);
@@ -170,7 +170,7 @@ Deno.test("the course's unreliable network delays requests by 0 to 26 ms, and lo
   assert(replies > requests * 0.86 && replies < requests * 0.94, `${replies} of ${requests} replies arrived`);
 });
 
-Deno.test("the course's long reordering: two thirds of the replies come 200 to 2200 ms late", async () => {
+Deno.test("the long reordering of MIT 6.5840: two thirds of the replies come 200 to 2200 ms late", async () => {
   let late = 0, total = 0;
   for (let seed = 0; seed < 60; seed++) {
     const { simulation, far, near } = await connected(seed);

@@ -33,7 +33,7 @@ class Fixture extends ScriptedDns {
     return this.tcp.dials.map(({ address }) => address);
   }
 
-  /** The result is the id of the node that answered, or the reason for the failure. */
+  /** Starts a dial. When it ends, `result` is the id of the node that answered, or the reason for the failure. */
   dial(options: Partial<DialTiming> & { readonly hello?: Hello } = {}): { result?: string } {
     const defaults = { hello: anonymousHello, clock: this.clock, limits: wireLimits, timeoutMs: 1_000 };
     const dialling = dial(this.network, "db:1", { ...defaults, ...options });
@@ -66,7 +66,7 @@ Deno.test("dial: if the first address of a name accepts but hangs, the second is
   assertEquals([frozen.closeReason !== null, working.closeReason !== null], [true, false]);
 });
 
-Deno.test("dial: addresses that drop packets, refuse or belong to another node are passed over", async () => {
+Deno.test("dial: an address is skipped if it drops packets, refuses the connection or belongs to another node", async () => {
   const db = new Fixture();
   const attempt = db.dial({ hello: toN2 });
   await db.answer("db", "::5", "10.0.0.2", "10.0.0.3", "10.0.0.4");
@@ -88,7 +88,7 @@ Deno.test("dial: a peer has only one hello in flight, because the newest connect
   assertEquals([first.closeReason !== null, second.closeReason !== null, db.dialled.length], [true, false, 2]);
 });
 
-Deno.test("dial: every address is tried within the timeout, from the one that the caller chooses", async () => {
+Deno.test("dial: every address is tried within the timeout, starting at the address that the caller chooses", async () => {
   const db = new Fixture();
   const attempt = db.dial({ timeoutMs: 300, firstIp: 4 });
   await db.answer("db", "10.0.0.1", "10.0.0.2", "10.0.0.3");
@@ -99,7 +99,7 @@ Deno.test("dial: every address is tried within the timeout, from the one that th
   assertEquals(db.clock.pendingTimers, 0);
 });
 
-Deno.test("dial: failures name DNS, and the next dial uses an answer that came too late", async () => {
+Deno.test("dial: a DNS timeout is named in the error, and the next dial uses the late DNS answer", async () => {
   const db = new Fixture();
   const first = db.dial();
   await db.clock.advance(5_000);
@@ -127,7 +127,7 @@ Deno.test("dial: a caller that does not retry can give the lookup its own timeou
   assertEquals(attempt.result, "no answer within 1000 ms");
 });
 
-Deno.test("dial: a long dial requests new connections, and still accepts the first one", async () => {
+Deno.test("dial: a long dial starts further connection attempts, but the first attempt can still succeed", async () => {
   for (const winner of [0, 2]) {
     const db = new Fixture();
     const attempt = db.dial({ timeoutMs: 4_000, reconnectMs: 1_000 });

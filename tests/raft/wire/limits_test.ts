@@ -17,8 +17,9 @@ Deno.test("limits: frames are large enough for their payloads", () => {
   assertLess(chunkBytes + 64 * 1024, limits.maxPeerFrameBytes);
   // A range query with a result of 4 MiB must fit into one reply.
   assertLess(4 * mebibyte + 64 * 1024, limits.maxReplyFrameBytes);
-  // A frame's length is an unsigned 32-bit number, and every CBOR item takes at least one byte.
+  // A frame's length must fit into an unsigned 32-bit number.
   assertLess(limits.maxReplyFrameBytes, 2 ** 32);
+  // Every CBOR item takes at least one byte, so a frame needs more than `maxItems` bytes to reach the item limit.
   assertLess(maxItems, limits.maxClientFrameBytes);
 });
 

@@ -119,7 +119,7 @@ Deno.test("listener: a remote host that reaches the per-address limit displaces 
   assertEquals(connectFrom("10.0.0.9:1").closeReason, "the node is stopping");
 });
 
-Deno.test("listener: the limit for one address follows the connection limit, and each refusal names the limit that was hit", async () => {
+Deno.test("listener: the per-address limit scales with the connection limit, and each refusal names the limit that was hit", async () => {
   const events: string[] = [];
   const { greet } = await listenScripted({
     limits: { maxConnections: 400, reservedConnections: 1 },
@@ -145,7 +145,7 @@ Deno.test("listener: the limit for one address follows the connection limit, and
   assertEquals(events, limits.map((limit) => `Reached ${limit}`));
 });
 
-Deno.test("listener: connections without a hello use only the sockets that clients leave, and some spare ones", async () => {
+Deno.test("listener: connections without a hello are limited to the free client slots plus a few spare slots", async () => {
   const { connectFrom, greet } = await listenScripted({ limits: { maxConnections: 10, spareConnections: 8 } });
   for (let count = 0; count < 9; count++) greet({});
   const silent = Array.from({ length: 10 }, () => connectFrom("127.0.0.1:9"));

@@ -13,7 +13,7 @@ function rivalAmong(...clusterIds: string[]): Promise<RivalCluster | null> {
   });
 }
 
-Deno.test("cluster survey: another cluster wins only if it answers at more addresses than the cluster found first, so a tie does not block the client", async () => {
+Deno.test("cluster survey: the cluster found first wins, unless another cluster answers at more addresses", async () => {
   assertEquals(await rivalAmong("a", "b"), null);
   assertEquals(await rivalAmong("", "silent"), null);
   assertEquals(await rivalAmong("b", "silent"), { clusterId: "b", addresses: ["0"], isLarger: false });

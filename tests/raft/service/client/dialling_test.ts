@@ -1,4 +1,4 @@
-/** A client whose servers share one name, or are slow to connect to. */
+/** Tests a client whose servers share one DNS name, or accept connections slowly. */
 import { assertEquals, assertLess } from "@std/assert";
 import type { Network } from "../../../../raft/ports/network.ts";
 import { Simulation } from "../../../../raft/testing/simulation.ts";
@@ -7,8 +7,8 @@ import { LineCluster, protocol } from "../line_cluster.ts";
 import { ServiceClient } from "../../../../raft/service/client/client.ts";
 
 /**
- * Returns a network on which only `all:1` can be reached. The name has an IP address for each of `servers`. A null
- * server accepts connections but never answers.
+ * Returns a network on which only the address `all:1` can be reached. The host name `all` resolves to one IP address
+ * for each of `servers`. A null entry stands for a server that accepts connections but never answers.
  */
 function behindOneName(network: Network, servers: readonly (string | null)[]): Network {
   return {

@@ -10,7 +10,7 @@ import type { Waiter, Waiting } from "../../../../raft/service/served_machine.ts
 import { Simulation } from "../../../../raft/testing/simulation.ts";
 import { Line, type LineClient, LineCluster } from "../line_cluster.ts";
 
-/** A {@link Line} machine that holds a query for a word until the word has been appended. */
+/** A {@link Line} machine with long polls. A query is a word, and is answered once that word has been appended. */
 class LongPollLine extends Line {
   readonly waiting: Waiting<string, string>;
   readonly held = new Set<Waiter<string>>();
@@ -74,7 +74,7 @@ Deno.test("long poll: is answered once the answer is available, even if every no
   });
 });
 
-Deno.test("long poll: if its node goes silent, it is retried on another node soon after the answer becomes overdue", async () => {
+Deno.test("long poll: if its node goes silent, it is retried on another node soon after waitMs has passed", async () => {
   await withNodes(async (client, { simulation, machines }) => {
     await client.execute("first");
     const wait = client.wait("a", { waitMs: 5_000 });

@@ -1,4 +1,7 @@
-/** The order in which a client tries servers. */
+/**
+ * Tests the order in which a client tries servers. The "given" servers are the addresses that the client was created
+ * with; it learns the other members from the cluster. A round is one pass through the servers.
+ */
 import { assertEquals } from "@std/assert";
 import { ServerList } from "../../../../raft/service/client/server_choice.ts";
 

@@ -70,7 +70,11 @@ Deno.test("duplicates: before version 7, an entry with a duplicate takes effect 
   }
 });
 
-/** Returns a snapshot of the given frozen sessions, in the format that release 13b5482 wrote. */
+/**
+ * Returns a snapshot of `count` sessions, in the format that release 13b5482 wrote. For each session, `numbers` holds
+ * the id, the time of the last activity, the lowest serial number, the number of results, and then the serial number of
+ * each result.
+ */
 function snapshotOf(count: number, numbers: number[], results: string[], lastId = 7): Uint8Array[] {
   return [
     headFrame({ sequence: 1000, clusterTimeMs: nowMs, count, tokens: new TokenTable(), lastId }),
@@ -102,7 +106,8 @@ Deno.test("duplicates: repairing a snapshot with misaligned fields keeps the ser
       { id, lowest, serials },
     ) => [id, nowMs - 100 + id, lowest, serials.length + Number(id === damaged), ...serials]);
     numbers.push(0);
-    // If the snapshot writer misreads a timestamp as a count, it never finishes, so such a snapshot cannot exist.
+    // The damaged session's result count is one too high, so the snapshot writer misreads the later fields. If the
+    // writer takes a timestamp for a count, it never finishes. No such snapshot can exist, so skip those cases.
     let at = 0;
     while (at < numbers.length) at += 4 + (numbers[at + 3] ?? 0);
     if (at > 1000) continue;

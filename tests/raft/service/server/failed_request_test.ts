@@ -1,4 +1,4 @@
-/** An exception that is thrown while a request is being answered fails only that request, and affects only one node. */
+/** If a node throws while it answers a request, only that request fails, and no other node is affected. */
 import { assertEquals, assertMatch, assertRejects } from "@std/assert";
 import type { CborValue } from "../../../../raft/encoding/cbor.ts";
 import { CallError } from "../../../../raft/service/client/call_error.ts";
@@ -14,7 +14,8 @@ class FaultyLine extends Line {
   #polls = 0;
   readonly waiting: Waiting<string, string> = {
     look: (word) => {
-      // The second poll follows the leader's confirmation, and runs within a turn of the node.
+      // The server calls `look` twice for a long poll: on arrival, and after the leader has confirmed the read. The
+      // second call runs inside the node's own processing loop.
       if (word === "now" || ++this.#polls % 2 === 0) throw new Error("cannot poll");
       return null;
     },
@@ -115,7 +116,7 @@ Deno.test("a failed request: a stored result that cannot be encoded does not sto
     assertEquals(node.status().snapshotIndex > 5, true);
   }));
 
-Deno.test("a failed request: clients of earlier releases get a reply that they understand and that does not cause a retry", () => {
+Deno.test("a failed request: clients of earlier releases get a reply that they understand, and do not retry", () => {
   const replyTo = (clientVersion: number, isCommand: boolean): CborValue =>
     failureReply({ request: null, message: "why", clientVersion }, isCommand);
   assertEquals([replyTo(6, true), replyTo(6, false)], [[0, [null]], [4, "why"]]);

@@ -74,7 +74,7 @@ Deno.test("Sessions: a command runs once, whatever batch it is in", () => {
   assertEquals([wordsOf(machine), machine.size, machine.sequence], ["a b c d", 1, 5]);
 });
 
-Deno.test("Sessions: after a recovery, sequence numbers that lost commands may have had are not reused", () => {
+Deno.test("Sessions: a recovery may lose commands, and their sequence numbers are not reused", () => {
   const [original, survivor] = [newMachine(), newMachine()];
   for (const machine of [original, survivor]) machine.apply(open, at(0));
   assertEquals(original.apply(open, at(0)), { kind: "opened", session: 2 });
@@ -143,7 +143,7 @@ Deno.test("Sessions: once large answers have filled the reply, the remaining que
   assertEquals(newMachine().query(["a", "b", "c", "d", "e"]).length, 5);
 });
 
-Deno.test("Sessions: the digest is that of the inner machine, if the inner machine has a digest", () => {
+Deno.test("Sessions: digest() returns the inner machine's digest, if there is one", () => {
   assertEquals(newMachine().digest, undefined);
   assertEquals(new Sessions(Object.assign(new Line(), { digest: () => 7 })).digest?.(), 7);
   const machine = newMachine();

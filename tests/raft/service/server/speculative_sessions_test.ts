@@ -1,6 +1,6 @@
 /**
- * Tests how a replica switches between two kinds of log entry: commands that every replica executes, and the leader's
- * speculative entries.
+ * Tests how a replica switches between two kinds of log entry. One kind contains commands, which every replica
+ * executes. The other kind, a speculative entry, contains the changes from commands that only the leader executed.
  */
 import { assertEquals } from "@std/assert";
 import { SpeculativeSessions } from "../../../../raft/service/server/speculative_sessions.ts";
@@ -27,7 +27,7 @@ function newReplica() {
   };
 }
 
-Deno.test("speculative sessions: an executed command voids the leader's next entry, but a retried command does not", () => {
+Deno.test("speculative sessions: a new command invalidates the next speculative entry, but a retried command does not", () => {
   const { execute, begin, applyChanges } = newReplica();
   execute(1);
   begin(7);
@@ -37,7 +37,7 @@ Deno.test("speculative sessions: an executed command voids the leader's next ent
   assertEquals(applyChanges(9, 8), false);
 });
 
-Deno.test("speculative sessions: after a restore, no snapshot is due for commands that the replica executed before the restore", () => {
+Deno.test("speculative sessions: after a restore, commands that the replica executed earlier no longer trigger a snapshot", () => {
   const { sessions, execute, begin, applyChanges } = newReplica();
   execute(1);
   begin(7);

@@ -63,9 +63,9 @@ export function replayVersioned(state: string, operation: Operation): readonly s
 }
 
 /**
- * Replays a call on a lock whose tokens are small integers. If no client learned which token was issued, the token may
- * be any integer above the previous token. Trying the next 24 integers covers every token that occurs in these small
- * histories.
+ * Replays a call on a lock whose fencing tokens are small integers. An `acquire` with an unknown outcome may have
+ * issued any token above the previous one. The function tries the next 24 integers, which cover every token that occurs
+ * in these small histories.
  */
 export function replayLock(state: string, { f, value, result, status }: Operation): readonly string[] {
   const [held, token] = [state.startsWith("held"), Number(state.split(":")[1])];

@@ -66,7 +66,7 @@ function crossCheck(
     const answered = history.operations.filter((operation) => operation.status === "ok").length;
     assertEquals(verdict.order.filter((operation) => operation.status === "ok").length, answered, shown);
   }
-  // All search spaces must report the same offending call.
+  // All specifications must report the same offending call.
   assert(offending.size <= 1, formatHistory(events));
 }
 

@@ -106,7 +106,7 @@ const notLinearizable: Record<string, { sketch: Sketch; offending: number; parti
   },
 };
 
-/** The register's search space with and without lookahead. */
+/** Two ways to check a register. With lookahead, the search uses later reads to prune wrong orders of writes. */
 const spaces: Record<string, CheckOptions> = {
   "lookahead": { specification: registerSpecification },
   "plain": { specification: specificationOf(registerModel) },

@@ -21,9 +21,10 @@
  * a fault or corruption is not always observable. The verdict is "linearizable", "notLinearizable" or "undecided".
  *
  * These files were used to compare the checker with Porcupine (github.com/anishathalye/porcupine). Porcupine's models
- * of the three objects were written from the tables listed above. Open calls were completed after all other calls. An
- * `acquire` with an unknown token could choose any integer, by means of a `NondeterministicModel`. For that choice it
- * is enough to try the tokens that occur in the history, and the smallest token that does not occur.
+ * of the three objects were written from the tables listed above. Each call with an unknown outcome was given a return
+ * time after all other calls. An `acquire` with an unknown outcome may have issued any token, so the lock was a
+ * `NondeterministicModel`. That model only needs to try the tokens that occur in the history, and the smallest token
+ * that does not occur.
  *
  * @module
  */

@@ -55,7 +55,10 @@ interface Mutation {
   corrupt(read: Read, completed: readonly Operation[], random: () => number): string | undefined;
 }
 
-/** Returns the pairs of writes in which the first strictly precedes the second, and the second precedes the read. */
+/**
+ * Returns the values of all pairs of writes in which the first write returned before the second was invoked. Only
+ * writes that returned before `read` was invoked are considered.
+ */
 function orderedWrites(read: Read, completed: readonly Operation[]): readonly (readonly [string, string])[] {
   const before = completed.filter((write) => write.f !== "get" && write.returnLine < read.operation.invokeLine);
   return before.flatMap((first) =>

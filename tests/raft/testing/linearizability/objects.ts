@@ -41,7 +41,7 @@ const versionedFunctions = [
 
 /**
  * Returns a sequential object that implements versioned registers. A result of `putIfVersion` may include or omit the
- * version, and some results are "maybe".
+ * version. Some results are "maybe", which means that the client does not know whether the write took effect.
  */
 export function versionedRegisters({ random, keys }: ObjectOptions): SequentialObject<Versioned, VersionedCall> {
   return {

@@ -3,7 +3,7 @@ import { checkLinearizability, type HistoryEvent, historyOf } from "../../../../
 import { seededRandom } from "../../../support/seeded_random.ts";
 import { generate, type GenerateOptions } from "./generate.ts";
 
-/** Sizes typical of swarm runs: 10,000 calls on ten keys, and 1,000 calls on one key by 30 clients. */
+/** Typical history sizes in swarm runs (randomized simulations of a cluster), as [calls, clients, keys]. */
 const sizes = {
   "10,000 calls, 20 clients, 10 keys": [10_000, 20, 10],
   "1,000 calls, 30 clients, 1 key": [1000, 30, 1],

@@ -6,8 +6,8 @@
  *      |---| get -> a
  * ```
  *
- * Each column is an instant. `|` marks the start and the end of a call. A call that ends with `?` instead has an
- * unknown outcome, and a call that ends with `!` has failed.
+ * Each column is an instant. `|` marks the start and the end of a call. If the end is marked with `?`, the call has an
+ * unknown outcome. If the end is marked with `!`, the call has failed.
  *
  * @module
  */

@@ -1,3 +1,8 @@
+/**
+ * Tests the data structures of the search for a linearization. An operation is *taken* once the search has linearized
+ * it. A *configuration* is the set of taken operations plus the resulting state. The *frontier* is the untaken
+ * operation that returns first.
+ */
 import { assertEquals } from "@std/assert";
 import {
   OpenOperations,
@@ -23,7 +28,8 @@ function overlapping(): OpenOperations {
 }
 
 /**
- * Returns the set of taken operations with a constant hash, so that only its `words` distinguish it from other sets.
+ * Returns the set of taken operations, but replaces its hash with 0. All such sets collide, so only their bits
+ * (`words`) distinguish them.
  */
 function colliding(open: OpenOperations): TakenSet {
   const { frontier, words, optionalWord } = open;
@@ -85,7 +91,7 @@ Deno.test("untake restores the frontier, the invocation order and the hash", () 
   assertEquals([...open.words].every((word) => word === 0), true);
 });
 
-Deno.test("an operation invoked after the frontier operation has returned cannot come next", () => {
+Deno.test("an operation cannot come next if it was invoked after the frontier operation returned", () => {
   // Operation 0 runs from 1 to 4, operation 1 from 2 to 6, and operation 2 from 5 to 8. Operation 3 starts at 7 and has
   // an unknown outcome.
   const open = new OpenOperations({ callPositions: [1, 2, 5, 7], returnPositions: [4, 6, 8, Infinity] });
