@@ -1,7 +1,6 @@
 /**
- * The scripts that the shell runs as child processes, and their command lines. The single file built by `deno task
- * bundle` contains all of the scripts. In that bundle, the URL fragment selects a script, as in
- * `balsa.js#node_process`.
+ * The scripts that the shell runs as child processes, and their command lines. `deno task bundle` puts all of the
+ * scripts into a single file. In that bundle, the URL fragment selects a script, as in `balsa.js#node_process`.
  *
  * @module
  */

@@ -13,7 +13,7 @@ function latin1Slice(this: Uint8Array, start: number, end: number): string {
   return text;
 }
 
-/** Provides the only `Buffer` method that the CBOR decoder uses. */
+/** Stands in for `Buffer`. It has only `latin1Slice`, which Balsa's decoders use. */
 export const Buffer = { prototype: { latin1Slice } };
 
 // node:process
@@ -51,9 +51,9 @@ port1.onmessage = () => {
 };
 
 /**
- * Runs each callback in a separate task, in call order. This posts one message per callback to a message channel. The
- * browser drains microtasks after each message, as Node does after each immediate. Timers would also work, but browsers
- * clamp their delay to at least 4 ms.
+ * Runs each callback in a separate task, in call order. For each callback, this function posts one message to a message
+ * channel. The browser drains microtasks after each message, as Node does after each immediate. Timers would also work,
+ * but browsers clamp their delay to at least 4 ms.
  */
 export function setImmediate(callback: () => void): void {
   waiting.push(callback);
@@ -63,8 +63,9 @@ export function setImmediate(callback: () => void): void {
 // node:util
 
 /**
- * Returns a type check that calls a built-in method with the value as `this`. The method throws for a value of another
- * type, so unlike `instanceof`, the check does not depend on the value's prototype.
+ * Returns a function that checks a value's type. The check calls the built-in `method` on the value, and fails if the
+ * method throws. For example, `Map.prototype.keys` throws for anything but a Map. Unlike `instanceof`, the check does
+ * not depend on the value's prototype.
  */
 function acceptedBy(method: () => unknown): (value: unknown) => boolean {
   return (value) => {
@@ -84,7 +85,7 @@ export const types: Readonly<Record<"isMap" | "isSet" | "isDate", (value: unknow
   isDate: acceptedBy(Date.prototype.getTime),
 };
 
-/** Balsa calls this only from custom inspection hooks, which a browser's console ignores. */
+/** A placeholder. Balsa calls it only from custom inspection hooks, which a browser's console never runs. */
 export function inspect(value: unknown): string {
   return String(value);
 }

@@ -1,6 +1,7 @@
 /**
  * The `balsa` command of the npm package. The command itself needs Deno, so this launcher runs it with the Deno on the
- * `PATH`, or else downloads Deno into the package manager's cache and uses that copy.
+ * `PATH`. If that Deno is missing or too old, the launcher downloads Deno into the package manager's cache and uses
+ * that copy.
  *
  * @module
  */
@@ -20,13 +21,13 @@ const denoPackage = "deno@2.9.6";
 type Found = { readonly path: string } | { readonly reason: string };
 
 /**
- * Starts Deno through `command`, and asks it for the path of its executable. The launcher runs that executable
- * directly, because `command` may be a wrapper, such as npx, that does not forward signals.
+ * Starts Deno through `command`, and asks Deno for the path of its executable. The launcher later runs that executable
+ * directly, because `command` may be a wrapper that does not forward signals, such as npx.
  */
 function locate(command: string, ...args: readonly string[]): Found {
   const probe = ["eval", "--no-config", "console.log(Deno.version.deno,Deno.execPath())"];
-  // If this launcher was started by `npx --call`, that option is in the environment. Remove it, or the npx that is
-  // started here would apply it too.
+  // If this launcher was started by `npx --call`, that option is in the environment. Remove the option, because
+  // `command` may be npx, which would apply the option again.
   const { npm_config_call: _, ...env } = process.env;
   const { stdout, stderr, error } = spawnSync(command, [...args, ...probe], {
     env,
@@ -55,9 +56,9 @@ function findOrFetchDeno(): Found {
 }
 
 /**
- * Copies the bundled `balsa` command into the user's cache, and returns the path of the copy. The bundle cannot run
- * under `node_modules`, because there Deno resolves modules as Node does and drops URL fragments. The bundle needs the
- * fragment to select the script of a child process (see `shell/scripts.ts`).
+ * Copies the bundled `balsa` command into the user's cache, and returns the path of the copy. The bundle uses a URL
+ * fragment to select the script of a child process (see `shell/scripts.ts`). Under `node_modules`, Deno resolves
+ * modules as Node does and drops URL fragments, so the bundle cannot run from there.
  */
 function cachedCommand(): string {
   const code = fs.readFileSync(new URL("command.js", import.meta.url));
@@ -80,7 +81,7 @@ function fail(reason: string, nextStep: string): never {
   process.exit(1);
 }
 
-/** Runs Deno as a child that receives this process's signals, and exits as the child does. */
+/** Runs Deno as a child process, and forwards signals to it. This process exits with the child's exit status. */
 function runAsChild(deno: string, args: readonly string[]): void {
   const child = spawn(deno, args, { stdio: "inherit" });
   process.on("SIGTERM", () => child.kill("SIGTERM"));

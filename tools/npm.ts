@@ -1,8 +1,8 @@
 /**
- * `deno task npm [FILE.tgz]`: builds the tarball for `npm install` on Node and Bun. It contains one JavaScript module
- * for each export in `package.json`, targeting Node 22, the type declarations, and the `balsa` command. When npm
- * installs Balsa from a git repository, npm runs this script with a folder as the argument, and the script writes the
- * modules into that folder instead of a tarball.
+ * `deno task npm [FILE.tgz]`: builds the tarball for `npm install` on Node and Bun. It contains the type declarations,
+ * the `balsa` command, and one JavaScript module for each export in `package.json`. The modules target Node 22. When
+ * npm installs Balsa from a git repository, npm runs this script with a folder as the argument. The script then writes
+ * the modules into that folder and builds no tarball.
  *
  * @module
  */
@@ -79,8 +79,8 @@ async function buildModules(target: string): Promise<void> {
   const entryPoints = await readEntryPoints();
   await declareTypes(`${target}/types`);
   for (const path of Object.values(entryPoints)) {
-    // The declarations use `ErrorOptions` and `AsyncDisposable`. Reference the library that defines them, because the
-    // user's project may have an older target that lacks them.
+    // The declarations use `ErrorOptions` and `AsyncDisposable`. The user's project may have an older TypeScript target
+    // that lacks these types, so reference the library that defines them.
     const file = `${target}/types/${path.replace(/ts$/, "d.ts")}`;
     await Deno.writeTextFile(file, `/// <reference lib="esnext" />\n${await Deno.readTextFile(file)}`);
   }

@@ -9,13 +9,13 @@ import { forDrawing, root, scriptFor } from "./targets.ts";
 
 const pages = new URL("web/", root);
 
-/** Reads a file from `web/`, and replaces the stage placeholder with `stage.html`. */
+/** Reads a file from `web/`, and replaces the placeholder `<!-- stage -->` with the contents of `stage.html`. */
 export async function readPage(name: string): Promise<string> {
   const text = await Deno.readTextFile(new URL(name, pages));
   return text.includes("<!-- stage -->") ? text.replace("<!-- stage -->", await readPage("stage.html")) : text;
 }
 
-/** Returns `NAME.html` as a self-contained page, with the bundle of `NAME.ts`, a style sheet and data inlined. */
+/** Returns `NAME.html` as a self-contained page. Inlines the bundled `NAME.ts`, the style sheet `style`, and `data`. */
 export async function wholePage(name: string, style: string, data = ""): Promise<string> {
   const script = await scriptFor(`web/${name}.ts`, forDrawing);
   const parts: Record<string, string> = {

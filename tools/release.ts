@@ -24,8 +24,9 @@ import { buildSite } from "./site.ts";
 import { forNode, rootPath } from "./targets.ts";
 
 /**
- * The entry points other than `mod.js`. `mod.js` contains their code and exports each as a namespace. The entry points
- * only re-export that namespace's members, so that all of them share the same class objects.
+ * The entry points other than `mod.js`. Their code is bundled into `mod.js`, which exports one namespace for each of
+ * them. For example, `kv.js` only re-exports the members of the namespace `kv`. A class is thus the same object
+ * whichever entry point it is imported from.
  */
 const parts = {
   testing: { path: "raft/testing/mod.ts", names: Object.keys(testing) },

@@ -1,6 +1,6 @@
 /**
- * Injected at the start of every bundle for Node, Bun and browsers. Throws if the runtime is too old, and polyfills
- * missing features.
+ * This module is injected at the start of the bundles for Node, Bun and browsers. It throws if the runtime is too old,
+ * and polyfills missing features.
  *
  * @module
  */

@@ -53,7 +53,7 @@ class Site {
     }
   }
 
-  /** Writes the playground, and adds the source files that the playground links to, so that they become pages. */
+  /** Writes the playground. It links to source files, which are added to `#sources` so that they become pages. */
   async writePlayground(): Promise<void> {
     const script = await scriptFor("web/playground.ts");
     for (const [, file] of script.matchAll(/file:"([\w/]+\.ts)"/g)) this.#sources.add(file ?? "");
@@ -91,8 +91,8 @@ class Site {
   }
 
   /**
-   * Converts a link that is relative to the repository's `folder` into a link within the site. Adds the link's target
-   * to `#sources` if the target needs a page.
+   * Converts a link within the repository into a link within the site. `link` is relative to `folder`. Adds the link's
+   * target to `#sources` if the target needs a page.
    */
   #follow(folder: string, link: string): string {
     const [, file = "", fragment = ""] = /^([^#]*)(.*)$/.exec(link) ?? [];

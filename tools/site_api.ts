@@ -16,8 +16,8 @@ import { rootPath } from "./targets.ts";
 const inheritedSections = { properties: "Properties", methods: "Methods" };
 
 /**
- * Fits a page of `deno doc` into the site. `up` is the relative path from the page to the root of the API reference,
- * such as "../".
+ * Adapts a page that `deno doc` has generated, so that it fits into the site. `up` is the relative path from the page
+ * to the root of the API reference, such as "../".
  */
 function adapt(html: string, up: string): string {
   return html

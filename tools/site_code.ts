@@ -20,7 +20,7 @@ function highlight(code: string, language: string): string {
     : highlighter.highlight(code, { language }).value;
 }
 
-/** Matches a prompt of a `console` block and its command, with any continuation lines. */
+/** Matches a prompt and the command after it in a `console` block, including the command's continuation lines. */
 const typed = /^(\$|balsa>) ((?:.*\\\n)*.*)/gm;
 
 /** Renders a code block. For a `console` block, the copy button copies only the commands, without prompts or output. */

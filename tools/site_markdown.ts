@@ -23,7 +23,7 @@ export interface Content {
   readonly sections: readonly Link[];
 }
 
-/** Renders Markdown, with the same anchors as on GitHub. `rewrite` maps the target of each link. */
+/** Renders Markdown, with the same anchors as on GitHub. Each link's target is replaced with `rewrite(target)`. */
 export function renderMarkdown(markdown: string, rewrite: (link: string) => string): Content {
   const slugger = new Slugger();
   const sections: Link[] = [];

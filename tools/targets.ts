@@ -1,5 +1,5 @@
 /**
- * esbuild options for building the sources for runtimes other than Deno.
+ * The esbuild options that build Balsa for runtimes other than Deno.
  *
  * @module
  */
@@ -69,8 +69,8 @@ export const forBrowser: BuildOptions = {
   target: "es2022",
   minify: true,
   alias: Object.fromEntries(nodeModules.map((name) => [`node:${name}`, "./tools/browser.ts"])),
-  // `browser.ts` lacks some of Node's file functions. That needs no warning, because a page never runs the code that
-  // uses files.
+  // `browser.ts` lacks some of Node's file functions. Silence esbuild's warning about the missing imports, because a
+  // page never runs the code that uses files.
   logOverride: { "import-is-undefined": "silent" },
 };
 

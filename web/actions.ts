@@ -6,7 +6,7 @@
 
 /** Handlers for mouse and keyboard input. The replay of a recorded simulation is read-only and has no handlers. */
 export interface StageActions {
-  /** Toggles a node's power. */
+  /** Turns a node on or off. */
   power(name: string): void;
   /** Cuts or restores a link. */
   link(one: string, other: string): void;

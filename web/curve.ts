@@ -8,7 +8,7 @@ import { setAttributes, svg } from "./elements.ts";
 
 const windowMs = 120_000;
 /**
- * If two values are further apart than this, for example because the page was hidden, the curve has a gap between them.
+ * The curve has a gap wherever more than this time passed between two values, for example while the page was hidden.
  */
 const gapMs = 10_000;
 
@@ -30,8 +30,8 @@ export class Curve {
 
   /** Adds a value at the right edge. Returns the maximum of the values shown. */
   add(nowMs: number, value: number): number {
-    // Drop points that are too old, and points in the future. The latter exist after the node has restarted, because a
-    // restart resets the clock from which `nowMs` comes.
+    // Drop points that are too old, and points in the future. `nowMs` comes from the node's monotonic clock, which a
+    // restart of the node resets. Points from before the restart can then lie in the future.
     this.#points = this.#points.filter(({ atMs }) => atMs < nowMs && atMs >= nowMs - windowMs);
     this.#points.push({ atMs: nowMs, value });
     const peak = Math.max(...this.#points.map((point) => point.value));

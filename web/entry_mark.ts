@@ -1,8 +1,8 @@
 /// <reference lib="dom" />
 /**
- * Draws the entry that is being replicated, in the center of the stage (the drawing of the cluster). The entry is
- * surrounded by a ring with one segment per node, and each segment faces its node. A segment fills when its node has
- * the entry, so the user can watch the entry reach a majority.
+ * Draws the log entry that is being replicated. It appears in the center of the stage (the drawing of the cluster). The
+ * entry is surrounded by a ring with one segment per node, and each segment faces its node. A segment fills when its
+ * node has the entry, so the user can watch the entry reach a majority.
  *
  * @module
  */

@@ -16,7 +16,7 @@ const listedChanges = 50;
 /** Changes are drawn in batches at this interval, so that a busy store does not freeze the page. */
 const drawIntervalMs = 300;
 const reconnectMs = 2_000;
-/** A prefix that the user types takes effect once typing has paused for this long. */
+/** The page applies a new prefix once the user has stopped typing for this long. */
 const typingMs = 200;
 
 const state = byId("state", HTMLParagraphElement);
@@ -57,13 +57,13 @@ function drawChanges(): void {
 }
 
 /**
- * Watches the prefix. Each time the stream starts, the key list and the open key are read again, because they may have
- * changed while there was no stream.
+ * Watches the prefix. Whenever the watch stream starts or restarts, the page reloads the key list and the key in the
+ * editor. Both may have changed while there was no stream.
  */
 async function follow(): Promise<void> {
   watching.abort();
   const { signal } = watching = new AbortController();
-  // A hidden tab closes its stream, because a browser allows only six connections to a host.
+  // A hidden tab closes its stream. A browser allows only six connections to a host, and all tabs share them.
   while (!signal.aborted && !document.hidden) {
     try {
       await watch(prefix, signal, onChange, () => {

@@ -1,6 +1,6 @@
 /// <reference lib="dom" />
 /**
- * The key browser's requests to the HTTP API that served it.
+ * The key browser's client for the HTTP API. Requests go to the server that served the page.
  *
  * @module
  */
@@ -12,8 +12,8 @@ const timeoutMs = 60_000;
 /** The API's base URL. It includes the page's path, because a program may mount the API under a path prefix. */
 const base = `${location.origin}${location.pathname.replace(/\/$/, "")}/v1/`;
 /**
- * The name of the access token's item in session storage, which only this tab and origin can read. The token is never
- * part of a URL.
+ * The name under which the access token is kept in session storage. Only this origin can read it, and only in this tab.
+ * The token is never part of a URL.
  */
 const tokenItem = "balsa-token";
 
@@ -23,7 +23,7 @@ export interface Change {
   readonly version: number;
 }
 
-/** A page of keys, and the cursor of the next page. */
+/** One page of the key list, and the cursor of the next page. */
 export interface KeyPage {
   readonly entries: readonly Change[];
   readonly cursor: string | null;
@@ -55,7 +55,7 @@ function tokenOf(): string {
   return sessionStorage.getItem(tokenItem) ?? "";
 }
 
-/** Sets the access token of later requests; "" for none. */
+/** Sets the access token that later requests send. With "", they send no token. */
 export function setToken(token: string): void {
   sessionStorage.setItem(tokenItem, token);
 }
@@ -65,7 +65,7 @@ interface Init extends RequestInit {
   readonly signal: AbortSignal;
 }
 
-/** Sends a request. Throws unless it succeeds or has the status `expected`. */
+/** Sends a request. Throws on an error response, unless its status is `expected`. */
 async function send(path: string, query: Record<string, string>, init: Init, expected = 0): Promise<Response> {
   const token = tokenOf();
   if (/[^ -~]/.test(token)) throw new ApiError(401, "The token has invalid characters. Enter it again.");
@@ -93,8 +93,8 @@ export async function listKeys(prefix: string, cursor: string | null, signal: Ab
 }
 
 /**
- * Returns a key's state, or null if it is missing. The key is sent in the query string, because in a path, the browser
- * would resolve a `..` within the key.
+ * Returns a key's state, or null if it is missing. The key is sent in the query string, not in the URL's path, where
+ * the browser would resolve any `..` in the key.
  */
 export async function readKey(key: string, signal: AbortSignal): Promise<Stored | null> {
   const response = await send("kv/", { key }, { signal }, 404);

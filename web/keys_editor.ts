@@ -26,7 +26,7 @@ function textOf({ value }: Stored): string {
   return digits.join(" ") + (value.length > shownBytes ? " …" : "");
 }
 
-/** Returns why saving from a text area would corrupt a value, or "". */
+/** Returns why a value is read-only, or "" if it is editable. A value is read-only if a text area would corrupt it. */
 function whyReadOnly({ value }: Stored): string {
   if (typeof value !== "string") return "binary, shown in hexadecimal and read-only";
   return value.includes("\r") ? "read-only, because a browser would drop its carriage returns" : "";
@@ -52,13 +52,13 @@ export class Editor {
   /** The key's version and value on which the user's edit is based. */
   #base = missing;
   /**
-   * The key's version and value in the store after a save has failed with a version conflict. Null once the user has
-   * resolved the conflict.
+   * The version and value that the store holds for the key. They are read when a save fails with a version conflict.
+   * Null if there is no unresolved conflict.
    */
   #theirs: Stored | null = null;
   /**
-   * The controller of the requests in flight. Each new action aborts them, so that a late response for one key is never
-   * shown as the value of another.
+   * The controller of the requests in flight. Each new user action aborts those requests, so that a late response for
+   * one key is never shown as the value of another key.
    */
   #running: AbortController | null = null;
   #isWriting = false;
@@ -111,8 +111,8 @@ export class Editor {
     this.#isStale = false;
     void this.#run(false, async (signal) => {
       const stored = await readKey(key, signal);
-      // Skip an unchanged version, unless the field is read-only. The field stays read-only if `open` has failed, and
-      // the result of this read must then be shown.
+      // If the version is unchanged, there is normally nothing new to show. The exception is a read-only value field:
+      // `open` may have failed and left the field locked, and showing the result of this read unlocks it.
       if ((stored ?? missing).version === this.#base.version && !this.#value.readOnly) return;
       if (!this.#isEdited) return this.#show(key, stored);
       // Do not replace the message of a failed write, which matters more.
@@ -125,7 +125,9 @@ export class Editor {
     return !this.#value.readOnly && this.#value.value !== this.#base.value;
   }
 
-  /** Empties the editor. Returns false if the user wants to keep an unsaved edit instead. */
+  /**
+   * Empties the editor. Does nothing and returns false during a write, or if the user wants to keep an unsaved edit.
+   */
   #reset(isOpen: boolean, key: string | null = null): boolean {
     // Refuse while a write is in flight, or the user would never see its outcome.
     if (this.#isWriting) return false;
@@ -159,7 +161,8 @@ export class Editor {
     byId("actions", HTMLElement).hidden = theirs !== null;
     byId("theirs", HTMLElement).hidden = theirs?.version === 0;
     setText(byId("theirs", HTMLElement), textOf(theirs ?? missing));
-    // Lock the name during a conflict, so that "Overwrite" applies to the key whose conflicting value is shown.
+    // Lock the name field during a conflict. Otherwise the user could change the name, and "Overwrite" would write to a
+    // different key.
     this.#name.readOnly = theirs !== null;
   }
 

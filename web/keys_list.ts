@@ -1,6 +1,6 @@
 /// <reference lib="dom" />
 /**
- * The key browser's list. It holds one page of keys, without their values, however large the store is.
+ * The key browser's list. However large the store is, the list holds only one page of keys, without their values.
  *
  * @module
  */
@@ -61,7 +61,7 @@ export class KeyList {
     if (this.#loading !== null || cursor === null || key <= (entries.at(-1)?.key ?? "")) this.#isStale = true;
   }
 
-  /** Reads the page again, after the request in flight if there is one. */
+  /** Reads the page again. If a request is in flight, a later call of `refreshIfStale` does the reading. */
   refresh(): void {
     this.#isStale = true;
     this.refreshIfStale();
@@ -92,7 +92,7 @@ export class KeyList {
     } catch (error) {
       if (signal.aborted) return;
       const isPermanent = error instanceof ApiError && error.isPermanent;
-      // During an outage, the keys that are shown remain useful.
+      // After a temporary failure, keep showing the keys of this page, because they are still useful.
       if (isPermanent || this.#rows.size === 0) this.#draw(noKeys);
       showMessage(this.#notice, messageOf(error), "bad");
       if (error instanceof ApiError && error.isDenied) this.#events.onDenied();

@@ -25,11 +25,11 @@ import type { ClusterStatus } from "../raft/service/status.ts";
 /** Delay between a response and the next request, in milliseconds. */
 const pollIntervalMs = 1_000;
 /**
- * Request timeout, after which the node counts as unreachable. It is long enough for the node to wait for the other
- * members' replies.
+ * Request timeout, after which the node counts as unreachable. Before the node responds, it asks the other members for
+ * their status, so the timeout allows for that wait.
  */
 const timeoutMs = 5_000;
-/** Maximum number of changes listed. */
+/** Maximum number of lines in the list of events, such as leader changes. */
 const listedNotes = 100;
 
 const main = byId("cluster", HTMLElement);

@@ -1,5 +1,5 @@
 /**
- * Pure functions that turn a cluster status into the text of the live page.
+ * Pure functions that turn a cluster status into the text of the status page.
  *
  * @module
  */
@@ -53,8 +53,9 @@ export function frameOf(report: MemberReport): NodeFrame {
 
 /**
  * Returns the links known to be down. Followers connect to each other only on demand, so the state of their links is
- * unknown. If a member does not answer the reporting node, all of its links count as down, unless the leader is still
- * connected to it. In that case, only its link to the reporting node counts as down.
+ * unknown. The result is therefore inferred from the members that do not answer the reporting node (the node that
+ * serves the page). If the leader is still connected to such a member, only the link between that member and the
+ * reporting node counts as down. Otherwise all of the member's links count as down.
  */
 export function cutLinks(cluster: ClusterStatus): string[] {
   const { self, members } = cluster;
@@ -146,7 +147,10 @@ export function keyCountOf({ members }: ClusterStatus): number | null {
   return keys === undefined ? null : Number(keys) + Number(openKvKeys);
 }
 
-/** Returns the calls per second that the members answered between two statuses; null unless `now` is the later one. */
+/**
+ * Returns how many calls per second the members answered between two statuses. Returns null if `now` is not later than
+ * `before`.
+ */
 export function callRateBetween(before: ClusterStatus, now: ClusterStatus): number | null {
   if (now.atMs <= before.atMs) return null;
   const earlier = new Map(before.members.map((member) => [member.id, running(member)?.calls]));

@@ -1,8 +1,9 @@
 /// <reference lib="dom" />
 /**
  * Draws messages in flight as marks (small shapes) that move along the links between nodes. Each kind of message has
- * its own shape, and replies are drawn as outlines. The user can drag a message. The message continues from the point
- * where it is released, or is lost if that point is far from the message's link.
+ * its own shape, and replies are drawn as outlines. The user can drag a message. When released near its link, the
+ * message travels on from there. When released far from its link, the message is dropped, as if the network had lost
+ * it.
  *
  * @module
  */
@@ -12,7 +13,7 @@ import { countUntil, type Flight, flightsAt, type Tape } from "./tape.ts";
 
 /** Distance in pixels between a link's line and the lane on which messages travel. Each direction has its own lane. */
 const laneOffset = 5;
-/** Distance from a link, in pixels, beyond which a message that the user drags and releases is lost. */
+/** A dragged message is lost if the user releases it more than this many pixels away from its link. */
 const lostBeyond = 45;
 /** How long a lost message stays visible, in simulated milliseconds. */
 const lossShownMs = 40;

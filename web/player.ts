@@ -11,7 +11,7 @@ import { Logs } from "./logs.ts";
 import { Stage } from "./stage.ts";
 import { countUntil, flightsAt, type Note, type Tape } from "./tape.ts";
 
-/** The recording to play: a live simulation or a trace replay. */
+/** What the player shows: a live simulation, or a trace replay (the recording of a finished simulation). */
 export interface Source {
   /** What has happened so far. */
   readonly tape: Tape;
@@ -27,13 +27,13 @@ export interface Source {
   readonly marked: number | null;
 }
 
-/** Minimum real time, in milliseconds, for which a message in flight is visible at playback speed 1. */
+/** At playback speed 1, each message in flight stays visible for at least this many milliseconds of real time. */
 const flightShownMs = 450;
 /** Simulated milliseconds per real millisecond while no message is in flight. */
 const idlePace = 0.15;
 /**
- * Maximum real time, in milliseconds, by which one animation frame advances playback. A background tab gets no
- * animation frames, so with this limit, playback resumes where it was instead of jumping ahead.
+ * One animation frame counts as at most this many milliseconds of real time. A background tab gets no animation frames.
+ * Without this limit, playback would jump ahead when the user returns to the tab.
  */
 const longestFrameMs = 50;
 /** Maximum number of notes (lines in the list of events) shown. The user can seek back to see older notes. */

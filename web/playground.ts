@@ -11,7 +11,7 @@ import { type Scene, scenes } from "./scenes.ts";
 import { forgetBefore } from "./tape.ts";
 import { World } from "./world.ts";
 
-/** Amount of simulated time, in milliseconds, for which the recording is kept. */
+/** How far back the recording reaches, in simulated milliseconds. */
 const historyMs = 60_000;
 
 /** Statistics of the continuously writing client. */
@@ -114,7 +114,7 @@ function sceneOf(id: string): Scene {
   return scenes.find((one) => one.id === id) ?? { ...live, world: { ...live.world, nodes } };
 }
 
-/** Updates the client's statistics and the kill button on every frame. */
+/** Updates the client's statistics and the kill button on every animation frame. */
 function updateControls(): void {
   const { leader, tape } = show?.world ?? { leader: null, tape: null };
   byId("kill", HTMLButtonElement).disabled = leader === null;

@@ -1,7 +1,7 @@
 /**
  * Records a simulated cluster on a tape (see `tape.ts`). The tape has a series of frames for each node; a frame is the
- * node's state at one moment. During a recording, the Raft core's `step` and `propose` and the methods of simulated
- * processes are wrapped to report what happens, so the production code needs no hooks.
+ * node's state at one moment. The recorder observes the cluster by temporarily wrapping `Raft.step`, `Raft.propose` and
+ * methods of `SimulatedProcess`, so the production code needs no hooks.
  *
  * @module
  */
@@ -28,12 +28,13 @@ const blank: Omit<NodeFrame, "atMs"> = {
 
 /**
  * Tolerance for election deadlines, in milliseconds. The recorder derives a deadline from tick counts, so the result
- * varies slightly even if the timer was not reset. A difference smaller than this does not cause a new frame.
+ * varies slightly even if the timer was not reset. If a deadline moves by less than this tolerance, no new frame is
+ * recorded.
  */
 const timeoutSlackMs = 30;
 
 /**
- * Records the nodes of `simulation` that are listed in `tape.nodes`, until the returned object is disposed of. Only one
+ * Starts recording the simulated nodes that `tape.nodes` lists. Dispose of the returned object to stop. Only one
  * recording can be active at a time.
  */
 export function record(simulation: Simulation, tape: Tape): Disposable {
@@ -80,8 +81,8 @@ class Recorder {
   readonly #simulation: Simulation;
   readonly #tape: Tape;
   /**
-   * The Raft core of each node's current incarnation. The core of a killed process keeps running until its next
-   * `await`, and the recorder ignores those steps.
+   * The Raft core of each node's current process. When a process is killed, its core moves to `#dead`. The process's
+   * code keeps running until its next `await`, so the core may handle more events, which the recorder ignores.
    */
   readonly #cores = new Map<string, Raft>();
   readonly #dead = new WeakSet<Raft>();

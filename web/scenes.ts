@@ -12,7 +12,7 @@ export interface Scene {
   readonly title: string;
   /** A description of what the scene shows. */
   readonly text: string;
-  /** The function in Balsa's source code that implements the behaviour that the scene shows. */
+  /** A link into Balsa's source code: the function that implements the behaviour shown in the scene. */
   readonly source: { readonly file: string; readonly name: string };
   /** The cluster that the scene runs on. */
   readonly world: WorldOptions;
@@ -28,7 +28,10 @@ function leaderOf(world: World): string {
   return world.leader;
 }
 
-/** Waits until the leader has committed an entry, and all running nodes have committed the leader's whole log. */
+/**
+ * Waits until a leader has committed an entry, and every running node's commit index is at the end of that leader's
+ * log.
+ */
 async function untilSettled(world: World): Promise<void> {
   await world.until(() => {
     const last = world.leader === null ? 0 : world.node(world.leader)?.last ?? 0;

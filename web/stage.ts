@@ -14,8 +14,8 @@ const nodeRadius = 26;
 const timerRadius = 33;
 const timerLength = 2 * Math.PI * timerRadius;
 /**
- * Radius of the ring around a candidate on which its votes are drawn. Each vote is drawn in the direction of the node
- * that cast it.
+ * Distance from a candidate's center to the marks that show its votes. Each mark lies in the direction of the node that
+ * cast the vote.
  */
 const voteRadius = 43;
 
@@ -147,8 +147,8 @@ export class Stage {
   }
 
   /**
-   * Handles a key press on a node. Enter toggles the node's power. A digit toggles the link to the node with that
-   * number.
+   * Handles a key press on a node. Enter turns the node on or off. A digit cuts or restores the link to the node with
+   * that number.
    */
   #press(name: string, event: KeyboardEvent): void {
     const other = this.#tape.nodes[Number(event.key) - 1];

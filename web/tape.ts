@@ -23,8 +23,8 @@ export interface NodeFrame {
   /** The replies to the node's vote requests, by voter. */
   readonly votes: Readonly<Record<string, boolean>>;
   /**
-   * The terms of the log's entries, in run-length encoding. A run is a sequence of entries with the same term, and is
-   * stored as its first index and that term.
+   * The terms of the log's entries, in run-length encoding. Each sequence of entries with the same term is stored as
+   * one pair: the first index and the term.
    */
   readonly runs: readonly (readonly [from: number, term: number])[];
   /** The last entry's index. */
@@ -169,10 +169,9 @@ export interface NewestEntry {
   /** Names of the nodes that have the entry on disk, whether or not they are running. */
   readonly holders: readonly string[];
   /**
-   * Whether the entry is certain not to be lost. This is the case if a node knows that the entry is committed, or if
-   * the entry is on a majority and no log has an entry of a later term. A node whose log does have a later term could
-   * be elected and overwrite the entry (Figure 8 of the Raft paper). An uncommitted entry then counts as safe only when
-   * it is on all nodes.
+   * Whether the entry can no longer be lost. An entry is safe if some node knows that it is committed, or if all nodes
+   * have it. A majority is enough only if no log has an entry of a later term. Otherwise a node with such a log could
+   * be elected and overwrite the entry (Figure 8 of the Raft paper).
    */
   readonly isSafe: boolean;
 }

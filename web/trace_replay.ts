@@ -1,6 +1,7 @@
 /// <reference lib="dom" />
 /**
- * The trace replay page: plays the tape embedded in the page, starting paused at its end.
+ * The trace replay page. It plays the recording (the tape) of a simulation run, which is embedded in the page. Playback
+ * is initially paused at the end of the recording.
  *
  * @module
  */

@@ -1,7 +1,7 @@
 /**
- * A cluster of real servers on simulated machines, with the operations that the playground offers: cutting power and
- * links, delaying and dropping messages, and writing and reading keys. Everything that happens is recorded on a tape
- * (see `tape.ts`).
+ * A cluster of real servers on simulated machines. It provides the playground's operations: cutting power and links,
+ * delaying and dropping messages, and writing and reading keys. Everything that happens is recorded on a tape (see
+ * `tape.ts`).
  *
  * @module
  */
@@ -31,8 +31,8 @@ const flightMs = { min: 10, max: 25 };
 const pauseMs = 25;
 
 /**
- * Number of recent writes that are remembered, so that a log entry can be labelled with the write that it contains. An
- * entry is labelled when the leader first sends it, so older writes are not needed.
+ * Number of recent writes to remember. The page labels each log entry with the write that it contains, such as
+ * "color=red". An entry gets its label when the leader first sends it, so older writes are not needed.
  */
 const maxNamed = 200;
 
@@ -51,11 +51,11 @@ export class World implements Disposable {
   readonly tape: Tape;
   /** The simulation that runs the cluster in virtual time. */
   readonly simulation: Simulation;
-  /** Messages for which this returns true are dropped. */
+  /** Decides whether to drop a message. */
   losesMessage: (message: Message, from: string, to: string) => boolean = () => false;
   /**
-   * Fixes the jitter of a node's election timeout, by node name. The timeout is the minimum timeout times (1 + jitter),
-   * and by default the jitter is drawn from [0, 1). An override takes effect when the node next draws a timeout, for
+   * Overrides the jitter of a node's election timeout, by node name. The timeout is `minimum * (1 + jitter)`, and by
+   * default the jitter is a random number in [0, 1). An override takes effect when the node next picks a timeout, for
    * example when it learns of a new leader.
    */
   readonly timeoutJitter = new Map<string, number>();
@@ -84,7 +84,7 @@ export class World implements Disposable {
     this.#recording = record(this.simulation, this.tape);
     for (const name of names) this.powerOn(name);
     this.tape.notes.length = 0;
-    // Fail over sooner than usual, because the playground runs in slow motion.
+    // The playground runs in slow motion, so let the client try another node sooner than it does by default.
     const timeouts = { timeoutMs: 3_000, attemptTimeoutMs: 300 };
     this.#clerk = new Clerk(Object.values(this.#peers), { ...this.simulation.process("you").start(), ...timeouts });
   }
@@ -184,8 +184,8 @@ export class World implements Disposable {
   }
 
   /**
-   * Writes continuously, without adding to the page's list of events, until the simulation is disposed of. Passes each
-   * write's latency to `onWritten`.
+   * Writes `key` repeatedly until the simulation is disposed of. Passes the latency of each successful write to
+   * `onWritten`. The writes do not appear in the page's list of events.
    */
   async keepWriting(key: string, onWritten: (tookMs: number) => void): Promise<void> {
     for (let count = 1;; count++) {
@@ -294,7 +294,10 @@ export class World implements Disposable {
     flight.isLost = isLost;
   }
 
-  /** Labels each entry that a leader sends, using the write that the entry contains. */
+  /**
+   * Labels each log entry with its write, such as "color=red". The write is found by searching the entry's bytes for
+   * the keys and values of recent writes.
+   */
   #label(entries: readonly Entry[]): void {
     for (const entry of entries) {
       const name = `${entry.index}.${entry.term}`;
@@ -314,8 +317,8 @@ function asText(bytes: Uint8Array): string {
 }
 
 /**
- * Returns a string as it is encoded in a command. For a short string, the result includes the CBOR length prefix, so
- * that a search for the result does not match part of a longer string.
+ * Returns a string as it is encoded in a command. `#label` searches log entries for the result. For a short string, the
+ * result includes the CBOR length prefix, so that "1" does not match inside "10".
  */
 function asEncoded(text: string): string {
   const bytes = new TextEncoder().encode(text);

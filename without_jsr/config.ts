@@ -1,6 +1,6 @@
 /**
- * Prints the flag that makes Deno use this folder's stand-ins for JSR packages. Prints nothing if JSR can be reached,
- * or if the real packages are already in Deno's cache.
+ * Prints a `--config` flag for Deno that replaces the JSR packages with the stand-ins in this folder. Prints nothing if
+ * JSR can be reached, or if the real packages are already in Deno's cache.
  *
  * Usage: `deno run $(deno run -qA without_jsr/config.ts) …`
  *

@@ -1,8 +1,8 @@
 /**
  * The shell on a terminal: a prompt with line editing, history and completion.
  *
- * Ctrl-C cancels the line or the call in flight, Ctrl-R searches the history, and Ctrl-D exits. Errors and Ctrl-C never
- * exit the shell.
+ * Ctrl-C discards the line being typed or cancels the running command, Ctrl-R searches the history, and Ctrl-D exits.
+ * Errors and Ctrl-C never exit the shell.
  *
  * @module
  */
@@ -129,7 +129,7 @@ function firstWords(commands: readonly ShellCommand[]): string[] {
   return [...new Set(commands.map(({ name }) => name.split(" ")[0] ?? ""))];
 }
 
-/** Returns the words that can follow `words`: sub-commands, options and their values, or a first argument. */
+/** Returns the words that can follow `words`: subcommands, options, an option's values, or a first argument. */
 function following(
   words: readonly string[],
   recentKeys: Iterable<string>,
@@ -139,14 +139,18 @@ function following(
   const command = commands.findLast(({ name }) => `${line} `.startsWith(`${name} `));
   const { name = "", arguments: expected = "", options = [], choices = {} } = command ?? {};
   const flags = options.map(([definition]) => definition);
-  /** Returns the values that a definition allows. For `<level:string:consistency>`, they are `choices.consistency`. */
+  /**
+   * Returns the values to suggest for an option or an argument, given its definition. For example, the values for
+   * `<level:string:consistency>` are listed in `choices.consistency`.
+   */
   const choicesIn = (definition: string): readonly string[] =>
     choices[/^[^>]*:string:([\w-]+)/.exec(definition)?.[1] ?? ""] ?? [];
   const values = choicesIn(flags.find((definition) => definition.startsWith(`${words.at(-1)} `)) ?? "");
   if (values.length > 0) return values;
   const others = [...partsOf(line, commands), ...flags.map((definition) => definition.split(" ")[0] ?? "")];
   if (line !== name) return others;
-  // Suggest recently used keys, except those that need quotes: what the user types would not be a prefix of such a key.
+  // Suggest recently used store keys. Skip keys that need quotes: the user types the opening quote first, so the typed
+  // word would never be a prefix of the key.
   if (/^[<[]key\b/.test(expected)) others.push(...[...recentKeys].filter((key) => /^[^\s"'\\]+$/.test(key)));
   if (expected.startsWith("[command")) others.push(...firstWords(commands));
   return [...others, ...choicesIn(expected)];
@@ -189,7 +193,10 @@ export class HistorySearch {
     };
   }
 
-  /** Handles a key press. Returns what to display or, if the key ends the search, the new input line as `end`. */
+  /**
+   * Handles a key press. Returns the prompt and the line to display. If the key press ends the search, returns the
+   * new input line as `end`.
+   */
   press(text: string | undefined, { name, ctrl = false, meta = false }: Key): Typed | { readonly end: string } {
     if (ctrl && name === "r") this.#find(this.#at + 1);
     else if (name === "backspace") {
@@ -231,7 +238,7 @@ class Repl {
   readonly #runner: LineRunner;
   readonly #interface: readline.Interface;
   readonly #joiner = new LineJoiner();
-  /** Commands entered while a call is in flight. */
+  /** Commands that the user has entered while another command is running. */
   readonly #pending: string[] = [];
   #inFlight: AbortController | null = null;
   #isClosed = false;
@@ -283,7 +290,7 @@ class Repl {
     if (this.#inFlight === null) void this.#runPending();
   }
 
-  /** Makes Ctrl-R start a search, which receives all key presses until it ends. */
+  /** Binds Ctrl-R to the history search. While a search is active, it receives all key presses. */
   #searchOnRequest(): void {
     const terminal = this.#interface as unknown as Terminal;
     const write = terminal._ttyWrite?.bind(terminal);

@@ -2,8 +2,8 @@
  * The terminal's input, as the stream that node:readline expects.
  *
  * Deno's `process.stdin` opens the terminal a second time to read it without blocking. After `su`, the terminal belongs
- * to another user, so opening it fails, and reads then block the event loop. This module therefore uses `Deno.stdin`,
- * which reads on another thread.
+ * to another user, so it cannot be opened again. Reads from `process.stdin` then block the event loop. This module
+ * therefore uses `Deno.stdin`, which reads on another thread.
  *
  * @module
  */

@@ -1,10 +1,10 @@
 /**
- * Splits a line into words, with quoting as in a Unix shell, except that JSON, paths and apostrophes need no escaping.
+ * Splits a line into words. Quoting works as in a Unix shell, except that JSON, paths and apostrophes need no escaping.
  *
  * - Spaces and tabs separate words. A line that begins with `#` is a comment.
- * - Quotes are special at the start of a word or of an option's value: `--prefix="my keys"`. Within single quotes,
- *   every character is literal. Within double quotes, `\"`, `\\`, `\n`, `\r` and `\t` stand for a quote, a backslash, a
- *   line feed, a carriage return and a tab. Adjacent quoted parts are joined: `'it'"'"'s'`, `'it'\''s'`.
+ * - A quote opens a quoted string only at the start of a word or an option's value: `--prefix="my keys"`. Within single
+ *   quotes, every character is literal. Within double quotes, `\"`, `\\`, `\n`, `\r` and `\t` stand for a quote, a
+ *   backslash, a line feed, a carriage return and a tab. Adjacent quoted parts are joined: `'it'"'"'s'`, `'it'\''s'`.
  * - In an unquoted word, backslashes are escapes if every one of them precedes a space, a quote or a backslash.
  *   Otherwise the word is taken literally: `{"name":"Ada"}`, `C:\temp\new`, `\d+`.
  * - JSON may have spaces: `{"name": "Ada Lovelace"}` is one word. It may also span lines; see `line_joiner.ts`.
@@ -45,8 +45,8 @@ interface Word {
 class Unreadable extends Error {}
 
 /**
- * Splits `line` into words. If `isComplete` is true, no continuation line will follow, so an unclosed bracket is an
- * ordinary character instead of the start of an unfinished JSON value.
+ * Splits `line` into words. By default, an unclosed bracket can start a JSON value that continues on the next line.
+ * `isComplete` means that there is no next line, so an unclosed bracket is an ordinary character.
  */
 export function tokenize(line: string, isComplete = false): Tokens {
   const words: string[] = [];
@@ -88,7 +88,10 @@ export function bracketBalance(line: string): number {
   return (line.match(stringOrBracket) ?? []).reduce((sum, token) => sum + depthChange(token), 0);
 }
 
-/** Returns the offset just past the bracket that closes the one at `start`, or null if there is no such pair. */
+/**
+ * Finds the closing bracket that matches the opening bracket at `start`, and returns the offset just past it. Returns
+ * null if there is no such pair.
+ */
 function endOfBrackets(line: string, start: number): number | null {
   if (depthChange(line.charAt(start)) !== 1) return null;
   let depth = 0;
@@ -115,7 +118,7 @@ function readJson(line: string, start: number): Word | null {
   const isWholeWord = end === line.length || isBlank(line.charAt(end));
   if (isWholeWord && isJson(text)) return { text, end };
   if (!text.includes("\n")) return null;
-  // The text spans lines, which only JSON may do, so it cannot be read as plain words instead.
+  // Only JSON may span lines, so this text cannot be read as plain words either.
   throw new Unreadable(
     isWholeWord
       ? `the value is not valid JSON (${jsonProblem(text)})`
@@ -216,7 +219,8 @@ function readPlain(line: string, start: number): Word {
 
 /**
  * Rejects a word with an unpaired quote if the same quote character appears later in the line, as in
- * `name="Ada Lovelace"`. A quote inside a word does not join words, but the user may have meant them to be one value.
+ * `name="Ada Lovelace"`. The user probably meant one value. But a quote in the middle of a word is an ordinary
+ * character, so the space would split the value into two words.
  */
 function checkQuotes(line: string, written: string, end: number): void {
   for (const quote of ['"', "'"]) {

@@ -10,10 +10,12 @@ import { CommandNode, type Complete, type Handler, type HelpOptions } from "./no
 import { runCommand } from "./run.ts";
 
 /**
- * A command and its builder. After `command(…)`, the chained calls configure the subcommand, until `reset()`.
+ * A command, configured by chained method calls. After `command(…)` has added a subcommand, the following calls
+ * configure that subcommand. `reset()` selects this command again.
  *
- * Cliffy's own `Command` infers the types of options and arguments from string literals. The shell builds its commands
- * from tables, where nothing can be inferred, so this stand-in passes `unknown` values to an action.
+ * Cliffy's own `Command` infers the types of options and arguments from string literals. Balsa's shell builds its
+ * commands from tables at run time, so no types could be inferred. This stand-in for Cliffy therefore passes values of
+ * type `unknown` to a command's action.
  */
 export class Command {
   readonly #node = new CommandNode<Command>(this);
@@ -69,8 +71,8 @@ export class Command {
   }
 
   /**
-   * Registers a function that returns completion values. A definition in this command or its subcommands refers to the
-   * function by `name`, as in `<level:string:NAME>`.
+   * Registers a function that returns completion values. The arguments and options of this command and its subcommands
+   * can refer to the function by `name`, as in `<level:string:NAME>`.
    */
   globalComplete(name: string, complete: Complete): this {
     this.#selected.completions.set(name, complete);

@@ -55,8 +55,8 @@ ${values.join("\n")}
 }
 
 /**
- * Returns shell code that finds the current command by following the words before the cursor through the command tree.
- * A word that is not a command is treated as a value.
+ * Returns shell code that sets `candidates` to the completions at the cursor. To find the current command, the code
+ * reads the words before the cursor, and descends into each subcommand that they name. It skips all other words.
  */
 function search(id: string, wordsBefore: string): string {
   return `  local word next candidates="" names="" previous=""

@@ -3,8 +3,8 @@ export interface ArgumentDefinition {
   name: string;
   type: "string" | "integer";
   /**
-   * The name of the function that supplies completion values, as registered with `globalComplete`. This is the third
-   * part of `<level:string:consistency>`, or the type if there is no third part.
+   * The name of the function that supplies completion values, as registered with `globalComplete`. In
+   * `<level:string:consistency>`, it is `consistency`. It defaults to the name of the type.
    */
   action: string;
   /** True for `[…]`, false for `<…>`. */
@@ -24,7 +24,7 @@ export interface OptionSettings {
   global?: boolean;
   /** Whether the option may be repeated. Its values are then collected in an array. */
   collect?: boolean;
-  /** Whether the option excludes all others and skips all other checks, as `--help` does. */
+  /** Whether the option must be given alone, like `--help`. Required options and arguments may then be missing. */
   standalone?: boolean;
 }
 

@@ -6,7 +6,7 @@
 import { Command } from "./command.ts";
 import { unknownCommand } from "./errors.ts";
 
-/** `help [command]`: shows the help of the parent command, or of the given sibling command. */
+/** `help [command]`: shows the help of the named command. Without a name, shows the help of the parent of `help`. */
 export class HelpCommand extends Command {
   constructor() {
     super();

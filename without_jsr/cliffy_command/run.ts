@@ -12,7 +12,7 @@ export function runCommand(command: CommandNode, commandLine: string[]): Promise
 
 /**
  * Descends into the subcommand that `words` names, or runs `command` itself if there is no such subcommand. `before`
- * holds the global options seen so far.
+ * holds the global options that came before `words` on the command line.
  */
 async function runOrDescend(command: CommandNode, words: string[], before: Occurrence[]): Promise<void> {
   try {

@@ -18,7 +18,7 @@ export interface Tokens {
 
 /**
  * Tokenizes a command line with commander, which handles `--id=n1`, `--id n1`, `-i n1` and `-jq`. With
- * `stopAtFirstWord`, everything from the first non-option word on is left unparsed.
+ * `stopAtFirstWord`, parsing stops at the first word that is not an option.
  */
 export function tokenize(
   commandLine: string[],
@@ -39,7 +39,8 @@ export function tokenize(
     });
   }
   try {
-    // commander parses "-p=7001" as the value "=7001"; Cliffy parses it as "7001".
+    // In "-p=7001", commander reads the value as "=7001", but Cliffy reads it as "7001". Remove the "=" to match
+    // Cliffy.
     const words = commandLine.map((word) => flags.has(word.slice(0, 2)) ? word.replace(/^(-\w)=/, "$1") : word);
     const { operands, unknown } = commander.parseOptions(words);
     return { occurrences, words: [...operands, ...unknown] };
@@ -48,8 +49,8 @@ export function tokenize(
       !(error instanceof CommanderError) ||
       error.code !== "commander.optionMissingArgument"
     ) throw error;
-    // commander's message lists the option's flags as they were defined, as in '-i, --id <value>', so the last flag is
-    // the long name.
+    // Extract the option's long name from commander's message. The message quotes the definition, such as '-i, --id
+    // <value>', in which the long name is the last flag.
     const name = /'(?:.*, )?(-+[^ ']+)[^']*'/.exec(error.message)?.[1] ??
       error.message;
     throw new ValidationError(`Missing value for option "${flagOf(name)}".`, {

@@ -1,8 +1,8 @@
-/** The options that Balsa uses, out of those that `parseArgs` of `@std/cli` accepts. */
+/** The options of `parseArgs`. This stand-in for `@std/cli` supports only the options that Balsa uses. */
 export interface ParseOptions {
   /** Flags without a value; `false` unless given. */
   boolean?: readonly string[];
-  /** Flags with a value, which is `""` if it is missing. */
+  /** Flags that take a value. If such a flag is given without a value, its value is `""`. */
   string?: readonly string[];
   /** String flags whose values are collected in an array. For other flags, the last value wins. */
   collect?: readonly string[];

@@ -17,12 +17,14 @@ const wide = new RegExp(`[${wideRanges.replace(/\w+/g, "\\u{$&}").replace(/\s/g,
 
 /**
  * Matches the characters of width 0: control and format characters except the soft hyphen, combining marks, and the
- * Hangul jamo that continue a syllable. The Unicode categories come from the runtime, so a mark added after Unicode
- * 15.0 has width 0 here but width 1 in `@std/cli`.
+ * Hangul jamo that continue a syllable. The Unicode categories come from the runtime, whereas `@std/cli` uses Unicode
+ * 15.0. A combining mark from a later Unicode version therefore has width 0 here, but width 1 in `@std/cli`.
  */
 let zeroWidth: RegExp | undefined;
 
-/** Returns the width of `str` in terminal columns: the sum over its code points, regardless of grapheme clusters. */
+/**
+ * Returns the width of `str` in terminal columns. Adds up the widths of the code points, ignoring grapheme clusters.
+ */
 export function unicodeWidth(str: string): number {
   if (!/[^ -~]/.test(str)) return str.length;
   // Built on first use, because looking up Unicode categories would slow down every start of the program.
