@@ -18,8 +18,9 @@ import { runProgram } from "./program.ts";
 import type { ScriptName } from "./scripts.ts";
 
 /**
- * The entry points of child processes and threads. When Balsa is bundled into a single file, they all run that file,
- * and the URL fragment selects the entry point, as in `balsa.js#node_process`. See `scripts.ts`.
+ * The entry points of child processes and threads. When Balsa is bundled into a single file, every child process and
+ * thread runs that file. The URL fragment then selects the entry point, as in `balsa.js#node_process`. See
+ * `scripts.ts`.
  */
 const parts: Readonly<Record<ScriptName, () => Promise<never> | void>> = {
   node_process: runNodeProcess,

@@ -44,7 +44,10 @@ export const commands: readonly Command<Output>[] = [
   ...tlsCommands,
 ];
 
-/** Adapts a prompt command to the command line, where options select the cluster. */
+/**
+ * Turns a command of the interactive prompt into a subcommand of `balsa`. The subcommand gets additional options, such
+ * as `--servers`, that select the cluster.
+ */
 function onCluster({ run, ...command }: ShellCommand): Command<Output> {
   return {
     ...command,
@@ -104,8 +107,8 @@ export async function runProgram(
 }
 
 /**
- * Returns the words that make the parser show help, or null if `line` does not ask for help. Other flags and settings
- * are left out, because the parser does not accept them together with `--help`.
+ * If `line` asks for help, returns the words to pass to the parser to get that help. Otherwise, returns null. Other
+ * flags and settings are left out, because the parser does not accept them together with `--help`.
  */
 function helpWords(root: Parser, line: CommandLine): string[] | null {
   if (asksForHelp(line) || line.names.length + line.rest.length === 0) return [...line.names, "--help"];

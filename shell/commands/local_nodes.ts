@@ -1,5 +1,6 @@
 /**
- * stop and restart: control the nodes of `balsa start`, so that users can watch a failover.
+ * The `stop` and `restart` commands. They control the local nodes that `balsa start` runs, so that users can watch a
+ * failover.
  *
  * @module
  */

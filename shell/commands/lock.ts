@@ -41,7 +41,7 @@ async function run(context: ShellContext, flags: Flags, words: readonly string[]
   const leaseMs = flags.amount("lease", milliseconds, 100, Number.MAX_SAFE_INTEGER) ?? defaultLeaseMs;
   const lock = new Lock(context.clerk, name, { leaseMs });
   // A termination signal cancels the wait for the lock, so that this client leaves the lock's queue and does not delay
-  // the clients behind it. Once the program runs, signals are forwarded to the program instead.
+  // the clients behind it. Once the program is running, `runGuarded` forwards such signals to the program.
   using termination = new Termination();
   termination.signal.addEventListener("abort", () => context.isLeaving = true);
   const interrupted = (): CommandFailed => termination.failure(`${program} was not started`);

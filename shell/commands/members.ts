@@ -1,5 +1,6 @@
 /**
- * status, leader and member: show node status, and show or change the cluster's leader and membership.
+ * The `status`, `leader` and `member` commands. They show the status of the nodes, and show or change the cluster's
+ * leader and membership.
  *
  * @module
  */
@@ -79,7 +80,10 @@ export const memberCommands: readonly ShellCommand[] = [
 
 /** Default timeout, in milliseconds, for listing the members. It is longer than an election takes. */
 const listTimeoutMs = 5_000;
-/** Interval, in milliseconds, between the notices that say what a membership or leader change is waiting for. */
+/**
+ * Interval, in milliseconds, between notices during a membership or leader change. A notice tells the user what the
+ * change is waiting for.
+ */
 const noticeMs = 1_000;
 
 /**
@@ -158,8 +162,8 @@ async function change(context: ShellContext, act: (members: MemberCalls) => Prom
 }
 
 /**
- * Waits for `result`, but rejects as soon as `signal` aborts. The underlying call continues until its current request
- * has finished.
+ * Waits for `result`, but rejects as soon as `signal` aborts. The abort does not stop the work behind `result` at once:
+ * a request that is already in flight still runs to its end.
  */
 async function untilAborted<Result>(signal: AbortSignal, result: Promise<Result>): Promise<Result> {
   const { promise, reject } = Promise.withResolvers<never>();

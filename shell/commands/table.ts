@@ -86,8 +86,8 @@ export function usageOf({ usage, arguments: given = "" }: ShellCommand): string 
 }
 
 /**
- * Prints a line for each command. If `name` is given, it prints only the commands whose names begin with the words in
- * `name`. If exactly one command matches, it prints that command's full help.
+ * Prints a line for each command. If `name` is given, it prints only the matching commands: "member" matches "member
+ * add", "member list" and so on. If exactly one command matches, it prints that command's full help.
  */
 function printHelp(context: ShellContext, flags: Flags, name: string | undefined): void {
   const { output } = context;

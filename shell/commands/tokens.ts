@@ -1,5 +1,5 @@
 /**
- * token: shows and changes a cluster's access tokens and their rights.
+ * `token`: shows and changes a cluster's access tokens and their rights.
  *
  * @module
  */

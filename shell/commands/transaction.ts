@@ -1,5 +1,6 @@
 /**
- * txn: compares keys and writes atomically. A transaction is given as JSON with string values.
+ * `txn`: checks conditions on keys and then performs writes, all in one atomic step. A transaction is given as JSON
+ * with string values.
  *
  * @module
  */

@@ -1,6 +1,7 @@
 /**
- * export and import: keys and values as JSON Lines, `{"key":…,"value":…}`, or `{"key":…,"bytes":"<hexadecimal>"}` for a
- * binary value. See `import_formats.ts` for the other formats that import reads.
+ * The `export` and `import` commands. They write and read keys and values as JSON Lines. Each line is
+ * `{"key":…,"value":…}`, or `{"key":…,"bytes":"<hexadecimal>"}` for a binary value. See `import_formats.ts` for the
+ * other formats that import reads.
  *
  * @module
  */
@@ -59,7 +60,8 @@ const maxBatchLength = 512 * 1024;
 async function exportKeys(context: ShellContext, flags: Flags): Promise<void> {
   const prefix = flags.text("prefix") ?? "";
   const { output, clerk } = context;
-  // Show a progress bar on standard error only if the keys go to a file or a pipe. On one terminal, the two would mix.
+  // Show a progress bar on standard error only if the keys go to a file or a pipe. If the keys went to the terminal
+  // too, they would be mixed up with the bar.
   const isShown = output.isStderrTerminal && !output.isTerminal;
   const total = isShown ? await call(context, "export", prefix, (options) => clerk.count({ prefix, ...options })) : 0;
   let [exported, openKvKeys] = [0, 0];
@@ -79,14 +81,16 @@ async function exportKeys(context: ShellContext, flags: Flags): Promise<void> {
   if (isShown) output.control(clearLine);
   const others = openKvKeys === 0 ? "" : `, and ${counted(openKvKeys, "Deno.openKv key")}`;
   if (output.isStderrTerminal) output.note(`${counted(exported, "key")} exported${others}`);
-  // The warning counts the leased keys of the whole store. Skip it with a prefix, which may exclude all of those keys.
+  // The warning counts the leased keys of the whole store. An export with a prefix may contain none of those keys, so
+  // it gets no warning.
   const mayLackTtls = !hasTtls && prefix === "";
   if (mayLackTtls && exported > 0 && !output.isClosed) await warnAboutLeases(context);
 }
 
 /**
- * Warns if the store has keys with a lease although the export contains no TTLs. This happens with servers of release
- * 0.1, which do not report the TTLs of keys.
+ * Called after an export that contains no TTLs. Warns if the store nevertheless has keys with a lease, because
+ * importing the export would make those keys permanent. This happens with servers of release 0.1, which do not report
+ * the TTLs of keys.
  */
 async function warnAboutLeases(context: ShellContext): Promise<void> {
   const count = await call(context, "export", "", (options) =>

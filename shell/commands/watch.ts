@@ -1,8 +1,9 @@
 /**
- * watch: prints changes of keys as they happen.
+ * `watch`: prints changes of keys as they happen.
  *
  * If the output is not a terminal, each change is printed as one line: `put TAB key TAB value`, `delete TAB key`, or
- * JSON. A snapshot is printed as a `snapshot TAB index` line, followed by an `is TAB key TAB value` line for each key.
+ * JSON. With `--snapshot`, the current values of all watched keys are printed too: a `snapshot TAB index` line is
+ * followed by an `is TAB key TAB value` line for each key.
  *
  * @module
  */

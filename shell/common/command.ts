@@ -1,6 +1,6 @@
 /**
  * Command declarations. A command has a name, arguments, options and a handler. `commands/table.ts` lists the commands
- * of the prompt, and `shell/program.ts` lists the commands of the command line.
+ * of the interactive prompt, and `shell/program.ts` lists the subcommands of `balsa`.
  *
  * @module
  */
@@ -65,7 +65,7 @@ export interface Command<Context> {
 /** Sentinel argument for standard input. It contains NUL, so a user cannot type it. */
 export const inputWord = "\0standard input";
 
-/** The `--json` option, for commands whose output scripts may read. */
+/** The `--json` option, for commands that may be used in scripts. */
 export const jsonOption: Option = ["--json", "Print JSON"];
 
 /** The `--wide` option, for commands that shorten their output to fit the terminal. */

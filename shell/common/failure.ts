@@ -2,8 +2,8 @@
  * The ways in which a command can fail: the usage is wrong (exit code 2), the command was not carried out (exit code
  * 1), the outcome is unknown (exit code 3), or Balsa has a bug. A stack trace is shown only for a bug.
  *
- * Node processes use this module too. It imports no other module of the shell, so that they do not load the shell's
- * dependencies.
+ * The child processes that run Raft nodes use this module too. They should not load the shell's dependencies, so this
+ * module imports no other module of the shell.
  *
  * @module
  */
@@ -77,8 +77,8 @@ function isOutcomeUnknown(error: unknown): boolean {
 }
 
 /**
- * Returns ` did you mean "NAME"?` for the name in `known` that is closest to `name`. Returns "" if even that name is
- * too different: the edit distance may be a third of `length`, or 1 for a short name.
+ * Returns ` did you mean "NAME"?` for the name in `known` that is closest to `name`. Returns "" if no name is close
+ * enough. The maximum edit distance is a third of `length`, rounded down, but at least 1.
  */
 export function didYouMean(name: string, known: Iterable<string>, length: number = name.length): string {
   let [nearest, fewest] = ["", Math.max(1, Math.floor(length / 3)) + 1];

@@ -10,7 +10,7 @@ export interface Output {
   readonly isTerminal: boolean;
   /** Whether standard error is a terminal. */
   readonly isStderrTerminal: boolean;
-  /** Whether the reader of the results has closed the pipe. */
+  /** Whether standard output is a pipe that its reader has closed. */
   readonly isClosed: boolean;
   /** Whether to use colours: on a terminal, unless NO_COLOR is set (no-color.org). */
   readonly colors: boolean;

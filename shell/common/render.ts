@@ -16,7 +16,7 @@ import {
   waitText,
 } from "../../kv/internal.ts";
 
-/** Functions that colour text according to its meaning. */
+/** Functions that add colour to text. Each is named after the kind of text that it marks. */
 export interface Palette {
   /** For success. */
   good(text: string): string;
@@ -198,15 +198,16 @@ export function wrap(text: string, columns: number): string[] {
 }
 
 /**
- * Formats the highest cluster version that a node supports, followed by the current cluster version if that is lower.
+ * Formats the highest cluster version that a node supports. If the cluster still uses a lower version, both are shown,
+ * as in `7, uses 6`.
  */
 function renderVersion({ version, clusterVersion }: ReachableServer): string {
   return clusterVersion < version ? `${version}, uses ${clusterVersion}` : String(version);
 }
 
 /**
- * For a node that runs a `replicate()` program, formats the program's `version` option. If the stored state has a
- * different version, that version follows.
+ * A node may run a user's program through `replicate()` instead of a key/value store. This formats the program's
+ * `version` option. If the program's stored state has a different version, both are shown, as in `3, state 2`.
  */
 function renderProgram({ program }: ReachableServer): string {
   if (program === undefined) return "";
@@ -215,7 +216,8 @@ function renderProgram({ program }: ReachableServer): string {
 }
 
 function renderRole(report: ReachableServer, colors: Palette): string {
-  // A failed node still reports its last role, which would be misleading, so show its state instead.
+  // A failed node still reports its last role, which would be misleading, so show its lifecycle state, such as
+  // "failed".
   if (report.state !== "running") return colors.bad(report.state);
   return report.role === "leader" ? colors.good(report.role) : report.role;
 }
@@ -232,8 +234,8 @@ export function clusterProblems(reports: readonly ServerReport[]): string[] {
   if (up.length === 0 && isRefused) return ["A server is running, but refuses this client."];
   if (up.length === 0) return ["No server answers; is the cluster running?"];
   const problems = [...clustersOf(up), ...up.flatMap(problemsOf)];
-  // The leader may not be among these servers, so rely on what the followers report. If all nodes are in the "waiting"
-  // state, omit the "No leader" message, because each node already reports what it is waiting for.
+  // The leader may be missing from `reports`, so it is enough that any running node knows of a leader. If all nodes are
+  // in the "waiting" state, omit the "No leader" message, because each node already reports what it is waiting for.
   const hasLeader = up.some(({ state, leader }) => state === "running" && leader !== null);
   if (!hasLeader && up.some(({ state }) => state !== "waiting")) {
     problems.push("No leader: a majority of the nodes must be up and connected before the cluster can answer.");
@@ -295,7 +297,8 @@ export function findLeader(reports: readonly ServerReport[]): ReachableServer | 
 }
 
 /**
- * Formats a value as text. Binary values are written in hexadecimal, which terminals can show and scripts can parse.
+ * Formats a value as text. Binary values are written in hexadecimal, so that terminals can show them and scripts can
+ * parse them.
  */
 export function renderValue(value: string | Uint8Array): string {
   return typeof value === "string" ? value : `0x${value.toHex()}`;
@@ -303,8 +306,8 @@ export function renderValue(value: string | Uint8Array): string {
 
 /**
  * Formats a key or value as a field of machine-readable output. A string that contains one of the `separators` would
- * look like several lines or fields, so it is quoted as JSON. A string that already looks like such a quoted string is
- * quoted too, so that a script can tell the two apart. Other strings are unchanged.
+ * look like several lines or fields, so it is quoted as JSON. A stored string may happen to look exactly like the
+ * result of this quoting. That string is quoted too, or a script would wrongly unquote it. Other strings are unchanged.
  */
 export function renderField(text: string, separators: RegExp): string {
   return isAmbiguous(text, separators) ? JSON.stringify(text) : text;
@@ -385,7 +388,7 @@ export function waitingText(waits: readonly GroupWait[]): string {
   return [...texts, ...advice].join("\n");
 }
 
-/** Describes the data that is lost if an operator abandons `group` with `balsa shards give-up`. */
+/** Describes which data will be lost if an operator abandons `group` with `balsa shards give-up`. */
 export function lossText(group: number, losses: readonly ShardLoss[]): string {
   const lines: string[] = [];
   const add = (shards: readonly ShardLoss[], text: string): void => {

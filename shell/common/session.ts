@@ -1,5 +1,6 @@
 /**
- * The shell's context, and the wrapper through which the cluster commands make their calls.
+ * The context that the shell passes to its commands, and {@link call}, which adds a timeout and cancellation to a
+ * command's calls to the cluster.
  *
  * @module
  */
@@ -100,8 +101,8 @@ export interface ShellContext {
 /** A command that acts on a cluster, or on the prompt itself. */
 export interface ShellCommand extends Command<ShellContext> {
   /**
-   * The number of leading arguments that the prompt treats as keys and values even if they begin with `--`. Defaults to
-   * 0.
+   * The prompt takes this many leading arguments literally, as keys or values, even if they begin with `--` like an
+   * option. Defaults to 0.
    */
   readonly literalWords?: number;
   /** True if the command is unavailable in a sharded store; false by default. */
@@ -201,7 +202,9 @@ function reasonOf(error: unknown, address: string): string {
 /** The user cancelled the call with Ctrl-C. */
 export class Interrupted extends CommandFailed {}
 
-/** The verbs of calls that change nothing, so their outcome is never in doubt. */
+/**
+ * The verbs of read-only calls. When such a call is cancelled, the user is not warned that it may still take effect.
+ */
 const readVerbs = [
   "get",
   "scan",
@@ -212,7 +215,7 @@ const readVerbs = [
   "list the leases",
 ] as const;
 
-/** What a call attempts. Messages put it after "Cannot". */
+/** The action of a call, as error messages name it: "put" in "Cannot put …". */
 type Verb = typeof readVerbs[number] | "put" | "append" | "cas" | "del" | "incr" | "txn" | "lock" | "import" | "lease";
 
 /** Runs one call until it is answered, times out or is cancelled. `key` is "" if the call has no key. */

@@ -1,5 +1,6 @@
 /**
- * Selects a part of the object that `replicate()` replicates (the state) by a path, and formats that part as JSON.
+ * `replicate()` replicates an object, called the state. This module looks up a path such as `users.ann` in the state,
+ * and formats the value at that path as JSON.
  *
  * @module
  */
@@ -9,9 +10,7 @@ import { CommandFailed, UsageError } from "./failure.ts";
 
 /** One step of a path. */
 export interface PathStep {
-  /**
-   * The keys that the step can mean, the preferred one first: `.7` may be the string key "7" or a map's number key 7.
-   */
+  /** The keys to try, in order. For example, `.7` may mean the string key "7" or, in a map, the number key 7. */
   readonly keys: readonly (string | number)[];
   /** The path up to and including this step, for messages. */
   readonly path: string;

@@ -5,7 +5,7 @@
  */
 import { didYouMean, UsageError } from "./failure.ts";
 
-/** Aliases that the prompt accepts, unless a command has the same name. */
+/** Aliases that the prompt accepts. A real command takes precedence over an alias of the same name. */
 const aliases: Readonly<Record<string, string>> = {
   "?": "help",
   "\\?": "help",
@@ -96,7 +96,8 @@ export function normalizeWords(words: readonly string[], known: ReadonlySet<stri
 }
 
 /**
- * Returns a message suffix that suggests what to type instead of an unknown command, or "" if there is no suggestion.
+ * Suggests a replacement for the unknown command `name`. Returns a suffix for the error message, or "" if there is no
+ * suggestion.
  */
 export function suggestionFor(name: string, [word = ""]: readonly string[] = []): string {
   if (name === "start" && /^n\d$/.test(word)) return `: to start a stopped node, type restart ${word}`;

@@ -1,5 +1,5 @@
 /**
- * The options that select a command's cluster and its timeout.
+ * The options that tell a command which cluster to use and how long to wait for it.
  *
  * @module
  */
@@ -23,7 +23,7 @@ export interface ClusterTarget {
   readonly timeoutMs: number | null;
   /** Receives results and messages. */
   readonly output: Output;
-  /** See `ShellContext.stdinIsFree`; false by default. */
+  /** Whether a child process may read standard input; false by default. */
   readonly stdinIsFree?: boolean;
   /** Whether `servers` are the addresses of a sharded store's controller. Defaults to false. */
   readonly isSharded?: boolean;
@@ -51,7 +51,7 @@ export const identityOptions: readonly Option[] = [
   ["--token <token:string>", "Token from balsa token add; use BALSA_TOKEN to hide it from other users"],
 ];
 
-/** Returns the TLS files and the access token that a command was given. */
+/** Reads the TLS files and the access token from a command's flags. */
 export function readIdentity(
   flags: Flags,
   servers: readonly string[],

@@ -1,6 +1,7 @@
 /**
- * Shows what a call is waiting for. On a terminal, the notice is a temporary line. Otherwise, a line is written to
- * standard error whenever the kind of cause changes, for example from an unreachable server to an election.
+ * Shows what a call is waiting for. On a terminal, the notice is a temporary line. Without a terminal, a line is
+ * written to standard error whenever the call starts to wait for something else. For example, a call may wait first
+ * for an unreachable server and then for an election.
  *
  * @module
  */
@@ -16,7 +17,10 @@ interface WaitCause {
   readonly text: string;
 }
 
-/** Returns what a Clerk in `state` is waiting for, given the status of its servers. */
+/**
+ * Returns what a Clerk (Balsa's client) is waiting for. `state` is the Clerk's own view, and `reports` holds the status
+ * of each server.
+ */
 export function describeWaiting(state: ClientWaiting, reports: readonly ServerReport[]): WaitCause {
   const up = reports.filter((report) => report.kind === "up");
   const down = reports.filter((report) => report.kind === "down");
@@ -28,12 +32,13 @@ export function describeWaiting(state: ClientWaiting, reports: readonly ServerRe
   if (findLeader(reports) !== null) return { kind: state.reason, text: describeReason(state) };
   const [waiting] = up.map((report) => report.waiting);
   if (waiting !== undefined && up.every((report) => report.waiting !== "")) return { kind: "waiting", text: waiting };
-  // A server that follows a leader is in a healthy cluster, even if this client cannot reach the leader.
+  // If a server follows a leader, the cluster is healthy. The problem is then that this client cannot reach the leader.
   if (state.reason === "unreachable" && up.some((report) => report.leader !== null)) {
     const next = "forward the leader's port as well, or run this command where all nodes can be reached";
     return { kind: "unreachable", text: `Waiting for the leader: ${state.detail}; ${next}` };
   }
-  // A node that is still bootstrapping reports no peers, so count at least the nodes that answered.
+  // A node that is still bootstrapping reports no peers. The cluster has at least as many members as there are nodes
+  // that answered.
   const members = Math.max(up.length, ...up.map((report) => report.peers.length + 1));
   const majority = Math.floor(members / 2) + 1;
   const answering = `${up.length} of ${members} nodes ${up.length === 1 ? "answers" : "answer"}`;

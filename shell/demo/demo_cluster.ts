@@ -1,6 +1,6 @@
 /**
- * The demo's cluster: nodes with real files and sockets in one process, and a proxy on each link to simulate
- * partitions.
+ * The demo's cluster. All nodes run in one process, but use real files and sockets. Each link between two nodes goes
+ * through a proxy, which can simulate a partition.
  *
  * @module
  */
@@ -174,11 +174,11 @@ export class DemoCluster implements AsyncDisposable {
     await server?.[Symbol.asyncDispose]();
   }
 
-  /** Returns a Clerk that connects to the nodes `ids`, or to all nodes by default. */
+  /** Returns a Clerk (Balsa's client) that connects to the nodes `ids`, or to all nodes by default. */
   clerk(ids: readonly string[] = this.ids): Clerk {
-    // A follower redirects a client to the address at which the follower itself reaches the leader. That address is a
-    // proxy whose link may be cut, in which case the attempt times out. The timeout can be short, because on loopback a
-    // reachable server responds well within it.
+    // Each follower reaches the leader through a proxy, and redirects clients to that proxy too. If the proxy's link is
+    // cut, the client's attempt hangs until `attemptTimeoutMs` has passed. The timeout can be short, because on
+    // loopback a reachable server responds well within it.
     return new Clerk(ids.map((id) => `127.0.0.1:${this.#node(id).port}`), {
       attemptTimeoutMs: 400,
       timeoutMs: Infinity,

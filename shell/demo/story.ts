@@ -1,5 +1,6 @@
 /**
- * The chapters of the demo. Each chapter changes a running cluster, explains what happens, and checks its claims.
+ * The chapters of the demo. Each chapter changes a running cluster, explains what happens, and checks its claims, such
+ * as "no other node leads that term".
  *
  * @module
  */

@@ -9,13 +9,13 @@ import { dirname, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 
 /**
- * Returns the files that the patterns (`*`, `?`, `[…]`, `**`) match, without duplicates. The matches of each pattern
+ * Expands glob patterns (`*`, `?`, `[…]`, `**`) into a list of files without duplicates. The matches of each pattern
  * are sorted by name.
  */
 export function findInputs(patterns: readonly string[]): InputFile[] {
   const found = new Set<string>();
   for (const pattern of patterns) {
-    // A file whose name looks like a pattern matches itself.
+    // If a file has exactly this name, use that file, even if the name contains glob characters.
     const matches = isFile(pattern) ? [pattern] : globSync(pattern);
     const paths = matches.filter(isFile).sort();
     if (paths.length === 0) throw noFile(pattern, matches);
@@ -82,7 +82,7 @@ function statOf(path: string | URL): Deno.FileInfo | null {
   try {
     return Deno.statSync(path);
   } catch {
-    return null; // Missing or not accessible: it cannot be read.
+    return null; // The path does not exist or is not accessible.
   }
 }
 
@@ -107,11 +107,11 @@ export function checkOutput(output: string): string {
 }
 
 /**
- * Creates the work directory, which must not exist yet. Its name is derived from the output directory, so two
- * concurrent runs cannot use the same output.
+ * Creates the work directory, which must not exist yet. Its name is derived from the output directory's name, so a
+ * second concurrent run with the same output fails here.
  *
- * A finished job publishes its output by renaming a directory to the output path. This function tries that rename with
- * an empty directory, so that a failure shows before the job runs.
+ * A finished job publishes its output by renaming a directory to the output path. This function tests the rename with
+ * an empty directory, so that a problem is found before the job runs.
  */
 export function makeWorkDirectory(path: string, outputDirectory: string): void {
   try {

@@ -41,7 +41,7 @@ class SilentWorkers {
   #sinceMs = 0;
   #isReported = false;
 
-  /** `timeoutMs` must exceed the longest time for which a busy worker may send nothing. */
+  /** `timeoutMs` must exceed the longest interval between a busy worker's messages. */
   constructor(timeoutMs: number, onProblem: (text: string) => void) {
     this.#timeoutMs = timeoutMs;
     this.#onProblem = onProblem;
@@ -77,7 +77,7 @@ export async function notifyCoordinators(cluster: ClusterSettings, command: Comm
 export interface LocalJobOptions {
   /** The job's module: a path or a URL. */
   readonly module: string;
-  /** Paths that the job may read besides its inputs and its module's directory. */
+  /** Paths that the job may read, in addition to its inputs and its module's directory. */
   readonly read: readonly string[];
   /** Hosts that the job may load modules from, in addition to the host of the job's own module. */
   readonly importHosts: readonly string[];
@@ -97,7 +97,7 @@ export interface LocalJobOptions {
   readonly servers: readonly string[] | null;
   /** The TLS files for connections to running coordinators, if they need them. */
   readonly tls?: TlsOptions | undefined;
-  /** See `JobSettings.leaseMs`. */
+  /** Duration of a worker's lease on a task, in milliseconds; see `JobSettings.leaseMs`. */
   readonly leaseMs: number;
   /** See `WorkerOptions.bufferBytes`; null for the default. */
   readonly bufferBytes: number | null;
@@ -118,16 +118,13 @@ export interface LocalJobOptions {
 /** Polling interval for the job's status, in milliseconds. */
 const pollMs = 100;
 /**
- * Maximum number of input files that are listed one by one in the workers' `--allow-read` flag. If there are more
- * files, workers get permission for the files' directories instead.
+ * Maximum number of input files to list individually in the workers' `--allow-read` flag. If there are more files,
+ * workers get permission for the files' directories instead.
  */
 const maxListedInputs = 64;
 /** Timeout, in milliseconds, for loading a job's module and its imports. */
 const loadTimeoutMs = 60_000;
-/**
- * Time without a response from any coordinator, in milliseconds, after which a worker exits. This is longer than any
- * election takes.
- */
+/** A worker exits if no coordinator has responded for this many milliseconds. No election takes that long. */
 const giveUpMs = 60_000;
 
 /** A running job. */
@@ -314,7 +311,7 @@ function workerAccess(
   const isListed = (path: string): boolean => inputs.length <= maxListedInputs && !path.includes(",");
   const listedInputs = inputs.map(({ path }) => isListed(path) ? path : dirname(path));
   return {
-    // The job's module may import its neighbours, so its whole directory is readable.
+    // The job's module may import files next to it, so workers may read the module's whole directory.
     read: [...listedInputs, ...read, ...(isLocal ? [dirname(fileURLToPath(url))] : [])],
     write: [workDirectory, outputDirectory],
     importHosts: [...importHosts, ...(isLocal ? [] : [url.host])],
@@ -322,9 +319,8 @@ function workerAccess(
 }
 
 /**
- * Returns whether the job exports `mapLine`, which is called per line, rather than `map`, which gets a whole file.
- * Rejects with {@link JobError} if the module is not a job. The module is untrusted, so it is loaded in another
- * process.
+ * Returns true if the job exports `mapLine` (called per line), and false if it exports `map` (called per file). Rejects
+ * with {@link JobError} if the module is not a job. The module is untrusted, so it is loaded in another process.
  */
 async function mapsLines(module: string, access: WorkerAccess, signal: AbortSignal | undefined): Promise<boolean> {
   const timeout = AbortSignal.timeout(loadTimeoutMs);
@@ -347,7 +343,7 @@ async function mapsLines(module: string, access: WorkerAccess, signal: AbortSign
   return decoder.decode(stdout).trimEnd().endsWith("lines");
 }
 
-/** Shows a job's progress. A terminal gets a progress bar, and other outputs get an occasional line. */
+/** Shows a job's progress. On a terminal, it draws a progress bar. Otherwise, it prints an occasional line. */
 export class ProgressBar {
   readonly #output: Output;
   #shown = "";

@@ -17,8 +17,8 @@ import {
 import type { NodeSettings } from "../process/node_settings.ts";
 
 /**
- * Number of consecutive failed starts after which coordinators are no longer restarted. A start fails if the process
- * exits before it listens.
+ * Coordinators are no longer restarted once this many starts in a row have failed. A start fails if the process exits
+ * before it listens.
  */
 const maxFailedStarts = 5;
 
@@ -200,8 +200,8 @@ export class LocalWorkers implements AsyncDisposable {
 }
 
 /**
- * Returns whether a worker's exit code means that the job's code blocked the worker, or that a signal killed the
- * worker, for example because it ran out of memory.
+ * Returns whether a worker's exit code suggests that the job is to blame. Either the job's code blocked the worker, or
+ * a signal killed the worker, for example because the worker ran out of memory.
  */
 export function isKilledByJob(code: number): boolean {
   return code === exitStuck || code > 128;

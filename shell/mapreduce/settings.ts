@@ -17,7 +17,7 @@ import { runScript, threadSources } from "../scripts.ts";
  */
 export const defaultMapReduceClusterName = "balsa-mapreduce";
 
-/** Exit code of a worker that is blocked by the job's code (EX_TEMPFAIL). Another worker replaces it. */
+/** A worker exits with this code (EX_TEMPFAIL) if the job's code has blocked it. A new worker is then started. */
 export const exitStuck = 75;
 
 /** The coordinators and how to connect to them. */
@@ -38,7 +38,7 @@ export interface WorkerSettings extends ClusterSettings {
   readonly job: string | null;
   /** Whether the worker exits when no job is running. */
   readonly exitWhenIdle: boolean;
-  /** Time without a response from any coordinator, in milliseconds, after which the worker exits. */
+  /** The worker exits if no coordinator has responded for this many milliseconds. */
   readonly giveUpMs: number;
   /** See `WorkerOptions.bufferBytes`; null for the default. */
   readonly bufferBytes: number | null;
@@ -63,13 +63,14 @@ interface WorkerLoad {
 }
 
 /**
- * A worker's base heap size, in MiB. It covers the code, and the read buffers of the intermediate files being merged.
+ * A worker's base heap size, in MiB. This is enough for the code and for the read buffers that are needed to merge
+ * intermediate files.
  */
 const idleHeapMebibytes = 40;
 /**
  * Size of V8's semi-space for short-lived objects, in MiB. V8's young generation takes three times this amount. With
- * V8's default, a worker would use more memory than necessary. With 8 MiB, it would be slower by a sixth, because the
- * garbage collector would have to copy more objects twice.
+ * V8's default size, a worker would use more memory than necessary. With only 8 MiB, a worker would be slower by a
+ * sixth, because more objects would survive a garbage collection and have to be copied.
  */
 const semiSpaceMebibytes = 16;
 
@@ -78,9 +79,9 @@ const semiSpaceMebibytes = 16;
  * grows to this size. The size should therefore be no larger than the load requires.
  */
 export function heapMebibytesFor({ largestTextBytes, bufferBytes }: WorkerLoad): number {
-  // The file counts four times: a string with characters beyond Latin-1 takes two bytes per character, and `map` may
-  // allocate as much again. The buffer for map output counts twice: `bufferBytes` is only an approximate limit, and
-  // does not include garbage.
+  // Reserve four times the size of the largest file: a string with characters beyond Latin-1 takes two bytes per
+  // character, and `map` may allocate as much again. Reserve twice the size of the buffer for map output: `bufferBytes`
+  // is only an approximate limit, and does not include garbage.
   const loadMebibytes = (4 * largestTextBytes + 2 * bufferBytes) / 1024 / 1024;
   return idleHeapMebibytes + Math.ceil(loadMebibytes);
 }

@@ -1,5 +1,6 @@
 /**
- * The process of one worker: loads jobs and executes their tasks with the permissions that it was started with.
+ * The process of one MapReduce worker. It loads jobs and executes their tasks. A job's code runs with the Deno
+ * permissions of this process.
  *
  * ```text
  * worker_process.ts work SETTINGS     executes tasks; SETTINGS as JSON

@@ -8,17 +8,17 @@ import { eachLine } from "../../raft/internal.ts";
 import { CommandFailed } from "../common/failure.ts";
 
 /**
- * Grace period, in milliseconds, before a stopping process is killed. Killing is safe, because acknowledged writes are
- * already on disk.
+ * Grace period between SIGTERM and SIGKILL, in milliseconds. Killing is safe, because acknowledged writes are already
+ * on disk.
  */
 const stopTimeoutMs = 5000;
 
-/** Number of trailing lines of standard error that are kept to explain why a process exited. */
+/** Number of lines to keep from the end of a process's standard error. They explain why the process exited. */
 const keptLines = 12;
 
 /** Options of a {@link Child}. */
 interface ChildOptions<Settings> {
-  /** The settings that `args` encode, kept for the parent's use. */
+  /** The process's settings, kept here for the parent's use. The process itself gets them through `args`. */
   readonly settings: Settings;
   /** The arguments of `deno`. */
   readonly args: readonly string[];

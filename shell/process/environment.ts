@@ -16,8 +16,8 @@ const envProgram = "/usr/bin/env";
 const resetByShells = /^(?:IFS|LINENO|OLDPWD|OPTARG|OPTIND|PPID|PS[1-4]|RANDOM|SECONDS|BASHOPTS|SHELLOPTS)$/;
 
 /**
- * Returns the invocation that `sh` must `exec`, so that the command line `words` runs with the whole environment of
- * this process.
+ * Wraps the command line `words` in a call to `env`, if that is needed. When `sh` execs the result, the program gets
+ * the whole environment of this process.
  */
 export function throughShell(words: readonly string[]): Invocation {
   const isReadable = Deno.permissions.querySync({ name: "env" }).state === "granted";
@@ -30,7 +30,8 @@ export function throughShell(words: readonly string[]): Invocation {
   const program = words[0]?.includes("=") ? ["nice", "-n", "0", ...words] : words;
   if (!canExpand()) return { words: [envProgram, "--", ...assignments, ...program], env: {} };
   // The values may be secret, and other users can read a command line. Each assignment is therefore passed in a
-  // temporary variable. `env -S` expands that variable into the assignment, and unsets it.
+  // temporary variable. `env -S` reads the assignment from that variable, and removes the variable from the
+  // environment.
   const carriers = assignments.map((assignment, at) => [`BALSA_CARRIED_${at}`, assignment] as const);
   const script = [...carriers.map(([name]) => `-u ${name}`), "--", ...carriers.map(([name]) => `\${${name}}`)];
   return { words: [envProgram, "-S", script.join(" "), ...program], env: Object.fromEntries(carriers) };

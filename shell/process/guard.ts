@@ -1,7 +1,7 @@
 /**
- * The guard is a watchdog for a user's program that runs under `runGuarded`. It is a small shell script in a separate
- * session. It receives a deadline, and kills the program unless the deadline is extended in time. It also terminates
- * the program when this process (`balsa`) exits.
+ * The guard is a watchdog for a user's program that runs under `runGuarded`. It is a small shell script that runs in
+ * its own Unix session. The guard kills the program at a deadline, unless this process (`balsa`) extends the deadline
+ * in time. The guard also terminates the program when `balsa` exits.
  *
  * @module
  */
@@ -12,12 +12,13 @@ import { throughShell } from "./environment.ts";
 import { ignoredSignals } from "./signals.ts";
 
 /**
- * The script that starts the program. It waits until the guard's temporary directory contains a file named after the
- * script's process id. Then it execs the program, which keeps that id. {@link Guard.letRun} creates the file, so the
- * program runs only once the guard can find it and `balsa` is listening for signals. If `balsa` dies before that, the
- * guard removes the directory, and the script exits.
+ * The script that starts the program. The program must not run until the guard can find it and `balsa` is
+ * listening for signals. So the script first waits for a file in the guard's temporary directory. {@link Guard.letRun}
+ * creates that file, and names it after the script's process id. Then the script execs the program, which keeps the
+ * same process id. If `balsa` dies before it has created the file, the guard removes the directory, and the script
+ * exits.
  *
- * `$0` is that directory, `$1` is the program's name, and the remaining arguments are the command line to exec.
+ * `$0` is the guard's directory, `$1` is the program's name, and the remaining arguments are the command line to exec.
  */
 const startScript = `
 command -v "$1" >/dev/null || { : >"$0/missing"; exit 127; }
@@ -27,15 +28,17 @@ exec "$@"
 `;
 
 /**
- * The guard's script. It reads one command per line from standard input. A signal name makes it send that signal to the
- * program. A number sets the deadline to that many seconds from now. `dismissed` makes the guard exit.
+ * The guard's script. It reads one command per line from standard input. If the line is a signal name, the guard sends
+ * that signal to the program. If it is a number, the guard sets the deadline to that many seconds from now. If it is
+ * `dismissed`, the guard exits.
  *
- * The script takes three arguments: the directory that holds the program's process id, the word `group` if the program
- * leads a process group, and the initial deadline in seconds.
+ * The script takes three arguments. `$1` is the directory that holds the program's process id. `$2` is `group` if the
+ * program leads a process group, and `tree` otherwise. `$3` is the initial deadline in seconds, or `forever`.
  *
  * The script uses only POSIX features, except for fractional `sleep` and `pgrep`, both of which macOS supports. On
- * Linux, it reads a process's children from `/proc`. The script puts the guard in the background and exits. The guard
- * is thus no descendant of `balsa`, and survives if the process tree of `balsa` is killed.
+ * Linux, it reads a process's children from `/proc`. The script runs its `guard` function as a background process, and
+ * then exits. The background process is thus no longer a descendant of `balsa`, and survives if the process tree of
+ * `balsa` is killed.
  */
 const guardScript = `
 children() { cat "/proc/$1/task/"*/children 2>/dev/null || pgrep -P "$1"; }
@@ -75,7 +78,7 @@ exec 3<&0
 guard "$@" <&3 3<&- &
 `;
 
-/** Prints the name of a tool that the scripts need and that is missing. */
+/** Checks for the tools that the scripts above need, and prints the name of the first missing tool. */
 const checkScript = `for tool in cat ls rm sleep; do command -v $tool >/dev/null || { echo $tool; break; }; done`;
 
 /**
@@ -86,7 +89,10 @@ const directoryPlaces: readonly Deno.MakeTempOptions[] = [{}, { dir: "/var/tmp" 
 
 /** The resources of a running guard. */
 interface GuardParts {
-  /** Contains a file named after the program's process id, and a file `missing` if the program does not exist. */
+  /**
+   * The guard's temporary directory. It contains a file named after the program's process id. If the program does not
+   * exist, it also contains a file named `missing`.
+   */
   readonly directory: string;
   readonly orders: WritableStreamDefaultWriter<Uint8Array>;
 }
@@ -148,8 +154,9 @@ export class Guard {
 
   #invocation(program: string, args: readonly string[]): ReturnType<typeof throughShell> {
     if (this.#parts === null) return { words: [program, ...args], env: {} };
-    // The program must ignore the signals that `balsa` was started to ignore, such as SIGHUP under nohup. A child
-    // process does not inherit that setting once `balsa` listens for the signal, so `trap` restores it.
+    // `balsa` may have been started with a signal ignored, such as SIGHUP under nohup. The program must ignore that
+    // signal too. A child process normally inherits this setting, but not after `balsa` has added a listener for the
+    // signal. So `trap` ignores the signal explicitly.
     const traps = ignoredSignals().map((signal) => `trap '' ${signal.slice("SIG".length)};`).join("");
     const { words, env } = throughShell([program, ...args]);
     return { words: ["sh", "-c", traps + startScript, this.#parts.directory, program, ...words], env };
@@ -185,7 +192,7 @@ export class Guard {
     }
   }
 
-  /** Sets the deadline at which the guard kills the program to `durationMs` from now. */
+  /** Sets the guard's deadline to `durationMs` from now. At the deadline, the guard kills the program. */
   allow(durationMs: number): void {
     void this.#order(inSeconds(durationMs));
   }

@@ -1,6 +1,6 @@
 /**
  * Clusters that run on this machine, with one process for each server. There are two kinds: a three-node store, and a
- * sharded store with a controller and groups.
+ * sharded store with a controller and replica groups.
  *
  * @module
  */
@@ -23,14 +23,14 @@ export function startNode(settings: NodeSettings, onLost?: (child: NodeChild) =>
 const firstSearchedPort = 22_000;
 const searchedPorts = 10_000;
 /**
- * Offset from `firstSearchedPort` at which the next search for a free port starts. The initial offset is random. If it
- * were derived from the process id, all Web Workers of a process would try the same ports.
+ * The next search for a free port starts at this offset from `firstSearchedPort`. The initial offset is random. It is
+ * not derived from the process id, because all Web Workers of a process would then try the same ports.
  */
 let searched = Math.floor(Math.random() * searchedPorts);
 
 /**
- * Returns `count` free loopback ports, counting up from `firstPort`. If one of these ports is in use, or if `firstPort`
- * is 0, it searches for a free port instead.
+ * Returns `count` free loopback ports, counting up from `firstPort`. A port that is in use is replaced by a free port,
+ * which is found by a search. If `firstPort` is 0, all ports are found by a search.
  *
  * A chosen port must stay free until a child process binds it. The search therefore avoids the ephemeral range (32768
  * and up on Linux), where an outgoing connection may take a free port at any moment. Each process and each Web Worker
@@ -50,7 +50,7 @@ export function choosePorts(firstPort: number, count: number): number[] {
   }
 }
 
-/** Maximum number of attempts to start if other processes keep taking the chosen ports. */
+/** Maximum number of start attempts. A start is retried only if another process has taken a chosen port. */
 const maxStartAttempts = 3;
 
 /**
@@ -167,8 +167,8 @@ export class LocalCluster implements AsyncDisposable, LocalNodes {
         isInsecure: false,
         tls: options.tls,
         http: `127.0.0.1:${pages[index]}`,
-        // With TLS, the HTTP API stays off. It asks for no client certificate, so it would let clients bypass the
-        // cluster's certificate check.
+        // With TLS, the HTTP API stays off. The API does not require a client certificate, so clients could use it to
+        // bypass the cluster's certificate check.
         api: options.tls === undefined ? { listen: `127.0.0.1:${apis[index]}` } : undefined,
       }, options.onLost)
     );
@@ -246,7 +246,8 @@ interface LocalShardsOptions {
   /** The access token that is used to add the groups, if the store requires one. */
   readonly token?: string | undefined;
   /**
-   * Called when a server exits unexpectedly. If the server cannot be restarted, this is called again with the reason.
+   * Called when a server exits unexpectedly. The server is then restarted. If the restart fails, this is called again
+   * with the reason.
    */
   readonly onLost: (child: NodeChild, reason?: string) => void;
 }
@@ -341,7 +342,8 @@ export class LocalShards implements AsyncDisposable {
     const hasJoined = (group: number): boolean => Object.hasOwn(configuration?.groups ?? {}, group);
     const joining = [...this.groups].filter(([group]) => !hasJoined(group))
       .map(([group, children]) => [group, children.map((child) => child.settings.listen)]);
-    // If hash tags were requested, call `join` even with no group to add: it checks that the store has them enabled.
+    // If hash tags were requested, call `controller.join` even if there is no group to add. That call checks that the
+    // store has hash tags enabled.
     if (joining.length > 0 || this.#options.hashTags) await controller.join(Object.fromEntries(joining));
     return await controller.settled();
   }

@@ -88,7 +88,10 @@ function readApi(flags: Flags): Pick<NodeSettings, "api"> {
   throw new UsageError("Cannot use --api-origins or --api-hosts: --api is missing; add --api HOST:PORT");
 }
 
-/** Makes a node stop when its standard input ends, so that no node outlives the shell that started it. */
+/**
+ * With this flag, a node stops when its standard input ends. That input is a pipe from the shell that started the node,
+ * so the node cannot outlive the shell.
+ */
 export const untilInputEndsFlag = "--until-input-ends";
 
 /** Returns the arguments of a child process that runs a node with these settings. */
@@ -154,10 +157,10 @@ export function fromArguments(args: readonly string[]): NodeSettings {
   };
 }
 
-/** The options that take a value, under the names that {@link Flags} uses. */
+/** The options that take a value. The names are in camel case, as in {@link Flags}. */
 const namesWithValue = [...settingNames, "api", "apiOrigins", "apiHosts", "group", "controllers"];
 
-/** Parses flags without Cliffy, which a node process does not load. */
+/** Parses flags with `parseArgs`, because a node's process does not load the shell's parser, Cliffy. */
 export function readFlags(args: readonly string[]): Readonly<Record<string, unknown>> {
   const options = {
     ...Object.fromEntries(namesWithValue.map((name) => [dashed(name), { type: "string" } as const])),
@@ -188,8 +191,8 @@ export function nodeCommandLine(settings: NodeSettings): string[] {
 }
 
 /**
- * Joins paths for a permission flag. Deno cannot escape a comma there, so a path with a comma is replaced by its
- * nearest ancestor without one.
+ * Joins paths for a permission flag. Deno cannot escape a comma there, so a path with a comma is replaced by the
+ * nearest ancestor directory whose path has no comma.
  */
 function pathList(paths: readonly string[]): string {
   const listable = (path: string): string => path.includes(",") ? listable(dirname(normalize(path))) : path;
@@ -200,19 +203,20 @@ function pathList(paths: readonly string[]): string {
  * Flags for `deno run`.
  *
  * By the time a stored value is overwritten, it has moved to V8's old generation, so only a major garbage collection
- * frees it. By default, V8 collects when the heap has grown to three or four times the size that it had after the last
- * collection. With that default, a node that overwrote a million keys of 100 bytes used 1.25 GiB of memory for 0.45 GiB
- * of data. These flags limit the growth to 50%. They also set an initial heap size of 192 MiB, so that V8 does not
- * collect constantly while the state is small. With the flags, the same node used 0.7 GiB at the same speed.
+ * frees it. By default, V8 collects when the heap has grown by a factor of three or four since the last collection. In
+ * a test that overwrote a million keys of 100 bytes, a node with that default used 1.25 GiB of memory for 0.45 GiB of
+ * data. These flags limit the growth to 50%. They also set an initial heap size of 192 MiB, so that V8 does not collect
+ * constantly while the state is small. With the flags, the same node used 0.7 GiB at the same speed.
  *
- * By default, V8 fully optimizes a function only after 3,000 calls, so a node that served one put at a time was still
- * slow after 20 s. A threshold of 300 calls reduces the latency of such puts by 20%, and the nodes' CPU time by 25%.
+ * By default, V8 fully optimizes a function only after 3,000 calls, so a node warms up slowly under a light load. With
+ * one put at a time, it was still slow after 20 s. A threshold of 300 calls reduces the latency of such puts by 20%,
+ * and the nodes' CPU time by 25%.
  *
- * Programs that embed a node must pass the flags themselves.
+ * A program that embeds a node does not get these flags automatically, and must pass them to `deno run` itself.
  *
- * The code cache is disabled, because V8 uses cached code only if it was compiled with the same flags. The shell runs
- * with different flags than its nodes, so the shell and the nodes would overwrite each other's cached code at every
- * start. That would cost more than the cache saves.
+ * The code cache is disabled, because V8 uses cached code only if that code was compiled with the current V8 flags. The
+ * shell runs with different flags than its nodes, so the shell and the nodes would overwrite each other's cached code
+ * at every start. That would cost more than the cache saves.
  */
 export const nodeFlags: readonly string[] = [
   "--v8-flags=--heap-growing-percent=50,--initial-heap-size=192,--invocation-count-for-turbofan=300",
@@ -224,8 +228,8 @@ const loopbackHosts = ["127.0.0.1", "localhost", "[::1]"];
 
 /**
  * Returns the network permission of a local node. The permission covers loopback and the hosts in the node's settings.
- * It allows every port on those hosts, because members may join later on other ports. Other hosts are not needed,
- * because a local node listens only on loopback, so nodes on other machines could not reach it anyway.
+ * It allows every port on those hosts, because members may join later on other ports. Other hosts are not needed: a
+ * local node listens only on loopback, so it cannot form a cluster with nodes on other machines.
  */
 export function netPermission({ listen, advertise = listen, peers = {}, join = [], shards }: NodeSettings): string {
   const addresses = [listen, advertise, ...Object.values(peers), ...join, ...shards?.controllers ?? []];

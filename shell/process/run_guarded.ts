@@ -1,15 +1,16 @@
 /**
- * Runs a user's program while a resource, such as a lock or an open port, is held for it. The program's descendants are
- * terminated together with the program, so that the next holder of the resource never starts while any of them is still
- * running.
+ * Runs a user's program while a resource, such as a lock or an open port, is held for it. When the program is
+ * terminated, its descendants are terminated too. Otherwise, a descendant could still be running when the next holder
+ * of the resource starts.
  *
  * **Without a terminal** (systemd, cron, a script), the program leads its own process group, and this process forwards
  * signals to that group. The program counts as running until the whole group has exited, including any background
  * processes that it started.
  *
- * **With a terminal**, the program stays in this process's group. Otherwise the program could not read the terminal,
- * and Ctrl-C would not reach a script that has called `balsa`. Ctrl-C reaches the program directly; other signals are
- * forwarded to the program and its descendants.
+ * **With a terminal**, the program stays in this process's group. In a group of its own, the program could not read the
+ * terminal unless that group became the foreground group. But then Ctrl-C would not reach a script that has called
+ * `balsa`. In the shared group, Ctrl-C reaches the program directly. This process forwards SIGTERM and SIGHUP to the
+ * program and its descendants.
  *
  * **On Windows**, there are no process groups and no signals to forward, so the program's process tree is terminated.
  *
@@ -33,8 +34,8 @@ export interface RunOptions {
   /** Limits how long the program may run; no limit by default. */
   readonly lease?: Lease;
   /**
-   * Releases the resource after the program and its descendants have exited. The signals that are forwarded to the
-   * program do not interrupt the release.
+   * Releases the resource after the program and its descendants have exited. This process keeps catching termination
+   * signals during the release, so they do not interrupt it.
    */
   readonly release?: () => Promise<void>;
   /** Shows a message to the user. */
@@ -92,8 +93,8 @@ export async function runGuarded(program: string, args: readonly string[], optio
     const { code, signal } = await child.status;
     if (guard.isProgramMissing()) throw missingError(program);
     const isLeaseExpiring = watch.hasSentSigterm || (code !== 0 && isExpiring(watch.lease));
-    // If a signal has terminated the program, send SIGTERM to its background processes. They ignore Ctrl-C, so they
-    // might otherwise keep running.
+    // If a signal has terminated the program, send SIGTERM to its background processes. A shell starts background
+    // processes with SIGINT ignored, so they would survive Ctrl-C.
     if (signal !== null) guard.send("SIGTERM");
     if (hasGroup) await untilGroupEnds(child.pid, () => options.note(`${program} ${leftBehind}`));
     return { code, isLeaseExpiring };
@@ -133,7 +134,7 @@ class LeaseWatch implements Disposable {
   hasSentSigterm = false;
   readonly #guard: Guard;
   /**
-   * The remaining lease time, in milliseconds, at which the program is killed. This is also the interval between
+   * The program is killed when only this many milliseconds of the lease are left. This is also the interval between
    * checks.
    */
   readonly #killMs: number;
@@ -168,7 +169,10 @@ class LeaseWatch implements Disposable {
   }
 }
 
-/** Forwards signals to the program, except for the signals that the terminal already sends to the program directly. */
+/**
+ * Forwards termination signals to the program. If the program shares this process's group, SIGINT and SIGQUIT are not
+ * forwarded, because the terminal sends them to the program directly.
+ */
 function forwardSignals(send: (signal: Deno.Signal) => void, hasGroup: boolean): Disposable {
   return listen(["SIGTERM", "SIGHUP", "SIGINT", "SIGQUIT"], (signal) => {
     if (hasGroup || signal === "SIGTERM" || signal === "SIGHUP") send(signal);
@@ -177,11 +181,12 @@ function forwardSignals(send: (signal: Deno.Signal) => void, hasGroup: boolean):
 
 /** Polling interval, in milliseconds, while waiting for a program's remaining processes. */
 const pollMs = 50;
-/** Delay, in milliseconds, before the user is notified that the command is waiting for those processes. */
+/** After waiting this many milliseconds for a program's remaining processes, `balsa` notifies the user. */
 const noticeDelayMs = 1_000;
 /**
- * Timeout, in milliseconds, for zombie processes to be reaped. `kill -0` still finds a zombie until it is reaped. A
- * machine's init process reaps zombies within seconds, but a container's init process may never do so.
+ * Maximum time, in milliseconds, to wait for a process group that contains only zombies. `kill -0` still finds such a
+ * group until the zombies are reaped. A machine's init process reaps zombies within seconds, but a container's init
+ * process may never do so.
  */
 const reapTimeoutMs = 3_000;
 

@@ -1,6 +1,6 @@
 /**
- * Runs a server in this process until a signal stops it, its parent exits or it fails. Its log goes to standard output;
- * warnings and errors go to standard error.
+ * Runs a server in this process until a signal arrives, the parent process exits or the server fails. The log goes to
+ * standard output; warnings and errors go to standard error.
  *
  * @module
  */
@@ -44,7 +44,7 @@ export async function runInForeground(settings: NodeSettings, start: StartServer
   return await runServer(settings, start, stop.signal);
 }
 
-/** Runs the server that this process's arguments describe, and exits with its exit code. */
+/** Runs a server with the settings in this process's arguments. Exits the process when the server stops. */
 export async function runAsChild(start: StartServer): Promise<never> {
   const run = Deno.args.includes(untilInputEndsFlag) ? runUntilInputEnds : runInForeground;
   try {

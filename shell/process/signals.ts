@@ -1,11 +1,11 @@
 /**
  * How `balsa` reacts to termination signals.
  *
- * A command with nothing to clean up installs no signal listener. A listener cannot run while the command is blocked on
- * a full pipe, whereas the signal's default action ends the process even then. Other commands listen through this
- * module, which handles three special cases:
+ * A command with nothing to clean up installs no signal listener. The signal's default action is more reliable: it ends
+ * the process even while the command is blocked on a full pipe, when a listener could not run. Commands that must clean
+ * up listen through this module, which handles three special cases:
  *
- * - **PID 1**: signals have no default action in this process, and Deno crashes when it tries to trigger one.
+ * - **PID 1**: signals have no default action in a process with this id, and Deno crashes when it tries to trigger one.
  * - **nohup**: Deno stops ignoring SIGHUP as soon as any signal has a listener.
  * - **Windows** lacks some signals.
  *
@@ -23,10 +23,12 @@ const listening = new Set<{ readonly signal: Deno.Signal }>();
 let ignored: readonly Deno.Signal[] | null = null;
 
 /**
- * Returns the signals that this process was started to ignore: SIGHUP under `nohup`, and SIGINT after `&` in a script.
+ * Returns the signals that were already ignored when this process started: SIGHUP under `nohup`, and SIGINT after `&`
+ * in a script.
  *
- * A child process inherits ignored signals, so the first call tests whether a child survives each signal. That call
- * must come before any signal listener is added, because a listener changes what the child inherits.
+ * A child process inherits ignored signals, so this function finds them by testing whether a child survives each
+ * signal. The result is cached. The first call must come before any signal listener is added, because a listener
+ * changes what the child inherits.
  */
 export function ignoredSignals(): readonly Deno.Signal[] {
   if (ignored !== null) return ignored;
@@ -87,8 +89,9 @@ export function onTermination(onSignal: (exitCode: number) => void): Disposable 
 }
 
 /**
- * If this process is PID 1, as in a container, makes it exit on a termination signal unless a command is listening for
- * that signal.
+ * In a container, this process may be PID 1, where signals have no default action. In that case, this function installs
+ * listeners for the termination signals. Each listener exits the process, unless a command is listening for the same
+ * signal.
  */
 export function exitOnSignalAsInit(): void {
   if (Deno.pid !== 1) return;
@@ -132,7 +135,8 @@ export class Termination implements Disposable {
 }
 
 /**
- * Time, in milliseconds, that interrupted work gets to clean up. The limit lets the command exit even if a disk hangs.
+ * Timeout, in milliseconds, for the clean-up after a termination signal. The limit lets the command exit even if a disk
+ * hangs.
  */
 const cleanUpTimeoutMs = 30_000;
 

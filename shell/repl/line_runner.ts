@@ -35,9 +35,9 @@ export class LineRunner {
   }
 
   /**
-   * Runs `line` and returns the exit code that it would have as a one-shot command. `place` identifies the line in
-   * error messages; it is empty at the prompt. If `isComplete` is true, an unclosed bracket is an ordinary character
-   * rather than the start of a JSON value.
+   * Runs `line` and returns the exit code that the same command would have as `balsa COMMAND`. `place` identifies the
+   * line in error messages; it is empty at the prompt. If `isComplete` is true, an unclosed bracket is an ordinary
+   * character rather than the start of a JSON value.
    */
   async run(line: string, place = "", isComplete = false): Promise<number> {
     const tokens = tokenize(line, isComplete);
@@ -67,7 +67,7 @@ export class LineRunner {
     if (!known.has(name)) throw unknownCommand(name, known, typed);
     if (typed.length === 1 && (typed[0] === "--help" || typed[0] === "-h")) return await this.#runWords(["help", name]);
     const { literalWords = 0 } = promptCommands.find((command) => command.name === name) ?? {};
-    // Accept "put -- KEY VALUE", because other CLIs use that form for a value that begins with a dash.
+    // Accept and drop the `--` in "put -- KEY VALUE". Other CLIs need it before a value that begins with a dash.
     const dashes = typed.length === literalWords + 1 ? typed.indexOf("--") : -1;
     const rest = literalWords === 0 || dashes === -1 ? typed : typed.toSpliced(dashes, 1);
     const line = findCommand(this.#tree, [name, ...rest.slice(literalWords)]);
@@ -144,7 +144,8 @@ async function* commandsOf(
   for await (const line of eachLine(input, { maxLineBytes })) {
     linesRead++;
     // Scripts for release 0.1 have lines such as `append list [`, where the bracket is a plain value. If the next line
-    // starts with a command name, that line cannot be JSON, so the line with the bracket is run on its own.
+    // starts with a command name, it cannot be the continuation of a JSON value. In that case, run the line with the
+    // bracket as a complete command.
     if (joiner.unfinished !== "" && !joiner.unfinished.trimEnd().includes("\n") && startsWithCommand(line)) {
       yield { text: joiner.take().trimEnd(), lineNumber, hasOpenBracket: true };
       lineNumber = linesRead;

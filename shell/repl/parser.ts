@@ -1,5 +1,6 @@
 /**
- * Converts a command table into Cliffy's command tree, and converts Cliffy's errors into the shell's errors.
+ * The shell parses commands with the Cliffy library. This module converts a command table into Cliffy's command tree,
+ * and converts Cliffy's errors into the shell's errors.
  *
  * @module
  */
@@ -67,7 +68,7 @@ function parserOf<Context>(
 
 /** A command line, split into the command's name and the remaining words. */
 export interface CommandLine {
-  /** The command that the line names. */
+  /** The command to run. */
   readonly command: Parser;
   /** The words of the command's name. */
   readonly names: readonly string[];
@@ -75,7 +76,7 @@ export interface CommandLine {
   readonly rest: readonly string[];
 }
 
-/** Finds the command that a command line names. Options may come before the name or between its words. */
+/** Finds the command that `words` invoke. Options may come before the name or between its words. */
 export function findCommand(root: Parser, words: readonly string[]): CommandLine {
   let command = root;
   const places: number[] = [];
@@ -94,7 +95,7 @@ export function findCommand(root: Parser, words: readonly string[]): CommandLine
   return { command, names: places.map((at) => words[at] ?? ""), rest: words.filter((_, at) => !places.includes(at)) };
 }
 
-/** Returns whether a line has `--help` or `-h`, other than after `--` or as the value of an option. */
+/** Returns whether a line has `--help` or `-h`. Words after `--` do not count, nor does `-h` as an option's value. */
 export function asksForHelp({ command, rest }: CommandLine): boolean {
   const end = rest.indexOf("--");
   return rest.slice(0, end === -1 ? undefined : end)
@@ -117,12 +118,16 @@ function takesValueBelow(command: Parser, flag: string): boolean {
   return takesValue(command, flag) || command.getCommands(true).some((below) => takesValueBelow(below, flag));
 }
 
-// The parser drops empty words and treats words with a leading dash as options. Values are therefore prefixed with NUL
-// before parsing, and the prefix is removed afterwards. No operating system permits NUL in a command line.
+// The parser drops empty words and treats words with a leading dash as options. Values are therefore marked with a NUL
+// prefix before parsing, and the mark is removed afterwards. A real argument cannot be mistaken for a marked one,
+// because no operating system permits NUL in a command line.
 
 const mark = "\0";
 
-/** Marks a word, so that the parser treats it neither as an option nor as a missing argument. */
+/**
+ * Adds the NUL mark to a word, so that the parser accepts the word as an argument even if it is empty or begins with a
+ * dash.
+ */
 export function hideWord(word: string): string {
   return mark + word;
 }
@@ -143,9 +148,9 @@ export function revealWords(message: string): string {
  * An option with an empty value is rejected, because the cause may be an unset shell variable. For example, `--prefix
  * "$UNSET"` would select all keys.
  *
- * In commands that operate on keys, arguments that look like options are marked as values with {@link hideWord}. These
- * are the words after a lone `--`, and words such as `-green` or `-17`, which have a single dash but are not short
- * options. Words with two dashes remain options, so that the parser reports a misspelt option.
+ * In commands that operate on keys, arguments that look like options are marked as values with {@link hideWord}. This
+ * applies to all words after a lone `--`. It also applies to words such as `-green` or `-17`, which have a single dash
+ * but are not short options. Words with two dashes remain options, so that the parser reports a misspelt option.
  */
 export function markValues({ command, names, rest }: CommandLine): string[] {
   // The argument of `balsa call` may be a negative number.
