@@ -5,19 +5,19 @@
  * ```text
  * hello      = [magic, version, clusterName, role, nodeId, targetNodeId, clusterId, run, address, token]
  *   magic        text "balsa"
- *   version      unsigned, the version that the sender supports: 3 or more, see `core/version.ts`
+ *   version      unsigned, the highest cluster version that the sender supports: 3 or more, see `core/version.ts`
  *   clusterName  text, at most 128 characters (UTF-16 units); "" for any
  *   role         text: "peer" for Raft messages, "member" for requests about members and their logs, or "client"
  *   nodeId       text, the sender's member id; "" if the sender has none (for example, a client)
- *   targetNodeId text, the intended member; "" for any member, which is not allowed for the role "peer"
+ *   targetNodeId text, the intended member; "" for any member. With the role "peer", it must not be ""
  *   clusterId    text, the id of the sender's cluster; "" for none
  *   run          unsigned, chosen at random when a process starts: distinguishes two processes with the same member id
  *   address      text, the sender's address; "" if not provided
- *   token        text, grants the sender its permissions (`service/tokens.ts`); omitted if there is none
+ *   token        text, the sender's access token (`service/tokens.ts`); omitted if there is none
  *
  * helloReply = [magic, version, clusterName, nodeId, errorCode, message, clusterId, [address, …], origin]
  *   magic        text "balsa"
- *   version      unsigned, the version that the replying node supports
+ *   version      unsigned, the highest cluster version that the replying node supports
  *   clusterName  text, the name of the replying node's cluster
  *   nodeId       text, the replying node's member id
  *   errorCode    text, "" if the connection is accepted. Otherwise a HelloErrorCode, and the connection is then closed
@@ -28,7 +28,8 @@
  *                first release (commit 88bbc65) skip this field
  * ```
  *
- * A cluster's *predecessors* are the clusters from whose data directory or backup it was recovered or restored.
+ * A new cluster can be recovered from an older cluster's data directory, or restored from an older cluster's backup.
+ * Those older clusters are the new cluster's *predecessors*.
  *
  * The hello and the helloReply are frames of at most 4096 bytes. Later versions keep all fields in place and may append
  * more fields, which older versions skip. If one side's version is too old for the other side, the newer side rejects
@@ -90,8 +91,8 @@ export interface Caller {
   /** The access token from the caller's hello, or "" if it sent none. */
   readonly token: string;
   /**
-   * Whether the caller is a node. This is determined from the caller's certificate, or from the caller's hello if
-   * certificates are not required.
+   * Whether the caller is a node. With TLS, a node is recognized by its certificate. Without TLS, any caller whose
+   * hello contains a member id counts as a node.
    */
   readonly isNode: boolean;
 }
@@ -118,8 +119,8 @@ export const anonymousHello = {
  * - `repairing`: the receiver must repair its log first.
  * - `malformed`: the hello has invalid fields.
  * - `tooManyConnections`: the receiver has reached its connection limit.
- * - `certificate`: the certificate is missing or invalid, or a client certificate was presented where a node
- *   certificate is required.
+ * - `certificate`: the sender's TLS certificate is missing or invalid, or the sender claims to be a node but has a
+ *   client certificate.
  */
 export type HelloErrorCode =
   | "version"

@@ -5,8 +5,8 @@
  */
 
 /**
- * The first four bytes of each HTTP method. A valid connection never begins with them: a frame begins with its length,
- * and these bytes would be a length far above the frame size limit.
+ * The first four bytes of each HTTP method. A valid connection never begins with them: Balsa's frames begin with a
+ * four-byte length. Read as a length, each of these strings is far above the frame size limit.
  */
 const methods = new Set(["GET ", "HEAD", "POST", "PUT ", "DELE", "OPTI", "PATC"]);
 

@@ -1,6 +1,6 @@
 /**
- * All limits of the wire protocol. A test asserts the relations between them. Limits marked "(protocol)" are binding
- * for every implementation.
+ * All limits of the wire protocol. A test asserts the relations between them. Limits marked "(protocol)" are part of
+ * the protocol, so every implementation must use the same values.
  *
  * @module
  */
@@ -24,19 +24,20 @@ export interface WireLimits {
   /** Timeout for the handshake, counted from the moment of connecting. */
   readonly handshakeTimeoutMs: number;
   /**
-   * Timeout from the first to the last byte of a frame. It is extended for frames that arrive at `minBytesPerMs` or
-   * faster.
+   * Timeout from the first to the last byte of a frame. The timeout is extended as the frame's bytes arrive; see
+   * `minBytesPerMs`.
    */
   readonly frameTimeoutMs: number;
   /**
-   * Minimum transfer rate for frames from or to a client. A frame may take as long as its transfer would take at this
-   * rate, plus `frameTimeoutMs`.
+   * Minimum transfer rate for frames from or to a client. Every `minBytesPerMs` bytes that arrive extend the frame's
+   * timeout by 1 ms, so a frame that arrives at this rate never times out.
    */
   readonly minBytesPerMs: number;
   /**
-   * The frame timeout between peers. It is short in case a frame's length prefix is corrupted. The receiver would then
-   * mistake the following frames for the rest of one long frame, and deliver nothing until the timeout expires. The
-   * timeout is still long enough to transfer the largest frame at 1.4 MB/s.
+   * The frame timeout between peers. It is short, to limit the delay that a corrupted length prefix can cause. If a
+   * length prefix is too large, the receiver mistakes the following frames for the rest of one long frame. It then
+   * delivers no message until the timeout expires. The timeout is still long enough to transfer the largest frame at
+   * 1.4 MB/s.
    */
   readonly peerFrameTimeoutMs: number;
   /** Idle timeout. The server disconnects a client that has sent no request for this long. */
@@ -52,8 +53,8 @@ export interface WireLimits {
    */
   readonly peerKeepaliveMs: number;
   /**
-   * Maximum number of client connections. The same limit applies separately to connections that are still in the
-   * handshake.
+   * Maximum number of client connections. Connections that are still in the handshake are counted separately. Their
+   * limit is at most this number, and is lower while most client slots are in use (see `connection_slots.ts`).
    */
   readonly maxConnections: number;
   /**
@@ -67,8 +68,9 @@ export interface WireLimits {
    */
   readonly spareConnections: number;
   /**
-   * Maximum connections for each of the roles "peer" (Raft messages) and "member" (requests about members and their
-   * logs). These connections do not count toward `maxConnections`.
+   * Maximum number of connections with the role "peer", which carry Raft messages. The same limit applies separately to
+   * connections with the role "member", which carry requests about members and their logs. These connections do not
+   * count toward `maxConnections`.
    */
   readonly reservedConnections: number;
   /** Maximum requests in flight on one connection. At the limit, the server stops reading from that connection. */
@@ -85,7 +87,10 @@ export interface WireLimits {
    * long.
    */
   readonly stalledClientTimeoutMs: number;
-  /** How often the server checks whether a slow client has read enough of its queued replies for more to be sent. */
+  /**
+   * Polling interval for a slow client. At each poll, the server sends further replies if the client has read enough of
+   * the earlier ones.
+   */
   readonly drainPollMs: number;
   /** Maximum messages queued while a peer is being dialled. Beyond this limit, the oldest message is dropped. */
   readonly maxQueuedPeerMessages: number;

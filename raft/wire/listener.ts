@@ -1,6 +1,7 @@
 /**
- * Listens on one port for both peers and clients. This module implements the accepting side of the handshake. The
- * connection limits are in `connection_slots.ts`.
+ * Listens on one port for both peers and clients. This module implements the accepting side of the handshake: it checks
+ * each connection's first frame, the *hello*, and replies (see `hello.ts`). The connection limits are in
+ * `connection_slots.ts`.
  *
  * @module
  */
@@ -44,15 +45,15 @@ export interface WireListenerOptions {
   /** Returns the id of this node's cluster, or "" (the default) if it has not joined one. */
   readonly clusterId?: () => string;
   /**
-   * Returns the clusters from which this node's cluster was recovered or restored, or undefined (the default) if there
-   * are none.
+   * If this node's cluster was recovered or restored from the data of older clusters, returns those clusters. Otherwise
+   * returns undefined, which is the default.
    */
   readonly origin?: () => ClusterOrigin | undefined;
   /** Returns the addresses of the cluster's members, which are sent to clients. By default, no addresses are sent. */
   readonly addresses?: () => readonly string[];
   /**
-   * Authorizes a hello. It is called after the cluster name check and before the target member check. Returns null to
-   * accept the hello.
+   * Authorizes a hello. Returns null to accept the hello. The listener calls this function after checking the hello's
+   * `clusterName`, and before checking its `targetNodeId`.
    */
   readonly authorize?: (hello: Hello) => HelloRefusal | null;
   /** Takes over a connection on which a member will send Raft messages. */
@@ -172,8 +173,8 @@ export class WireListener {
   }
 
   /**
-   * Counts a connection toward the connection limit of its role. Returns a refusal if that role has no slot available,
-   * otherwise null.
+   * Counts a connection toward the connection limit of its role ("peer", "member" or "client"). Returns a refusal if
+   * the limit leaves no slot for the connection, otherwise null.
    */
   #takeSlot(slot: Slot, { role }: Hello): HelloRefusal | null {
     const limit = this.#slots.move(slot, role);
@@ -271,8 +272,8 @@ export class WireListener {
   }
 
   /**
-   * Reports a refused connection. The message omits the port, so that repeated attempts from one host produce the same
-   * message. Identical messages are reported only once a minute.
+   * Reports a refused connection. Identical messages are reported only once a minute. The message omits the remote
+   * port, so that repeated attempts from one host count as identical and do not flood the log.
    */
   #reportRefusal(remoteAddress: string, problem: string): void {
     this.#options.tell?.("connectionRefused", `Refused a connection from ${hostOf(remoteAddress)}: ${problem}`);
@@ -288,7 +289,10 @@ function hostOf(remoteAddress: string): string {
   }
 }
 
-/** A connection after its handshake. Its new owner must call {@link start} in the same turn of the event loop. */
+/**
+ * A connection after its handshake. The callback that receives it becomes its owner, and must call {@link start} in the
+ * same turn of the event loop.
+ */
 export class AcceptedConnection {
   /** The underlying connection. The owner uses it to send frames and to close the connection. */
   readonly connection: Connection;

@@ -1,6 +1,6 @@
 /**
- * Encodes Raft messages as CBOR. On a connection with the role "peer", these messages and pings are the only frames
- * after the handshake.
+ * Encodes Raft messages as CBOR. After the handshake, a connection with the role "peer" carries only these messages and
+ * pings.
  *
  * Every message is a positional array that begins with the same four fields and ends with a checksum,
  * `[type, from, to, term, …, checksum]`:
@@ -29,16 +29,16 @@
  * - `term`, `leaderCommit`, `matchIndex` and `index` are unsigned and at most 2^52.
  * - `readRound`, `context` and offsets are unsigned and at most 2^53 - 1.
  * - `digest`, `dataChecksum` and `checksum` are unsigned and below 2^32.
- * - `dataChecksum` is the CRC-32 of `data`, as stored with the snapshot.
+ * - `dataChecksum` is the CRC-32 of `data`. The sender takes it from the stored snapshot.
  * - `checksum` is the CRC-32 (as in zlib) of all preceding bytes of the CBOR array, including the array's first byte.
  *
  * EntryId, Entry and SnapshotMeta are defined in `encoding/entry_codec.ts`. Entries have consecutive indexes, starting
- * at `prevLog.index + 1`. Their terms never decrease, and lie between `prevLog.term` and `term`. `core/message.ts`
- * documents the fields.
+ * at `prevLog.index + 1`. The entries' terms never decrease, and lie between `prevLog.term` and `term`.
+ * `core/message.ts` documents the fields.
  *
  * Each connection carries messages in one direction: A sends on the connection that A opened, and receives from B on
- * the connection that B opened. The reverse direction carries only the helloReply, plain pings and numbered pings
- * (`frame.ts`). Any frame may be lost, delayed or duplicated without harm.
+ * the connection that B opened. In the reverse direction, a connection carries only the handshake reply and pings (see
+ * `frame.ts`). Any frame may be lost, delayed or duplicated without harm.
  *
  * The receiver closes the connection if a frame violates any of these rules, or has an unknown type number below 128.
  *
@@ -99,8 +99,8 @@ const headerFields = 4;
 const sharedWriter = new CborWriter(64 * 1024);
 
 /**
- * Holds the encoding of {@link encodedEntries}, the array that was encoded last. The encoding is cached because a
- * leader sends the same array of entries to each follower.
+ * Caches the encoding of the most recently encoded array of entries, {@link encodedEntries}. A leader sends the same
+ * array to each follower, so the array needs to be encoded only once.
  */
 const entriesWriter = new CborWriter(64 * 1024);
 let encodedEntries: readonly Entry[] | null = null;
@@ -138,14 +138,16 @@ export function decodeMessage(item: Uint8Array): PeerMessage | null {
 }
 
 /**
- * Allocates the command bytes of entries from shared buffers. A buffer is freed only when all of its entries are, but
- * little memory is wasted, because adjacent entries have similar lifetimes.
+ * Provides the memory for the commands of received entries. Many commands share one buffer, so the buffer stays
+ * allocated while any of those entries is in use. This wastes little memory, because adjacent entries have similar
+ * lifetimes.
  */
 const commandPool = new Pool();
 
 /**
- * Returns the message with copies of the byte arrays that point into its frame, so that the message stays valid when
- * the frame's memory is reused. Most messages contain no byte arrays, so this is cheaper than copying every frame.
+ * Returns a message that stays valid when its frame's memory is reused. The byte arrays of a decoded message point into
+ * the frame, so this function copies them. Most messages contain no byte arrays, so this is cheaper than copying every
+ * frame.
  */
 export function withOwnBytes(message: PeerMessage): PeerMessage {
   switch (message.type) {

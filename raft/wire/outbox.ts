@@ -1,29 +1,31 @@
 /**
- * The send queue for one peer. It keeps heartbeats, votes and replies from waiting behind entries and snapshots.
+ * The send queue for one peer. It ensures that heartbeats, votes and replies do not have to wait behind entries and
+ * snapshots.
  *
  * A leader needs half a second to send a 1 MB value at 16 Mbit/s. Heartbeats queued behind that value would arrive too
  * late, and the followers would start an election. Once the operating system or a router has buffered some bytes,
  * nothing can overtake those bytes, and such buffers hold megabytes. The outbox therefore does two things:
  *
- * - The bytes in flight are limited to a *window* that the link can deliver in about {@link delayMs}. The rest is
- *   queued here.
- * - A long message is split into *parts*, so that short messages can be sent between the parts.
+ * - It limits the number of bytes in flight. The limit, called the *window*, is sized so that those bytes delay a short
+ *   message by about {@link delayMs}. All other bytes wait in the outbox.
+ * - It splits a long message into *parts*, so that short messages can be sent between the parts.
  *
  * The link's speed is estimated from numbered pings, which the peer echoes. A ping's round-trip time shows how long the
  * link took to deliver the bytes that were in flight ahead of the ping. This is delay-based congestion control (RFC
- * 6817, BBR). The window never shrinks below {@link minWindowBytes}, because a late reply may come from a busy process
- * instead of a slow link.
+ * 6817, BBR). The window never shrinks below {@link minWindowBytes}, because a late echo does not prove that the link
+ * is slow: the peer's process may just be busy.
  *
- * On a high-latency link most of the window is normally in transit, not waiting in a router's queue. If the whole
- * window were sent in one burst after a pause, the burst would wait in that queue and delay heartbeats by a full round
- * trip. That delay may exceed an election timeout. So on a high-latency link the outbox paces its sending: it sends
- * bursts of {@link burstMs}, with heartbeats in between.
+ * A high-latency link has a large window. Normally that is harmless, because most of those bytes are travelling along
+ * the link. But if the outbox sent the whole window at once after a pause, the bytes would pile up in a router's queue.
+ * They would then delay heartbeats by a full round trip. That delay may exceed an election timeout. So on a
+ * high-latency link the outbox paces its sending: it sends bursts that last at most {@link burstMs}, with heartbeats in
+ * between.
  *
- * **A heartbeat has two purposes.** It asserts leadership, and it states how far the log has been sent. The assertion
- * of leadership may overtake queued entries, but the log position must not. If the log position arrived first, a
- * follower that lacks the preceding entries would reject the heartbeat, and the leader would resend the entries. So
- * while entries are queued, the outbox immediately sends a copy of the heartbeat without a log position, like the
- * heartbeats during a snapshot transfer. The original heartbeat stays in the queue behind the entries.
+ * **A heartbeat has two purposes.** It asserts leadership, and its log position (`prevLog`) states how far the log has
+ * been sent. The assertion of leadership may overtake queued entries, but the log position must not. If the log
+ * position arrived first, a follower that lacks the preceding entries would reject the heartbeat, and the leader would
+ * resend the entries. So while entries are queued, the outbox sends each heartbeat twice. A copy without a log position
+ * goes out immediately. The original heartbeat waits in the queue behind the entries.
  *
  * @module
  */
@@ -41,9 +43,9 @@ const minWindowBytes = 16 * 1024;
 const maxWindowBytes = 8 * 1024 * 1024;
 
 /**
- * Growth step of the window, in milliseconds of transfer time. While there is no queueing delay, each round trip grows
- * the window by the number of bytes that the link delivers in `growthMs`. The value is a third of the default election
- * timeout. One step grows or shrinks the window by at most a factor of {@link maxChange}.
+ * Growth step of the window, in milliseconds of transfer time. While there is no queueing delay, the window grows once
+ * per round trip. It grows by the number of bytes that the link delivers in `growthMs`. The value is a third of the
+ * default election timeout. One step grows or shrinks the window by at most a factor of {@link maxChange}.
  */
 const growthMs = 100;
 const maxChange = 4;
@@ -64,12 +66,12 @@ const minPartBytes = 4 * 1024;
 interface Ping {
   readonly number: number;
   readonly atMs: number;
-  /** Bytes sent on the connection before this ping, and how many of them were in flight. */
+  /** Bytes sent on the connection before this ping, and how many of those bytes were still in flight. */
   readonly sentBytes: number;
   readonly inFlightBytes: number;
   /**
-   * Whether the window was full when the ping was sent, so that messages had to wait. If it was not full, the reply is
-   * no evidence that the link can carry a larger window.
+   * Whether the window was full when the ping was sent, so that messages had to wait. Only the reply to such a ping may
+   * grow the window, because only a full window tests the link's capacity.
    */
   readonly isFull: boolean;
 }
@@ -96,9 +98,9 @@ export class Outbox {
   /** Total size of the queued messages. */
   #waitingBytes = 0;
   /**
-   * The highest term of any message so far, or 0 before the first message. A message with a higher term discards the
-   * queue. The first message is an exception, because the queue may then hold frames from the time of dialling, whose
-   * terms are unknown.
+   * The highest term of any message so far, or 0 before the first message. When a message has a higher term, the queued
+   * messages are obsolete and are discarded. The first message never discards the queue. At that point the queue may
+   * hold frames that were queued during the dial, and the outbox does not know their terms.
    */
   #term = 0;
   #windowBytes = minWindowBytes;
@@ -117,7 +119,8 @@ export class Outbox {
   /** The minimum round-trip time: the link's latency without queueing delay. */
   #minRoundTripMs = Infinity;
   /**
-   * The level of the leaky bucket that paces bursts, as of #pacedAtMs: bytes that were sent and have not yet drained.
+   * Bursts are paced with a leaky bucket: sending fills the bucket, and the bucket drains at the pacing rate. This
+   * field is the number of bytes in the bucket at the time `#pacedAtMs`.
    */
   #burstBytes = 0;
   #pacedAtMs = 0;
@@ -146,7 +149,8 @@ export class Outbox {
     if (isPingDue) this.#ping();
     if (key === null) {
       this.#send(frame);
-      // Pacing needs no timer, because heartbeats and ping replies release the next burst.
+      // Pacing needs no timer, because each heartbeat and each ping reply calls `#fillWindow`, which sends the next
+      // burst.
       return this.#fillWindow();
     }
     if (key === heartbeatKey && this.#waiting.length > 0) {
@@ -222,8 +226,8 @@ export class Outbox {
       return Infinity;
     }
     const nowMs = this.#clock.monotonicMs();
-    // Estimate the link's rate from the window. The window grows to at most the bytes that the link carries in the time
-    // `#minRoundTripMs + growthMs`.
+    // Estimate the link's rate from the window. A fully grown window holds the bytes that the link carries in
+    // `#minRoundTripMs + growthMs`, so divide the window by that time.
     const bytesPerMs = this.#windowBytes / (this.#minRoundTripMs + growthMs);
     this.#burstBytes = Math.max(0, this.#burstBytes - pacingGain * bytesPerMs * (nowMs - this.#pacedAtMs));
     this.#pacedAtMs = nowMs;

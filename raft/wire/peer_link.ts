@@ -11,8 +11,8 @@
  * ```
  *
  * Connectivity may be asymmetric: the peer can reach this node, but this node cannot reach the peer. As long as the
- * peer's messages arrive, the backoff stays short. The peer may be the leader, and would step down if a long backoff
- * kept this node's replies from reaching it.
+ * peer's messages arrive, the link redials after only the minimum backoff. This matters if the peer is the leader:
+ * during a long backoff, it would get no replies from this node, and could step down.
  *
  * @module
  */
@@ -36,7 +36,7 @@ interface PeerLinkOptions {
   readonly peerId: NodeId;
   /** The peer's addresses, as `HOST:PORT`. They are dialled in turn until one answers. The list must not be empty. */
   readonly addresses: readonly string[];
-  /** Returns the hello that this node sends to the peer. */
+  /** Returns the hello (the handshake frame) that this node sends to the peer. */
   readonly hello: (peerId: NodeId) => Hello;
   /** The network to dial on. */
   readonly network: Network;
@@ -86,21 +86,24 @@ type LinkState =
 
 /**
  * Age, in milliseconds, at which a dial counts as stale. A stale dial is restarted when the peer connects to this node.
- * Two nodes that dial each other at the same time usually succeed before their dials are stale. On a high-latency link
- * they could restart each other's dials forever, so each restart doubles this age.
+ *
+ * When two nodes dial each other at the same time, both dials usually succeed before they are stale. On a high-latency
+ * link, however, the nodes could restart each other's dials forever. To prevent that, the age limit doubles with each
+ * restart.
  */
 const staleDialMs = 200;
 
 /**
- * Number of redials without backoff after a lost connection. An exiting process closes its connections just before it
- * closes its listening port, so a dial in between is accepted and then closed immediately. Only a further dial finds
- * the port closed, which shows that the peer's process has exited.
+ * Number of redials without backoff after a lost connection. These redials quickly detect that the peer's process has
+ * exited: they find its port closed. One redial is not enough, because an exiting process closes its connections first
+ * and its listening port a moment later. A dial between these two steps is still accepted, and then closed immediately.
  */
 const immediateRedials = 4;
 
 /**
- * Maximum gap, in milliseconds, between a failure and the next dial of the same outage. The backoff takes at most 1 s,
- * so a gap above this limit means that the link had nothing to send. The next failure then starts a new outage.
+ * Maximum gap, in milliseconds, from a failure to the next dial within one outage. An *outage* is a period in which all
+ * dials fail. The backoff takes at most 1 s, so a gap above this limit means that the link had nothing to send. The
+ * peer may have been reachable during that gap, so the next failure starts a new outage.
  */
 const idleMs = 5_000;
 
@@ -186,9 +189,9 @@ export class PeerLink {
   }
 
   /**
-   * Dials immediately, because the peer has connected to this node and is therefore reachable again. Also restarts a
-   * stale dial, because that dial's packets may have been lost and the operating system would take seconds to
-   * retransmit them.
+   * Called when the peer has connected to this node, which suggests that the peer is reachable again. If the link is
+   * backing off, it dials immediately. If a stale dial is in progress, the link restarts it. The stale dial's packets
+   * may have been lost, and the operating system would take seconds to retransmit them.
    */
   noteAlive(): void {
     const state = this.#state;
@@ -273,8 +276,8 @@ export class PeerLink {
   }
 
   /**
-   * Counts a dial that timed out. The timeout grows only after each address has timed out. Otherwise one dead address
-   * would make it grow, and delay the dial to the next address.
+   * Counts a dial that timed out. The timeout grows only after each address has timed out. Otherwise a single dead
+   * address would lengthen the timeout, and the link would wait longer before trying the next address.
    */
   #noteTimeout(): void {
     if (++this.#timeouts % this.#options.addresses.length === 0) this.#timeout.grow();
@@ -287,8 +290,8 @@ export class PeerLink {
     const write = (frame: Uint8Array): void => connection.send(frame);
     this.#problems.clear();
     this.#timeouts = 0;
-    // Reset the timeout only if the initial timeout would have sufficed. A distant peer will need the longer timeout
-    // again.
+    // Reset the dial timeout only if this dial took less than the initial timeout. Otherwise the peer is probably
+    // distant, and the next dial will need the longer timeout too.
     if (clock.monotonicMs() - state.sinceMs < limits.peerConnectTimeoutMs) this.#timeout.reset();
     this.#failing = null;
     this.#staleness.reset();
@@ -325,8 +328,7 @@ export class PeerLink {
     this.#staleness.reset();
     const { clock } = this.#options;
     const nowMs = clock.monotonicMs();
-    // The link does not dial while it has nothing to send, so the peer may have been reachable during a long gap
-    // between failures. After such a gap, this failure therefore starts a new outage.
+    // A failure after a long gap without dials starts a new outage; see `idleMs`.
     const startedMs = this.#state.kind === "dialling" ? this.#state.sinceMs : nowMs;
     const isNew = this.#failing === null || startedMs - this.#failing.lastMs > idleMs;
     this.#failing = { sinceMs: isNew ? nowMs : this.#failing?.sinceMs ?? nowMs, lastMs: nowMs };

@@ -1,13 +1,13 @@
 /**
- * Requests and replies. After the handshake, these are the only frames other than pings on a connection with the role
- * "client".
+ * Requests and replies. After the handshake, a connection with the role "client" carries only requests, replies and
+ * pings. Each frame contains one *item*, which is a CBOR value:
  *
  * ```text
  * request = [correlationId, body, checksum]     client to server, an item of at most 1.5 MiB
  * reply   = [correlationId, body, checksum]     server to client, an item of at most 8 MiB
  *   correlationId  unsigned, at most 2^53 - 1: chosen by the client and repeated in the reply. It must not be used again
  *                  on the same connection. A request that repeats one of the last 256 ids is dropped as a duplicate.
- *   body           any item of the strict subset; for the key/value store see kv/protocol.ts
+ *   body           any value of the CBOR subset in encoding/cbor.ts; for the key/value store see kv/protocol.ts
  *   checksum       the CRC-32 (as in zlib) of all preceding bytes of the item, including its first byte (0x83)
  * ```
  *
@@ -26,7 +26,7 @@ import { finishFrame, frameHeaderBytes, readChecksum, startFrame, writeChecksum 
 /** One writer is shared by all calls. This is safe because encoding is synchronous. */
 const sharedWriter = new CborWriter(64 * 1024);
 
-/** Writes a body as one item, without building a {@link CborValue} first. */
+/** Writes the body of a request or reply directly as one CBOR item, without building a {@link CborValue} first. */
 export type BodyWriter = (writer: CborWriter) => void;
 
 /** Encodes a request or a reply as a frame. Throws {@link CborError} if `body` cannot be encoded. */
@@ -58,8 +58,8 @@ export interface BodyReading<Body> {
 
 /**
  * Decodes the body that starts at `offset` in `item`, the CBOR encoding of a request or reply. If `isOwn` is set, the
- * result may point into `item`. Otherwise it must not, because the memory of `item` is reused. Throws
- * {@link CborError}.
+ * memory of `item` will not be reused, so the result may point into it. Otherwise the reader must copy any bytes that
+ * it keeps. Throws {@link CborError}.
  */
 export type BodyReader<Body> = (item: Uint8Array, offset: number, isOwn: boolean) => BodyReading<Body>;
 

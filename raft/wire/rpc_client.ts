@@ -65,12 +65,15 @@ interface PendingCall {
 
 /** The client side of a connection. Many calls can be in flight, each with a callback. */
 export class RpcClient {
-  /** The server's reply to the hello. */
+  /** The server's reply in the handshake. */
   readonly server: HelloReply;
   readonly #connection: Connection;
   readonly #limits: WireLimits;
   readonly #calls = new NumberedSlots<PendingCall>();
-  /** Selects the reader for a reply. The reply to a cancelled call is also decoded, to check that it is well-formed. */
+  /**
+   * Selects the function that decodes a reply's body. The reply to a cancelled call is also decoded, to check that it
+   * is well-formed.
+   */
   readonly #readerOf = (id: number): BodyReader<unknown> => this.#calls.get(id)?.readBody ?? readAnyBody;
   readonly #onClosed: ((reason: string) => void) | undefined;
   /** The id of the latest request. No id in `#calls` is higher. */
@@ -122,8 +125,10 @@ export class RpcClient {
   /**
    * Sends a request. `callback` is called once, and never before this method returns. The returned function cancels the
    * callback, but the server may still execute the request. `readBody` decodes the reply's body, and by default accepts
-   * any CBOR value. The connection does not keep the process alive, so the caller must keep a timer pending while it
-   * waits for the reply.
+   * any CBOR value.
+   *
+   * The connection does not keep the process alive. To prevent the process from exiting before the reply arrives, the
+   * caller must have a pending timer.
    */
   call(body: CborValue | BodyWriter, callback: (outcome: RpcOutcome) => void): () => void;
   call<Body>(

@@ -3,9 +3,9 @@
  *
  * A client consumes server memory for its requests in flight and for replies that it has not read. The server bounds
  * both with backpressure: it stops reading requests. Once a few megabytes of replies are queued, further replies are
- * queued as values instead of encoded bytes. This saves memory, because the state machine holds most of those values
- * anyway. A request counts as in flight until its reply is encoded. If the client reads nothing for too long, the
- * server closes the connection (see `limits.ts`).
+ * queued as values instead of encoded bytes. This saves memory: such a reply mostly refers to data that the state
+ * machine holds anyway, whereas encoding would copy the data. A request counts as in flight until its reply is encoded.
+ * If the client reads nothing for too long, the server closes the connection (see `limits.ts`).
  *
  * @module
  */
@@ -42,7 +42,7 @@ export interface RpcServerConnection {
   readonly remoteAddress: string;
   /** Identity and access token of the client. */
   readonly caller: Caller;
-  /** The version in the client's hello; see `core/version.ts`. */
+  /** The highest cluster version that the client supports; see `core/version.ts`. */
   readonly version?: number;
   /** Whether replies can still be sent. */
   readonly isOpen: boolean;
@@ -73,7 +73,9 @@ export interface RpcServerOptions<Request> {
 /** Maximum length of {@link RequestFailure.message}, in UTF-16 code units. */
 const maxFailureLength = 1000;
 
-/** Returns a reply that makes the request fail with `error`, as if the handler had thrown that error. */
+/**
+ * Returns a value to pass to `respond`. The request then fails with `error`, as if the handler had thrown that error.
+ */
 export function failWith(error: unknown): BodyWriter {
   return () => {
     throw error;
@@ -130,7 +132,7 @@ interface WaitingReply<Request> {
   readonly reply: CborValue | BodyWriter;
 }
 
-/** Number of correlation ids remembered for each connection. */
+/** Number of correlation ids that each connection remembers, to detect duplicate requests. */
 const rememberedIds = 256;
 
 /** The correlation ids of a connection's latest requests. */
@@ -215,8 +217,8 @@ class ServedClient<Request> implements RpcServerConnection {
 
   receive(item: Uint8Array, isOwn: boolean): void {
     const { correlationId, body } = decodeCall(item, isOwn, this.#readerOf);
-    // Ignore a duplicate. An error reply would claim that the request was not executed, although the original may still
-    // be in flight.
+    // Ignore a duplicate request. An error reply would tell the client that the request was not executed, but the
+    // original request may still be executing.
     if (!this.#recentIds.add(correlationId)) return;
     const requestBytes = item.length;
     this.#count(1, requestBytes);

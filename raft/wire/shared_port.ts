@@ -1,10 +1,10 @@
 /**
- * One port for the nodes of several clusters in one process. The first frame of a connection names the cluster, and the port
- * hands the connection to that cluster's node.
+ * One port for the nodes of several clusters in one process. The first frame of a connection, the *hello*, names the
+ * cluster, and the port hands the connection to that cluster's node.
  *
- * A connection that names no cluster is accepted only if the port serves a single cluster. A connection that names an
- * unknown cluster or speaks another protocol is handed to an arbitrary node, which refuses it with the appropriate
- * message.
+ * A connection that names no cluster is accepted only if the port serves a single cluster. If a connection names an
+ * unknown cluster or speaks another protocol, the port hands it to an arbitrary node. That node then refuses the
+ * connection with the appropriate message.
  *
  * @module
  */
@@ -18,14 +18,14 @@ import { wireLimits } from "./limits.ts";
 export interface SharedPortOptions {
   /** The network to listen and dial on. */
   readonly network: Network;
-  /** The clock for the timeout that closes connections that send no hello. */
+  /** The clock for the handshake timeout. A connection is closed if its hello does not arrive in time. */
   readonly clock: Clock;
 }
 
 /**
  * A port shared by several nodes of this process, each in a different cluster. Open the port before starting the nodes.
- * Start each node with {@link networkOf} as its platform's network and {@link address} as its `listen` address. Close
- * the port after stopping the nodes.
+ * When starting a node, set its `platform.network` to the result of {@link networkOf}, and its `listen` option to
+ * {@link address}. Close the port after stopping the nodes.
  *
  * @deprecated Give each node its own port.
  *
@@ -105,7 +105,7 @@ export class SharedPort {
     };
   }
 
-  /** Stops listening. Connections handed to a node stay open. */
+  /** Stops listening. Connections that already belong to a node stay open. */
   close(): void {
     this.#listener?.close();
     for (const waiting of [...this.#waiting]) waiting.close("the port is closed");
@@ -201,7 +201,8 @@ class WaitingSocket implements Socket {
     this.#early = early;
     if (this.#isDecided || early.length < frameHeaderBytes) return;
     const length = new DataView(early.buffer).getUint32(0);
-    // A first frame that is too long belongs to another protocol.
+    // Wait for the rest of the first frame, unless its length exceeds the limit for a hello. Such a length means that
+    // the sender speaks another protocol.
     if (length <= wireLimits.maxHelloFrameBytes && early.length < frameHeaderBytes + length) return;
     this.#decided();
     const accept = this.#acceptOf(early.subarray(frameHeaderBytes, frameHeaderBytes + length));

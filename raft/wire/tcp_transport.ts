@@ -2,15 +2,17 @@
  * The {@link Transport} of a real node. It sends to each member through a separate {@link PeerLink}, and receives on
  * the connections that the members have opened.
  *
- * A node replies to every member of its cluster, even to one that is not yet in the node's own configuration. This is
- * necessary because, while the node was down, a majority may have added a member that has since become the leader. The
- * node reaches such a member at the address in that member's hello (its handshake frame).
+ * A node replies to every member of its cluster, even to one that is not yet in the node's own configuration. For
+ * example, a member may have been added while this node was down, and may now be the leader. The configuration has no
+ * address for such a member, so the node dials the address in the member's hello (its handshake frame).
  *
- * A member's process is assumed dead when it has cleanly closed its connection to this node and nothing listens at its
- * address. Neither condition suffices alone, because a node closes connections for many reasons, and a proxy may refuse
- * a dial. A firewall or a lost route cannot cause the first condition, because the connections are then reset or go
- * silent. A proxy that this node does not know about can still cause both conditions while the process is alive. To
- * keep this mistake from repeating, each process is assumed dead at most once.
+ * The transport assumes that a member's process is dead when it sees two signs: the member has cleanly closed its
+ * connection to this node, and the member's port is closed. A clean close alone is not enough, because a node closes
+ * connections for many reasons. A closed port alone is not enough, because a proxy may refuse a dial.
+ *
+ * A firewall or a lost route never causes a clean close: the connection is reset or goes silent. But a proxy between
+ * the nodes can produce both signs while the process is alive. To avoid repeated false alarms, the transport reports
+ * each process as dead at most once.
  *
  * @module
  */
@@ -79,7 +81,7 @@ export class TcpTransport implements Transport {
    * The hello of each member that has cleanly closed its connection. An entry is removed when its member reconnects.
    */
   readonly #finished = new Map<NodeId, Hello>();
-  /** For each member, the process that was most recently assumed dead, identified by its {@link Hello.run}. */
+  /** For each member, the {@link Hello.run} (a random process id) of the last process that was reported as dead. */
   readonly #dead = new Map<NodeId, number>();
   #deliver: ((message: PeerMessage) => void) | null = null;
   #onGone: ((peer: NodeId) => void) | null = null;
@@ -91,7 +93,7 @@ export class TcpTransport implements Transport {
     this.#limits = { ...wireLimits, ...options.limits };
   }
 
-  /** Starts delivering messages. Messages that arrived earlier are lost. */
+  /** Starts delivering messages. Messages that arrived before this call were dropped. */
   start(deliver: (message: PeerMessage) => void, gone?: (peer: NodeId) => void): void {
     this.#deliver = deliver;
     this.#onGone = gone ?? null;

@@ -1,11 +1,11 @@
 /**
- * connect: a proxy for `Deno.openKv`, on the same machine as the program.
+ * connect: a proxy through which a program uses the cluster with `Deno.openKv`.
  *
  * Deno retries a write when a connection breaks or a server fails. Its protocol does not mark the write as a retry, so
  * the write could be applied twice. To avoid such retries, the proxy runs on the program's machine, where it is
- * unlikely to fail or become unreachable while the program keeps running. Towards the cluster, the proxy does the
- * retrying itself: it gives each write a sequence number for deduplication, and tries the nodes in turn until the write
- * succeeds.
+ * unlikely to fail or become unreachable while the program keeps running. When a call to the cluster fails, the proxy
+ * itself retries, and does so safely. It gives each write a sequence number for deduplication, and tries the nodes in
+ * turn until the write succeeds.
  *
  * @module
  */

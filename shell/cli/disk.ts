@@ -1,6 +1,7 @@
 /**
- * The commands `disk verify`, `disk inspect`, `disk recover` and `disk adopt`. They show the contents of a stopped
- * node's data directory and any damage, and carry out the recovery steps that need an operator's decision.
+ * The commands `disk verify`, `disk inspect`, `disk recover` and `disk adopt`. They work on the data directory of a
+ * stopped node. `verify` and `inspect` show the directory's contents and any damage. `recover` and `adopt` carry out
+ * the recovery steps that need an operator's decision.
  *
  * @module
  */
@@ -185,7 +186,7 @@ async function recover(output: Output, flags: Flags, [directory = ""]: readonly 
   return exitOk;
 }
 
-/** Lets a node start on a copy of its data directory, which a node normally refuses to do. */
+/** Allows a node to start on a copy of its data directory. Normally a node refuses to start on a copy. */
 async function adopt(output: Output, _flags: Flags, [directory = ""]: readonly string[]): Promise<number> {
   const { name, others, lastIndex } = await adoptDataDirectory(directory);
   const kept = `${directory} is now the directory of ${name}, and holds its log up to entry ${lastIndex}.`;

@@ -1,5 +1,6 @@
 /**
- * mapreduce …: runs a job on this machine, or the coordinators and workers of a cluster.
+ * The `mapreduce` commands. They run a whole job on this machine, run one coordinator or worker of a cluster, or show
+ * the status of jobs.
  *
  * @module
  */
@@ -199,8 +200,8 @@ async function runJob(output: Output, flags: Flags): Promise<number> {
 }
 
 /**
- * Runs one worker until Ctrl-C, in a process that can access only the given paths and hosts. Returns its exit code.
- * Restarts the process if the job's code makes it hang or run out of memory.
+ * Runs one worker until Ctrl-C, in a process that can access only the given paths and hosts. Returns the worker's exit
+ * code. If the worker hangs in the job's code or runs out of memory, it is restarted.
  */
 async function runWorker(output: Output, flags: Flags): Promise<number> {
   const access = {

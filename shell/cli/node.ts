@@ -53,7 +53,7 @@ export const nodeCommand: Command<Output> = {
   run: (output, flags) => runOrCheck(output, flags, (options) => KvServer.start(options)),
 };
 
-/** Maps a server option to its command-line flag, for the options whose flag has a different name. */
+/** The command-line flag of each server option. An option is listed only if its flag has a different name. */
 const flagsOf: Readonly<Record<string, string>> = { dataDir: "--data", tls: "--tls-cert" };
 
 /** Runs a server until it is stopped. With `--check`, only checks whether it could start. */

@@ -112,8 +112,8 @@ function printJson(output: Output, value: unknown): void {
 }
 
 /**
- * Runs `body` with a client of the cluster's program. Error messages begin with "Cannot" and `action`, as in "Cannot
- * read the state".
+ * Runs `body` with a client of the cluster's program. `action` is used in error messages: "read the state" produces
+ * "Cannot read the state: …".
  */
 async function withProgram<Result>(
   output: Output,
@@ -150,7 +150,7 @@ async function withProgram<Result>(
 }
 
 /**
- * Returns the first server that answers, and throws unless that server runs a program. A call to a program must never
+ * Returns the first server that answers. Throws if that server does not run a program. A call to a program must never
  * be sent to a key/value store, because the store would decode the call as a put.
  */
 async function findProgram(

@@ -13,8 +13,8 @@
  * `raft/settings/syntax.ts` parses both the file and the environment variables. Some programs that load `.env` files
  * leave quotes and trailing comments in a variable's value, so the parser strips them.
  *
- * Some flags can only be given on the command line: those that select keys or a backup, `--idempotency-key`, and
- * `--accept-loss`. See {@link isSetting}.
+ * Some flags can only be given on the command line. Examples are `--backup`, `--idempotency-key`, `--accept-loss`, and
+ * flags that select keys, such as `--prefix`. See {@link isSetting}.
  *
  * @module
  */
@@ -75,9 +75,9 @@ interface Setting extends SettingValue {
 }
 
 /**
- * Returns the command line with a flag added for each setting that the user did not type. Calls `note` with a warning
- * for each environment variable that looks like a misspelt setting. Stores the source of each setting in `places`,
- * keyed by flag.
+ * Returns the command line with the settings added as flags. A setting is skipped if the user typed its flag. Calls
+ * `note` with a warning for each environment variable that looks like a misspelt setting. Stores the source of each
+ * setting in `places`, keyed by flag.
  */
 export function withSettings(
   root: Parser,
@@ -108,9 +108,9 @@ export function withSettings(
 }
 
 /**
- * Adds to `message` the source of each flag that came from a setting. A flag at the start of a line is replaced by its
- * source, so `--data: …` becomes `BALSA_DATA: …`. For a flag elsewhere in the message, a line such as
- * `--data is from BALSA_DATA` is appended.
+ * Annotates an error message. If `message` mentions a flag that came from a setting, the result names the setting's
+ * source. A flag at the start of a line is replaced by its source, so `--data: …` becomes `BALSA_DATA: …`. For a flag
+ * elsewhere in the message, a line such as `--data is from BALSA_DATA` is appended.
  */
 export function withPlaces(message: string, places: ReadonlyMap<string, string>): string {
   const located = message.replace(
@@ -134,8 +134,8 @@ function warnOfMisspelt(names: ReadonlySet<string>, sources: SettingsSources, no
   const known = new Set([...names, "config", "lock-token"].map(variableOf));
   for (const name of sources.variables?.() ?? []) {
     if (!name.startsWith("BALSA_") || known.has(name) || /_(?:SERVICE|PORT)(?:_|$)/.test(name)) continue;
-    // The number of typos that are tolerated grows with the length passed here. That length excludes "BALSA_", or any
-    // short name would resemble a setting.
+    // `didYouMean` tolerates more typos the greater its length argument is. The prefix "BALSA_" is left out of that
+    // length, because otherwise every short variable name would count as a misspelt setting.
     const hint = didYouMean(name, known, name.length - "BALSA_".length);
     if (hint !== "") note(`balsa: The variable ${name} is not a setting and has no effect;${hint}`);
   }
@@ -159,15 +159,18 @@ function settingsOf(command: Parser, path: string): ParserOption[] {
   return command.getOptions(true).filter(({ name }) => isSetting(path, name));
 }
 
-/** Returns the names of the settings of all commands, so that a node and a shell can share a file. */
+/**
+ * Returns the names of the settings of all commands. Any of these names is valid in a settings file, whichever command
+ * is running, so that a node and a shell can share one file.
+ */
 function allSettings(command: Parser, path: string): Set<string> {
   const below = command.getCommands(true).flatMap((one) => [...allSettings(one, `${path} ${one.getName()}`.trim())]);
   return new Set([...settingsOf(command, path).map(({ name }) => name), ...below]);
 }
 
 /**
- * Matches the type definitions of numeric options. Only their values are converted from TOML number syntax, such as
- * `10_000`, to plain digits. In other options, such as a name, `2024_01` must stay as it was written.
+ * Matches the type definitions of numeric options. For these options, a TOML number such as `10_000` is converted to
+ * plain digits. The values of other options are not converted: a name such as `2024_01` must stay as it was written.
  */
 const numericType = /^<(?:count|size|time)\b|:integer/;
 
@@ -176,8 +179,8 @@ function flagOf(option: ParserOption, { items, written, place }: Setting, source
   // `["HOST:PORT", "HOST:PORT"]` means the same as `"HOST:PORT,HOST:PORT"`.
   const value = items.join(",");
   if (typeDefinition !== "") {
-    // Earlier releases treated quotes and comments as part of the value, and so may have created a directory with the
-    // quotes or the comment in its name.
+    // `written` is the value before quotes and a trailing comment were stripped. Earlier releases did not strip them,
+    // and so may have created a directory named `written`. Fail rather than ignore the data in that directory.
     if (typeDefinition.startsWith("<directory") && written !== value && sources.isDirectory?.(written)) {
       throw new UsageError(
         `Cannot use ${place}: it means the directory ${value}, but a directory named ${written} exists. An earlier ` +

@@ -1,6 +1,9 @@
 /**
- * shards …: commands for a sharded store. The commands for keys and for access tokens are the same as for a single
- * cluster. This module adds the commands that start servers and reassign shards.
+ * shards …: commands for a sharded store. Such a store consists of replica groups, which hold the shards, and a
+ * *controller*, a cluster that assigns the shards to the groups.
+ *
+ * The commands for keys and for access tokens are the same as for a single cluster. This module adds the commands that
+ * start servers and reassign shards.
  *
  * @module
  */
@@ -210,7 +213,8 @@ async function controllerOf(output: Output, flags: Flags): Promise<ControllerTar
 /** Runs a controller, groups and a shell until the user exits. Returns the exit code. */
 async function start(output: Output, flags: Flags): Promise<number> {
   const [dataDir, groups] = [flags.directory("data"), flags.neededInteger("groups", 1, 64)];
-  // No addresses are passed: all servers run on this machine, so the access token may be sent without TLS.
+  // The empty address list skips the check that forbids sending an access token to other machines without TLS. All
+  // servers run on this machine.
   const { token } = readIdentity(flags, []);
   const announcer = new Announcer((text) => output.note(text));
   await using shards = await LocalShards.start({

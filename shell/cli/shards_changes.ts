@@ -1,8 +1,8 @@
 /**
- * The `shards status` command, and the commands that reassign shards. Shards are held by replica groups. The
- * *controller* is the cluster that stores the numbered *configurations*, each of which assigns the shards to groups. A
- * reassignment is complete when the shards have moved. Until then, the command reports its progress and what it is
- * waiting for.
+ * The `shards status` command, and the commands that reassign shards. Shards are held by replica groups. A
+ * *configuration* assigns each shard to a group. Configurations are numbered, and are stored by a separate cluster, the
+ * *controller*. A reassignment is complete when the shards have moved. Until then, the command reports its progress and
+ * what it is waiting for.
  *
  * @module
  */
@@ -55,12 +55,15 @@ const defaultTimeoutMs = 10_000;
 /** Polling interval, in milliseconds, while the controller recovers. */
 const recoveryPollMs = 200;
 
-/** Timeout, in milliseconds, for confirming that no other group still needs shard data from a group that has left. */
+/**
+ * Timeout, in milliseconds, of the check in {@link isStillNeeded}. If the check times out, the group counts as still
+ * needed.
+ */
 const neededMs = 2_000;
 
 /**
- * Timeout, in milliseconds, for a group that has left to notify the previous owners of the shards that it fetched, so
- * that those groups can delete their old copies.
+ * How long, in milliseconds, `shards leave` waits for the departing group to send its last notifications. After a group
+ * has fetched a shard, it must notify the shard's previous owner, which can then delete its old copy.
  */
 const releaseMs = 5_000;
 
@@ -83,8 +86,8 @@ export async function showShards(target: ControllerTarget, withEach: boolean): P
 }
 
 /**
- * Returns the warning for controller addresses that belong to several sharded stores. It lists the stores, and advises
- * the operator what to do. `shown` is the id of the store whose status was printed.
+ * Returns a warning that the addresses in `--servers` belong to the controllers of several sharded stores. The warning
+ * lists the stores, and advises the operator what to do. `shown` is the id of the store whose status was printed.
  */
 function severalStoresText(stores: readonly FoundStore[], shown: string): string {
   const lines = stores.map(({ store, servers, isSuperseded }) => {
@@ -98,8 +101,8 @@ function severalStoresText(stores: readonly FoundStore[], shown: string): string
 }
 
 /**
- * Makes a controller that has lost its data fetch the configurations from the groups, and waits until the controller
- * has the latest configuration.
+ * Recovers a controller that has lost its data. Asks the controller to fetch the configurations from the groups, and
+ * waits until the controller has the latest configuration.
  */
 export async function recoverController(target: ControllerTarget): Promise<void> {
   const { output, asJson } = target;
@@ -245,8 +248,8 @@ async function withController<Result>(
     return await run(controller, {
       timeoutMs: timeoutMs ?? defaultTimeoutMs,
       onWaiting: (waits) => {
-        // A terminal shows every update, but other outputs get a new line only when `kind` changes. Byte counts are
-        // left out of `kind`, so that they do not produce a line for each update.
+        // A terminal shows every progress update, but a file or a pipe gets a new line only when `kind` changes. `kind`
+        // omits the byte counts, because they change with every update.
         const kind = waits.map((wait) => `${wait.group} ${wait.for} ${wait.reason}`).join();
         if (waits.length > 0) show(kind, waitingText(waits).replaceAll("\n", "; "));
       },
@@ -304,7 +307,7 @@ async function existing(controller: ShardController, timeoutMs: number): Promise
 function isImpaired({ number, abandoned }: ShardConfiguration, reports: readonly GroupReport[]): boolean {
   const isUnused = abandoned === null || abandoned.every((group) => group === 0);
   return !isUnused ||
-    // A group that has left appears in `reports` only while another group waits for its shards. After that, its stopped
-    // servers do not count as an impairment.
+    // A group that has left appears in `reports` only while another group waits for its shards. Once no group is
+    // waiting, the departed group's servers can be stopped without the store counting as impaired.
     reports.some(({ latest }) => latest === null || latest.problem !== "" || latest.number > number);
 }

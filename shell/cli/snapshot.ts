@@ -269,8 +269,8 @@ async function restore(output: Output, flags: Flags, [file = ""]: readonly strin
 }
 
 /**
- * Returns a backup whose reads fail once `signal` is aborted. The failed read cancels the restore, which then deletes
- * the files that it has written.
+ * Wraps a backup so that reading from it fails once `signal` is aborted. When a read fails, the restore stops and
+ * deletes the files that it has written.
  */
 function cancellable({ info, chunks }: Backup, signal: AbortSignal): Backup {
   return {
@@ -326,8 +326,8 @@ async function restoreShards(output: Output, flags: Flags, [file = ""]: readonly
   });
   const isLocal = (address: string): boolean => isLoopback(parseAddress(address).hostname);
   const [offered, remote] = [advertise ?? listen, Object.values(groups).flat().find((server) => !isLocal(server))];
-  // The groups fetch the shards from `offered`, and other machines cannot reach a loopback address. Only warn, because
-  // the server at `remote` may run on this machine despite its non-loopback address.
+  // The groups fetch the shards from `offered`, and other machines cannot reach a loopback address. This is only a
+  // warning, because the server at `remote` may run on this machine despite its non-loopback address.
   if (offered !== undefined && isLocal(offered) && remote !== undefined) {
     output.note(
       `Only this machine can reach ${offered}. If ${remote} is another machine, the restore waits forever: ` +

@@ -33,7 +33,8 @@ export const startCommand: Command<Output> = {
   async run(output, flags) {
     const dataDir = flags.directory("data");
     const announcer = new Announcer((text) => output.note(text));
-    // No addresses are passed: all nodes run on this machine, so the access token may be sent without TLS.
+    // The empty address list skips the check that forbids sending an access token to other machines without TLS. All
+    // nodes run on this machine.
     const { tls, token } = readIdentity(flags, []);
     const target = { timeoutMs: readTimeout(flags), tls, token, output };
     await using cluster = await LocalCluster.start({
@@ -58,8 +59,8 @@ export const shellCommand: Command<Output> = {
 };
 
 /**
- * Installs a handler for termination signals that stops the cluster and exits. The returned `AbortSignal` is aborted
- * before the cluster stops, so that the prompt can close and restore the terminal mode.
+ * Installs a signal handler: on a termination signal, the process stops the cluster and exits. The returned
+ * `AbortSignal` is aborted before the cluster stops, so that the prompt can close and restore the terminal mode.
  */
 export function stopOnSignal(cluster: { stop(): Promise<void> }): AbortSignal {
   const leave = new AbortController();

@@ -104,8 +104,8 @@ export async function makeCertificates({ directory, peers, days, signal }: Certi
 }
 
 /**
- * Returns whether a certificate and its key exist. Throws if only one of the two files exists, because replacing that
- * file could lock nodes out of the cluster.
+ * Returns whether a certificate and its key exist. Throws if only one of the two files exists. Creating a new pair
+ * would overwrite that file, which could lock nodes out of the cluster.
  */
 async function pairExists(directory: string, name: string): Promise<boolean> {
   const files = [`${directory}/${name}.crt`, `${directory}/${name}.key`];

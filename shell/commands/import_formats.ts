@@ -12,9 +12,10 @@
  * | CSV | two columns (RFC 4180), separated by commas or semicolons, with or without the header `key,value` |
  *
  * JSON values may be in an array or concatenated, and may span any number of lines. An unknown field is an error,
- * because its data would otherwise be lost. The error names the field. A format is recognized by the types of its
- * fields as well as by their names, so that an object that maps keys to values is not mistaken for another format just
- * because it has a key such as `flags` or `header`.
+ * because its data would otherwise be lost. The error names the field.
+ *
+ * A format is recognized by both the names and the types of its fields. Names alone would be ambiguous: a plain object
+ * of keys and values may happen to have a key named `flags` (as in Consul) or `header` (as in etcd).
  *
  * @module
  */
@@ -65,7 +66,10 @@ export interface ImportReader {
   readonly form: string;
   /** Notes for the user about data that could not be imported. */
   readonly remarks: readonly string[];
-  /** Returns the entries that end in this line. The line may have a trailing CR. Throws {@link CommandFailed}. */
+  /**
+   * Reads the next line, and returns the entries that end on that line. The line may have a trailing CR. Throws
+   * {@link CommandFailed}.
+   */
   read(line: string): ImportedEntry[];
   /** Returns the remaining entries. Throws {@link CommandFailed} if the file ends too early. */
   end(): ImportedEntry[];
@@ -108,7 +112,7 @@ class JsonValues {
     return this.#depth === 0 && this.#arrayLine === 0;
   }
 
-  /** Returns the values that end in a line. */
+  /** Reads the next line, and returns the values that end on that line. */
   read(text: string): RawValue[] {
     this.line++;
     const found: RawValue[] = [];
@@ -131,7 +135,7 @@ class JsonValues {
       if (character === '"') at = this.#endOfString(text, at);
       else if (character === "{" || character === "[") this.#depth++;
       else if (character === "}" || character === "]") this.#depth--;
-      // Continue to the end of a number or a literal.
+      // The value is not complete yet if a bracket is still open, or if this is the middle of a number or a literal.
       if (this.#depth > 0 || (/[\w.+-]/.test(character) && /[\w.+-]/.test(text.charAt(at + 1)))) continue;
       this.#depth = 0;
       this.#pendingLines.push(text.slice(start, at + 1));
@@ -240,12 +244,14 @@ class JsonReader implements ImportReader {
   readonly #lost = new Map<string, number>();
   readonly #remarks: string[] = [];
   /**
-   * Entries from the first line of an array that does not end on that line. They are returned with the next line that
-   * is not blank. So nothing is imported from a one-line file that was truncated.
+   * Entries that are held back because their line opens an array but does not close it. The file might be a single line
+   * that was truncated, and nothing should be imported from such a file. The entries are returned once another
+   * non-blank line has been read.
    */
   #held: ImportedEntry[] = [];
   /**
-   * An object without a `key` field. If no other value follows it in the file, it is read as a map of keys to values.
+   * The file's first JSON value, if it is an object without a `key` field. If no other JSON value follows, the object
+   * is read as a map of keys to values.
    */
   #object: RawValue | null = null;
 
@@ -429,8 +435,8 @@ export function keyLine({ key, value, ttlMs }: ImportedKey): string {
 }
 
 /**
- * Formats a `Deno.openKv` entry as a line of `export` output. The key and the value are typed data, so both stay in
- * Deno's encoding.
+ * Formats a `Deno.openKv` entry as a line of `export` output. The key and the value stay in Deno's encoding, because
+ * they can contain JavaScript types that JSON cannot represent.
  */
 export function openKvLine({ key, data, encoding, expiresAtMs }: OpenKvEntry): string {
   return JSON.stringify({ openKv: key, [encoding]: encodeHex(data), ...(expiresAtMs === 0 ? {} : { expiresAtMs }) });
@@ -456,7 +462,7 @@ class CsvReader implements ImportReader {
   readonly form = "CSV";
   #line: number;
   #firstLine = 0;
-  /** The preceding lines of a row that has a line feed within quotes. */
+  /** The lines of the current row so far. A row spans several lines if a quoted cell contains a line feed. */
   #pendingLines: string[] = [];
   #isQuoted = false;
   /** The column delimiter; "" until it has been detected. */

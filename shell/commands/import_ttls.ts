@@ -1,7 +1,7 @@
 /**
- * Imports keys that expire. TTLs on keys require cluster version 7. If the cluster cannot use that version yet, each
- * such key is instead attached to a lease that is never renewed, so the key still expires. If no lease can be granted
- * either, the key is imported without an expiry time.
+ * Imports keys that expire. Such a key is normally put with a TTL, which requires cluster version 7. If the cluster
+ * cannot use that version yet, the key is attached to a lease. The lease is never renewed, so the key still expires. If
+ * no lease can be granted either, the key is imported without an expiry time.
  *
  * @module
  */
@@ -32,8 +32,8 @@ export class ImportTtls {
   }
 
   /**
-   * Starts the puts of a batch. If leases are needed, keys with the same TTL share one, so the batch must not have more
-   * keys than a lease can hold.
+   * Starts the puts of a batch. If the import falls back to leases, keys with the same TTL share one lease. The batch
+   * must therefore not exceed the maximum number of keys per lease.
    */
   putAll(batch: readonly ImportedKey[], options: CallOptions): Promise<unknown>[] {
     const leases = new Map<number, Promise<number | null>>();
@@ -44,14 +44,14 @@ export class ImportTtls {
       ) {
         return void this.#expiring++;
       }
-      // Fall back to a lease. The error "invalid" means either that the cluster has no TTLs or that the key itself is
-      // invalid. In the second case the put below fails too, and ends the import. `#needsLeases` is set only after that
-      // put, so that an invalid key does not keep other keys from getting their TTLs.
+      // Fall back to a lease. The error "invalid" means either that the cluster does not support TTLs or that the key
+      // itself is invalid. If the key is invalid, the put below fails too, and ends the import. So only a successful
+      // put proves that TTLs are unsupported, and `#needsLeases` is set only after the put has succeeded.
       const granting = leases.get(ttlMs) ?? this.#grant(ttlMs, options);
       leases.set(ttlMs, granting);
       await this.#put({ key, value }, await granting, options);
-      // On a single cluster, later keys skip the attempt with a TTL. On a sharded store they do not, because its groups
-      // are upgraded one by one, and another key's group may already support TTLs.
+      // On a single cluster, later keys use leases right away. On a sharded store, each key is still tried with a TTL
+      // first. The store's replica groups are upgraded one by one, so another key's group may already support TTLs.
       this.#needsLeases = this.#clerk instanceof Clerk;
     });
   }

@@ -230,7 +230,7 @@ async function readInput({ stdinIsFree, output }: ShellContext, isImplicit: bool
     }
   }
   // Empty input is probably unintended. In `balsa put key $VALUE`, an unset variable expands to no argument, so the
-  // value is read from standard input. That input is usually empty if another program started this process.
+  // value is read from standard input. Standard input is usually empty if another program started this process.
   if (length === 0) {
     throw new UsageError('Missing argument: value; standard input is empty as well. To store an empty value, write ""');
   }
@@ -305,7 +305,7 @@ async function increment(context: ShellContext, flags: Flags, words: readonly st
 }
 
 /**
- * `scan`: prints entries in key order. A terminal gets a table, and other outputs get `key TAB value` lines or JSON
+ * `scan`: prints entries in key order. A terminal gets a table. Pipes and files get `key TAB value` lines or JSON
  * Lines.
  */
 async function scan(context: ShellContext, flags: Flags): Promise<void> {
@@ -330,7 +330,8 @@ async function scan(context: ShellContext, flags: Flags): Promise<void> {
   let left = limit;
   let cursor: string | null = null;
   do {
-    // Request one key more than is printed. That key shows whether the range continues, and where.
+    // Request one key more than is printed. The extra key shows whether more keys follow, and where the next scan
+    // should start.
     const part: RangeOptions = { ...range, cursor, limit: Math.min(left + 1, 1000) };
     const page: Page<RangeEntry> = await call(
       context,
@@ -389,7 +390,7 @@ function printTable(context: ShellContext, flags: Flags, entries: readonly Range
 /** Default `--limit` of `sizes` on a terminal. */
 const terminalSizes = 20;
 
-/** `sizes`: prints a table on a terminal. Other outputs get `prefix TAB keys TAB bytes` lines or JSON Lines. */
+/** `sizes`: prints a table on a terminal. Pipes and files get `prefix TAB keys TAB bytes` lines or JSON Lines. */
 async function printSizes(context: ShellContext, flags: Flags): Promise<void> {
   const { output } = context;
   const [prefix, separators] = [flags.text("prefix") ?? "", flags.text("separators")];

@@ -73,8 +73,8 @@ async function run(context: ShellContext, flags: Flags, words: readonly string[]
 }
 
 /**
- * Returns the cluster's Clerk. Throws for a sharded store. There, a lease can be used only by the client that holds it,
- * so a later command could not use the lease.
+ * Returns the cluster's client. Throws for a sharded store, where only the client that created a lease can use it. Each
+ * run of the CLI creates a new client, so a later command could not use the lease.
  */
 function clusterClerk({ clerk }: ShellContext): Clerk {
   if (clerk instanceof Clerk) return clerk;
