@@ -12,16 +12,16 @@ import { counted, palette, renderDuration, renderTable } from "../common/render.
 import { call, printDone, type ShellCommand, type ShellContext } from "../common/session.ts";
 
 /** The arguments of each action. */
-const usages: Readonly<Record<string, string>> = {
+const usages: ReadonlyMap<string, string> = new Map(Object.entries({
   grant: "<time>",
   put: "<id> <key> <value>",
   "keep-alive": "<id>",
   ttl: "<id>",
   revoke: "<id>",
   list: "",
-};
+}));
 
-const actions = Object.keys(usages);
+const actions = [...usages.keys()];
 
 /** The `lease` command. */
 export const leaseCommand: ShellCommand = {
@@ -44,12 +44,12 @@ export const leaseCommand: ShellCommand = {
 };
 
 /** etcdctl's names for the actions. */
-const aliases: Readonly<Record<string, string>> = { timetolive: "ttl", keepalive: "keep-alive" };
+const aliases: ReadonlyMap<string, string> = new Map([["timetolive", "ttl"], ["keepalive", "keep-alive"]]);
 
 async function run(context: ShellContext, flags: Flags, words: readonly string[]): Promise<void> {
   const [typed = "", ...rest] = words;
-  const action = aliases[typed] ?? typed;
-  const usage = usages[action];
+  const action = aliases.get(typed) ?? typed;
+  const usage = usages.get(action);
   if (usage === undefined) {
     throw new UsageError(`Unknown lease action "${action}": use ${actions.join(", ")}`);
   }

@@ -6,7 +6,7 @@
 import { didYouMean, UsageError } from "./failure.ts";
 
 /** Aliases that the prompt accepts. A real command takes precedence over an alias of the same name. */
-const aliases: Readonly<Record<string, string>> = {
+const aliases: ReadonlyMap<string, string> = new Map(Object.entries({
   "?": "help",
   "\\?": "help",
   "\\h": "help",
@@ -18,7 +18,7 @@ const aliases: Readonly<Record<string, string>> = {
   ":q!": "exit",
   bye: "exit",
   logout: "exit",
-};
+}));
 
 /** Balsa's commands, each with its equivalents in other CLIs. */
 const equivalents: Readonly<Record<string, readonly string[]>> = {
@@ -91,7 +91,7 @@ export function normalizeWords(words: readonly string[], known: ReadonlySet<stri
   if (known.has(first)) return words;
   // psql ends every line with a semicolon.
   const plain = (rest.length === 0 ? first.replace(/;$/, "") : first).toLowerCase();
-  const name = known.has(plain) ? plain : aliases[plain];
+  const name = known.has(plain) ? plain : aliases.get(plain);
   return name === undefined ? words : [name, ...rest];
 }
 

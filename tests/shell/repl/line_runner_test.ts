@@ -43,6 +43,13 @@ Deno.test("a batch continues after an error, names the line, and exits with 1", 
   assertStringIncludes(output.notes[1] ?? "", 'line 3: Unknown command "frobnicate"');
 });
 
+Deno.test("the name of an inherited property is neither a command nor a lease action", async () => {
+  const { context, output } = fakeContext();
+  await runBatch(context, streamOf("constructor\nlease toString\n"));
+  assertStringIncludes(output.notes[0] ?? "", 'Unknown command "constructor"');
+  assertStringIncludes(output.notes[1] ?? "", 'Unknown lease action "toString"');
+});
+
 Deno.test("JSON may span lines, and is stored as typed", async () => {
   const { context, output, store } = fakeContext();
   const json = JSON.stringify({ name: 'A "}" \\', list: [1, { b: null }] }, null, "\t").replace("\n", "\n\n");
