@@ -113,7 +113,8 @@ export class TaskContext implements JobContext {
     }
     if (this.#counters.size >= maxCounters && !this.#counters.has(name)) {
       throw new JobError(
-        `Cannot count ${name}: a job has at most ${maxCounters} counters; for more names, use keys and reduce`,
+        `Cannot count ${name}: a job has at most ${maxCounters} counters. ` +
+          "To count more things, emit each name as a key, and sum its values in reduce()",
       );
     }
     this.#counters.set(name, sum);

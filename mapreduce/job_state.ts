@@ -386,7 +386,8 @@ export class JobState {
     const names = [...this.#counters.keys()].slice(0, 3).join(", ");
     this.#counters.clear();
     this.fail(
-      `its tasks have more than ${maxCounters} counters together (${names}, …); for more names, use keys and reduce`,
+      `its tasks have more than ${maxCounters} counters together (${names}, …). ` +
+        "To count more things, emit each name as a key, and sum its values in reduce()",
     );
   }
 }

@@ -83,7 +83,7 @@ export function reduceChecked(
 function checked(key: string, result: unknown): string {
   if (typeof result === "string") return result;
   throw new JobError(
-    `Cannot use the result of ${
+    `Cannot use the result for the key ${
       JSON.stringify(truncate(key, 40))
     }: reduce returned something of type ${typeof result}; ` +
       "it must return a string",

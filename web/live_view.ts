@@ -52,10 +52,13 @@ export function frameOf(report: MemberReport): NodeFrame {
 }
 
 /**
- * Returns the links known to be down. Followers connect to each other only on demand, so the state of their links is
- * unknown. The result is therefore inferred from the members that do not answer the reporting node (the node that
- * serves the page). If the leader is still connected to such a member, only the link between that member and the
- * reporting node counts as down. Otherwise all of the member's links count as down.
+ * Returns the links to show as down. The state of most links cannot be observed, because followers connect to each
+ * other only on demand. So this function infers the result from what the *reporting node* sees, which is the node that
+ * serves the page.
+ *
+ * For each member that does not answer the reporting node, there are two cases. If the leader is still connected to the
+ * member, only the link between the member and the reporting node is shown as down. Otherwise all of the member's links
+ * are shown as down.
  */
 export function cutLinks(cluster: ClusterStatus): string[] {
   const { self, members } = cluster;

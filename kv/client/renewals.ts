@@ -56,7 +56,8 @@ export async function sendRenewal<Result>(
   try {
     return await first.finally(stop);
   } catch (error) {
-    // One request has failed, but the other may have been executed. If so, the error code must be "unknown".
+    // The renewal may have been sent on both connections. One request has failed, but a server may have executed the
+    // other. In that case, report the error code "unknown", which means that the renewal may have taken effect.
     const mayHaveRun = (await Promise.all(errors)).some((one) => one === null || isUnknown(one));
     if (!mayHaveRun || isUnknown(error) || !(error instanceof ClerkError)) throw error;
     throw new ClerkError("unknown", error.message, { cause: error });

@@ -122,6 +122,9 @@ function comparisonOf(comparison: TransactionComparison): Comparison {
     const problem = `the comparison of ${quote(key)} has no condition; ${advice}`;
     throw new ClerkError("invalid", `Cannot run the transaction: ${problem}`);
   }
-  warnAbout("no condition", `transaction() expects a missing key in a comparison without a condition; ${advice}`);
+  warnAbout(
+    "no condition",
+    `transaction() got a comparison without a condition, and treats it as "the key must not exist"; ${advice}`,
+  );
   return { kind: "version", key, version: 0 };
 }

@@ -34,7 +34,7 @@ export function parseTransaction(text: string, suggest: Suggest = () => ""): Tra
     throw parseError(error instanceof Error ? error.message : String(error));
   }
   const members = new Members(parsed, "it", suggest);
-  members.check(known.transaction);
+  members.check(known.transaction, "a transaction");
   const writeOf = (given: unknown): KeyWrite => readWrite(new Members(given, "an operation", suggest));
   return {
     compare: members.list("compare").flatMap((given) => readComparison(new Members(given, "a comparison", suggest))),

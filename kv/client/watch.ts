@@ -47,8 +47,8 @@ export interface WatchOptions {
 
 const secondArgument = "give it in the second argument";
 /**
- * Whether an option belongs to `range()`. Such an option causes a warning instead of an error, because programs reuse
- * the options of `range()` for a watch.
+ * Whether an option is meant for `range()`. Programs often pass the same options object to `range()` and `watch()`, so
+ * `watch()` only warns about such an option, and does not throw.
  */
 const isRangeOption = (name: string, value: unknown): boolean =>
   (name === "prefix" || name === "from") && typeof value === "string";
@@ -306,9 +306,10 @@ async function readOnce(
   { isPrefix, key }: WatchSelection,
   signal: AbortSignal,
 ): Promise<WatchedState | null> {
-  // Send a prefix even for a single key, because the server checks access tokens against the prefix. The upper bound
-  // `to` then excludes longer keys. If the key already has the maximum size, `to` would be too long. It is not needed
-  // either, because no key can be longer.
+  // Send a prefix even for a single key, because the server checks access tokens against the prefix. That prefix also
+  // matches longer keys, so the range gets an upper bound (the option `to`) just after the key. The bound is one byte
+  // longer than the key, so it would be invalid for a key of the maximum size. Such a key needs no bound, because no
+  // longer key exists.
   const keys = { prefix: key, ...(isPrefix || utf8Bytes(key) === maxKeyBytes ? {} : { to: `${key}\0` }) };
   const pages: Page<RangeEntry>[] = [];
   for (let cursor: string | null = null;;) {

@@ -60,7 +60,7 @@ export class Bootstrap {
     if (expected.join() !== names.join()) {
       return refused(`its --peers list the names ${expected.join(", ")}, not ${names.join(", ")}`);
     }
-    if (!leadsToFounder) return refused(`its --peers do not lead to ${round.founder}`);
+    if (!leadsToFounder) return refused(wrongFounderAddress(round.founder));
     let answer: MemberReply = refused("");
     await file.update((meta) => {
       const refusal = refusalOf(meta, round);
@@ -131,9 +131,9 @@ export class Bootstrap {
     const lost = voters.filter((id) => !addresses.has(id));
     if (2 * lost.length >= voters.length) {
       const intact = voters.filter((id) => !lost.includes(id)).map(nameOf).join(", ");
+      const loss = lost.length === 1 ? "has since lost its disk" : "have since lost their disks";
       return {
-        failure:
-          `the cluster was bootstrapped before, and ${lost.map(nameOf).join(" and ")} have since lost their disks. ` +
+        failure: `the cluster was bootstrapped before, and ${lost.map(nameOf).join(" and ")} ${loss}. ` +
           `If ${intact} never served clients, start all nodes with empty directories`,
       };
     }
@@ -210,4 +210,11 @@ export function mintClusterId(random: Random): string {
 function randomText(random: Random): string {
   const part = (): string => Math.floor(random.next() * 36 ** 6).toString(36).padStart(6, "0");
   return part() + part();
+}
+
+/** Returns the reason for a refusal if the founder does not answer at the address that `--peers` has for it. */
+function wrongFounderAddress(founder: string): string {
+  const name = nameOf(founder);
+  return `the address for ${name} in its --peers does not reach ${founder}. ` +
+    `Check that address, and that only one node is named ${name}`;
 }

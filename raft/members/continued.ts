@@ -94,15 +94,13 @@ export function reasonNotToStart(
   if (found === undefined) return "";
   const isCertain = found.isConfirmed === true;
   const what = formerIds.includes(found.clusterId)
-    ? `from which this data directory originates, ${isCertain ? "is" : "may be"} alive`
-    : "which has the same origin and takes precedence";
+    ? `its data comes from cluster ${found.clusterId}, which ${isCertain ? "is still" : "may still be"} running`
+    : `cluster ${found.clusterId} was recovered or restored from the same cluster as ${name}, and takes precedence`;
   // This directory may hold the only remaining data, so advise emptying it only if the other cluster certainly has a
   // working majority.
   const advice = isCertain ? `To join that cluster, start ${name} with an empty directory. ` : "";
-  return `${name} waits: cluster ${found.clusterId}, ${what}: ${
-    nameOf(found.nodeId)
-  } at ${found.address} is one of its members. ` +
-    `${advice}To continue with this node's cluster, stop the other cluster's nodes first`;
+  return `${name} waits: ${what}. ${nameOf(found.nodeId)} at ${found.address} is a member of that cluster. ` +
+    `${advice}To use ${name}'s own cluster, first stop the nodes of cluster ${found.clusterId}`;
 }
 
 /**
@@ -113,6 +111,7 @@ export function continuedText({ memberId, clusterId }: Meta, next: ForeignNode, 
   const name = nameOf(memberId);
   const place = `${nameOf(next.nodeId)} at ${next.address}`;
   const state = leads === "" ? "" : ` (${leads})`;
-  return `${name} waits: these nodes are in two clusters. ${place} is in cluster ${next.clusterId}, which continues ${clusterId}, the cluster of ` +
-    `${name}${state}. Start ${name} with an empty directory, then run: balsa member add ${name} ${own || "HOST:PORT"}`;
+  return `${name} waits: these nodes are in two clusters. ${name} is in cluster ${clusterId}, which has been replaced. ` +
+    `${place} is in the new cluster, ${next.clusterId}${state}. ` +
+    `Start ${name} with an empty directory, then run: balsa member add ${name} ${own || "HOST:PORT"}`;
 }

@@ -333,10 +333,12 @@ export class Discovery {
     const unexpected = found.find((contact) => nameOf(contact.node.hello.nodeId) !== contact.name);
     if (unexpected !== undefined) {
       const actual = nameOf(unexpected.node.hello.nodeId);
-      return `${name} waits: its --peers lead to ${actual} where ${unexpected.name} should be`;
+      return `${name} waits: the address for ${unexpected.name} in its --peers reaches ${actual} instead. Correct that address`;
     }
     const missing = names.find((other) => other !== name && !found.some((contact) => contact.name === other));
-    if (missing !== undefined) return `${name} waits: its --peers lead to ${name} where ${missing} should be`;
+    if (missing !== undefined) {
+      return `${name} waits: the address for ${missing} in its --peers reaches ${name} itself. Correct that address`;
+    }
     if (names[0] !== name) return `${name} waits: ${names[0]} bootstraps the cluster`;
     const outcome = await bootstrap.attempt(found.map(({ node }) => node));
     if ("failure" in outcome) return `${name} waits: ${outcome.failure}`;

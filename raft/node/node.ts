@@ -205,8 +205,9 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
   }
 
   /**
-   * Whether this node's state is recent enough to read without contacting a leader. The node must be a member. It must
-   * also have applied all entries that were committed at the time of its first contact with a leader since startup.
+   * Whether this node's state is recent enough to read without contacting a leader. The node must be a member, and must
+   * have caught up since it started. When the node first hears from a leader, it notes which entries are committed. It
+   * has caught up once it has applied those entries.
    */
   get hasCaughtUp(): boolean {
     return this.#contact.hasCaughtUp(this.#applyQueue.readable) && (this.#options.members?.waiting ?? "") === "";
@@ -255,7 +256,8 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
     const index = this.#state === "running" && !this.isOutdated
       ? this.#raft.leaseIndex(this.#options.clock.monotonicMs())
       : null;
-    // A snapshot restore needs no separate check. Until the restore ends, the applied index is below `index`.
+    // The state machine must not be read while a snapshot is being restored. The next line covers that case too: during
+    // a restore, the applied index is below `index`, so the read falls back to `readIndex()`, which waits.
     if (index === null || index > this.#applyQueue.appliedIndex) return this.readIndex(callback, timeoutMs);
     callback({ kind: "ready", index });
   }
@@ -301,7 +303,10 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
     timer.cancel();
   }
 
-  /** Returns the metadata of a snapshot taken now. Throws unless `appliedIndex` is the last applied index. */
+  /**
+   * Returns the metadata for a snapshot of the current state. The caller passes the index of the last entry that it has
+   * applied, as a consistency check: this method throws if the node has recorded a different index.
+   */
   snapshotMetaAt(appliedIndex: LogIndex): SnapshotMeta {
     return this.#applyQueue.appliedAt(appliedIndex);
   }
@@ -462,9 +467,10 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
       let deadlineMs: number | null = null;
       do {
         while (this.#raft.hasReady()) this.#processReady(this.#raft.takeReady());
-        // If a follower has just started a write, it applies nothing in this turn. Applying would delay the write, and
-        // the leader needs the follower's acknowledgement before it can answer its callers. The committed entries are
-        // applied in the next turn: usually when the write completes, or earlier if the disk is slow.
+        // If a follower has just started a disk write, it applies no entries in this turn. Applying them would delay
+        // the write, and thus the follower's acknowledgement to the leader. Clients would wait longer, because the
+        // leader needs acknowledgements to commit their commands. The follower applies the entries in its next turn,
+        // which usually runs when the write completes. If the disk is slow, another event starts a turn earlier.
         const { writing } = this.#writer;
         isDeferred = this.#raft.role !== "leader" && writing !== null && writing !== writingBefore;
         // Read the clock only if there is something to apply. Most turns apply nothing, and reading the clock would
@@ -522,7 +528,8 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
       const outcome = this.#raft.propose(command, clusterTimeMs, elapsedMs);
       if (typeof outcome === "string") return outcome;
       this.#timestamps.appended(outcome.term);
-      // The other commands of this turn have the same timestamp as this one, so they record no elapsed time.
+      // `elapsedMs` is the time since the previous entry. All commands of this turn share one timestamp, so only the
+      // first of them records an elapsed time.
       elapsedMs = undefined;
       return outcome;
     };
@@ -535,7 +542,10 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
     });
   }
 
-  /** Carries out the effects in the order that `core/ready.ts` demands; {@link #turn} applies entries. */
+  /**
+   * Carries out the effects of one `Ready`, in the order that `core/ready.ts` specifies. Committed entries are only
+   * queued here. The method {@link #turn} applies them afterwards.
+   */
   #processReady(ready: Ready): void {
     const { transport } = this.#options;
     if (ready.lostEntries !== null) {

@@ -402,8 +402,8 @@ function cannotStore(place: Place, what: string): StateError {
   return new StateError(
     `${
       pathOf(place)
-    } is ${what}: only plain objects, arrays, Maps, Sets, Dates, Uint8Arrays, texts, numbers, bigints, ` +
-      "booleans and null can be in the state, in arguments and in results, and ReplicatedMaps in the state",
+    } is ${what}: only plain objects, arrays, Maps, Sets, Dates, Uint8Arrays, strings, numbers, bigints, ` +
+      "booleans and null can be in the state, in arguments and in results. The state can also contain ReplicatedMaps",
   );
 }
 

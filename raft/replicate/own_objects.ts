@@ -1,7 +1,8 @@
 /**
- * A command's *own objects* are objects that do not come from the state. When a command assigns such an object to the
- * state, the command keeps working on the original. The state gets a copy when the command ends. This module then
- * resets the original to the contents that it had when it was assigned.
+ * Undoes a command's changes to its *own objects*. These are the objects that the command assigns to the state, but did
+ * not read from the state. After such an assignment, the command keeps working on the original object, and the state
+ * gets a copy only when the command ends. This module then resets the original to the contents that it had at the time
+ * of the assignment.
  *
  * The reason is that the object may be a constant of the program, as in `state.settings = defaults`. A later
  * `state.settings.theme = …` in the same command changes `defaults`. Without the reset, that constant would then differ
@@ -15,9 +16,9 @@ import { type Alteration, assignOpaque, copyOpaque, isOpaque, maxDepth, type Pla
 type Entries = readonly (readonly [unknown, unknown])[];
 
 /**
- * After a reset, an object is watched ({@link onFirstRead}), so that a later use of it causes a warning. This is the
- * maximum number of watched objects per `report` function. The limit exists because watching an object takes several
- * microseconds.
+ * After an object is reset, one of its reset properties is watched ({@link onFirstRead}): if the program reads that
+ * property later, a warning is reported. Setting up a watch takes several microseconds, so each `report` callback (see
+ * the constructor of {@link OwnObjects}) gets at most this many watched objects.
  */
 const maxWatched = 1000;
 const watched = new WeakMap<object, number>();
@@ -61,7 +62,8 @@ export class OwnObjects {
       try {
         reset();
       } catch {
-        // A getter or setter of the object has thrown, so the object is not plain data and is not in the state.
+        // The reset ran a getter or setter of the object, which threw. An object with accessors is not plain data, so
+        // the state does not contain it, and the error can be ignored.
       }
     }
     this.#resets.clear();

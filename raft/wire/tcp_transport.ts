@@ -205,7 +205,10 @@ export class TcpTransport implements Transport {
     const message = decodeMessage(item);
     if (message === null) return;
     if (message.from !== nodeId || message.to !== this.#options.id) {
-      connection.close(`it sent a message from ${message.from} to ${message.to}`);
+      connection.close(
+        `it sent a message from ${message.from} to ${message.to}, ` +
+          `but this connection carries only messages from ${nodeId} to ${this.#options.id}`,
+      );
       return;
     }
     this.#links.get(nodeId)?.link.noteHeard();

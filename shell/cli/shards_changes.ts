@@ -220,7 +220,10 @@ async function finish(
     await controller.settled(number, { timeoutMs: timeoutMs ?? Infinity, shards: [...moving, ...lost], onWaiting });
     if (leaving !== null) await controller.passedOn(leaving, { timeoutMs: timeoutMs ?? Infinity, onWaiting });
     if (leaving !== null && !await controller.released(leaving, { timeoutMs: releaseMs })) {
-      output.note(`Keep group ${leaving}'s servers running: they still have to notify a group that is unreachable`);
+      output.note(
+        `Keep group ${leaving}'s servers running: they must still ask another group to drop its old copies ` +
+          "of shards, and that group is unreachable",
+      );
     }
   }
   if (asJson) output.result(JSON.stringify({ ok: true, changed: isChanged, configuration: number, ...more }));
@@ -277,7 +280,8 @@ function refusalText(refusal: Exclude<ShardChange, { readonly kind: "changed" | 
     case "silentGroup":
       return `Cannot add group ${refusal.group}: ${refusal.problem}. Start its servers, or correct their addresses`;
     case "usedNumber":
-      return `Cannot add group ${refusal.group}: another group had that number, and its shards may still be requested. ` +
+      return `Cannot add group ${refusal.group}: an earlier group had that number, so requests for the earlier ` +
+        "group's shards could reach the new group. " +
         "Start the new group with a number that was never used, and with empty directories";
     case "givenUp":
       return `Cannot add group ${refusal.group}: it was given up. Start a new group on its machines, with a number ` +

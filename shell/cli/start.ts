@@ -33,8 +33,8 @@ export const startCommand: Command<Output> = {
   async run(output, flags) {
     const dataDir = flags.directory("data");
     const announcer = new Announcer((text) => output.note(text));
-    // The empty address list skips the check that forbids sending an access token to other machines without TLS. All
-    // nodes run on this machine.
+    // `readIdentity()` refuses an access token if it would be sent to another machine without TLS. All nodes run on
+    // this machine, so there are no server addresses to check, and the list is empty.
     const { tls, token } = readIdentity(flags, []);
     const target = { timeoutMs: readTimeout(flags), tls, token, output };
     await using cluster = await LocalCluster.start({

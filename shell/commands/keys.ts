@@ -427,7 +427,7 @@ async function printSizes(context: ShellContext, flags: Flags): Promise<void> {
   const rest = sizes.length - shown.length;
   output.note(
     `${sum("keys")} keys take ${renderBytes(allBytes)}${
-      rest === 0 ? "" : `; ${rest} more prefixes are not shown (see --limit)`
+      rest === 0 ? "" : `; ${rest} more ${rest === 1 ? "prefix is" : "prefixes are"} not shown (see --limit)`
     }`,
   );
 }

@@ -17,7 +17,10 @@ import { runScript, threadSources } from "../scripts.ts";
  */
 export const defaultMapReduceClusterName = "balsa-mapreduce";
 
-/** A worker exits with this code (EX_TEMPFAIL) if the job's code has blocked it. A new worker is then started. */
+/**
+ * The exit code (EX_TEMPFAIL) of a worker process that cannot terminate the thread that runs the job's code, because
+ * that code is blocking the thread. A new worker process is then started.
+ */
 export const exitStuck = 75;
 
 /** The coordinators and how to connect to them. */

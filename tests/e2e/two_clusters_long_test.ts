@@ -28,7 +28,7 @@ Deno.test("two clusters: after a recovery, the old nodes stop serving, even whil
 
   for (const name of ["n1", "n2"]) machines.start(name);
   for (const name of ["n1", "n2"]) {
-    await machines.untilLogged(name, /error \S+ twoClusters: .*n3 at \S+ is in cluster \w+, which continues/);
+    await machines.untilLogged(name, /error \S+ twoClusters: .*n3 at \S+ is in the new cluster, \w+/);
   }
   assertEquals([await readByMany(machines), await clerk.get("color")], [["green"], "green"]);
   const check = await machines.balsa("status", "--check", ...machines.serversFlag(...names));
@@ -63,7 +63,7 @@ Deno.test("two clusters: a node recovered by mistake waits while the original cl
   await machines.stop("n3");
   await machines.balsaOk("disk", "recover", machines.dataDir("n3"), "--accept-loss");
   machines.start("n3");
-  await machines.untilLogged("n3", /n3 waits: cluster \w+, from which this data directory originates, is alive/);
+  await machines.untilLogged("n3", /n3 waits: its data comes from cluster \w+, which is still running/);
   await machines.put("color", "green", "n1", "n2");
   assertEquals(await readByMany(machines), ["green"]);
 
@@ -78,7 +78,10 @@ Deno.test("two clusters: a node recovered by mistake waits while the original cl
     { timeoutMs: 20_000 },
   );
   const waiting = machines.log("n1").includes("leads term") ? "n2" : "n1";
-  await machines.untilLogged(waiting, /waits: cluster \w+, which has the same origin and takes precedence/);
+  await machines.untilLogged(
+    waiting,
+    /waits: cluster \w+ was recovered or restored from the same cluster as \w+, and takes precedence/,
+  );
   assert(!machines.log(waiting).includes("leads term"));
 });
 

@@ -71,7 +71,7 @@ Deno.test("old arguments: comparisons keep their meaning, and one with both a va
   assertEquals(await clerk.transaction({ compare: [untyped({ key: "k" })] }), false);
   const compare = [{ key: "k", value: "same", op: "==" }];
   assertEquals(await clerk.transaction(untyped({ compare, then: [], labels: ["audit"] })), true);
-  assertWarnings(warnings.lines, "checks only the value", "expects a missing key", '"labels"', '"op"');
+  assertWarnings(warnings.lines, "checks only the value", "the key must not exist", '"labels"', '"op"');
 });
 
 Deno.test("old arguments: a command may be passed to Array.from as the callback, and a read may have an unknown consistency", async () => {

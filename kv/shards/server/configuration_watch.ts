@@ -149,8 +149,8 @@ export interface WatchOptions {
 const otherStore = "its controller belongs to another sharded store";
 
 const changedWithoutGroup =
-  "accepted a change before it had heard of this group. The group no longer has any shards. To reuse its servers, start them " +
-  "on empty directories, with a group number that was never used";
+  "accepted a configuration change before this group could report its own configuration. As a result, the group no " +
+  "longer has any shards. To reuse its servers, start them on empty directories, with a group number that was never used";
 
 /**
  * Submits each new configuration to a group's log, and answers the controller's question
@@ -284,7 +284,9 @@ export class ConfigurationWatch {
     }
     if (found === null && !isGivenUp(latest, group)) {
       return newest < number
-        ? `its controller has lost configurations: it is at configuration ${newest}, but the group is at ${number}. If this persists, the controller ${changedWithoutGroup}`
+        ? `its controller has lost configurations: it is at configuration ${newest}, but the group is at ${number}. ` +
+          "The controller normally recovers lost configurations from the groups. " +
+          `If this message persists, the recovery has failed: the controller ${changedWithoutGroup}`
         : `its controller lacks configuration ${number}`;
     }
     if (found !== null && ownsSame(group, configuration, found)) {

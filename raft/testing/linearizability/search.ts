@@ -52,12 +52,16 @@ export interface SearchSpace {
    * distinguish them. The search then explores only one of these states.
    */
   settle(state: number): number;
-  /** Whether some untaken operation becomes impossible once `operation` leads from `before` to `after`. */
+  /**
+   * Whether taking `operation` is a dead end, because some untaken operation could then never be taken. `before` and
+   * `after` are the states before and after `operation`.
+   */
   isHopeless(before: number, operation: number, after: number): boolean;
   /**
-   * Whether the search can commit to a move and skip all alternatives. The move starts in the state `before`, takes
-   * `operation` and then every matching read, and ends in the state `after`. Return true only if the move is at least
-   * as good as every alternative: if any alternative leads to a linearization, this move does too.
+   * Whether the search can commit to a move, and skip all other moves from the state `before`. A move consists of
+   * taking `operation` and then every read whose result matches the new state. `after` is the state at the end of the
+   * move. Return true only if the move is at least as good as every alternative: if any alternative leads to a
+   * linearization, this move does too.
    */
   isSureMove(before: number, operation: number, after: number): boolean;
 }
@@ -99,7 +103,10 @@ export function searchLinearization(timing: Timing, space: SearchSpace, counter:
  */
 interface Frame {
   readonly state: number;
-  /** Length of the linearization before the operation that led here. */
+  /**
+   * The length that the linearization had before the search took the operation that led to this frame. Backtracking
+   * truncates the linearization to this length.
+   */
   readonly mark: number;
   /**
    * The index at which this frame's candidates start in the search's candidate arrays. `nextCandidate` is the index of
@@ -216,8 +223,9 @@ class Search {
   }
 
   /**
-   * Collects the candidates. They are stored in reverse order, because they are tried from last to first. The order of
-   * trial depends on the frontier, which is the untaken operation that returns earliest.
+   * Appends the candidates for a new frame to the candidate arrays. The arrays are read from last to first, so the
+   * candidate to try first is appended last. Which candidate is tried first depends on the *frontier*: the untaken
+   * operation with the earliest return time.
    *
    * If the frontier is a read, the search first tries the completed writes that produce the read's result. Next it
    * tries the other completed operations, in order of return. It tries operations with an unknown outcome last.

@@ -144,7 +144,7 @@ Deno.test("a founder does not bootstrap if its --peers assign the founder's own 
     await world.start("n3");
     await world.simulation.sleep(5_000);
     assertEquals(world.ledClusters.size, 0);
-    assertStringIncludes(world.status("n1")?.waiting ?? "", "its --peers lead to n1 where n2 should be");
+    assertStringIncludes(world.status("n1")?.waiting ?? "", "the address for n2 in its --peers reaches n1");
     world.kill("n1");
     await world.start("n2");
     await world.start("n1", world.flagsWith("n1"));
@@ -165,7 +165,7 @@ Deno.test("a wrong address in --peers does not pull a new node of another deploy
     const before = world.image("their n2");
     await world.simulation.sleep(5_000);
     assertEquals(world.ledClusters.size, 0);
-    assertMatch(world.status("n1")?.waiting ?? "", /n2 refuses: its --peers do not lead to n1#/);
+    assertMatch(world.status("n1")?.waiting ?? "", /n2 refuses: the address for n1 in its --peers does not reach n1#/);
     assertEquals(world.image("their n2"), before, "no trace on disk");
     world.kill("n1");
     await world.start("n2");

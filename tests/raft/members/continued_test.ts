@@ -18,13 +18,13 @@ Deno.test("a recovered node waits if the former cluster has a leader, and advise
   const dying = reasonNotToStart(own, [former]);
   assertMatch(
     dying,
-    /^n3 waits: cluster old, from which this data directory originates, may be alive: n1 at a:1 is one of its members\. To continue/,
+    /^n3 waits: its data comes from cluster old, which may still be running\. n1 at a:1 is a member of that cluster\. To use/,
   );
   assertEquals(dying.includes("empty"), false, dying);
   const living = reasonNotToStart(own, [former, { ...former, nodeId: "n2#a", address: "a:2", isConfirmed: true }]);
   assertMatch(
     living,
-    /is alive: n2 at a:2 is one of its members\. To join that cluster, start n3 with an empty directory\. To continue/,
+    /is still running\. n2 at a:2 is a member of that cluster\. To join that cluster, start n3 with an empty directory\. To use/,
   );
 });
 

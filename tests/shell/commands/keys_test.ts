@@ -136,7 +136,7 @@ Deno.test("sizes prints the largest prefixes: plain lines to a pipe, and a table
     await fill(run);
     const { results, notes } = await run("sizes --limit 2");
     assertMatch(results.join("\n"), /prefix +keys +size +share *\nusers\/ +2 .*50.0 % *\n\(other keys\) +3 .*25.1 %/);
-    assertMatch(notes, /^6 keys take .*; 1 more prefixes are not shown \(see --limit\)$/);
+    assertMatch(notes, /^6 keys take .*; 1 more prefix is not shown \(see --limit\)$/);
   });
 });
 
@@ -197,7 +197,7 @@ const usageErrors: readonly (readonly [line: string, ...messages: string[]])[] =
   ["txn", "transaction"],
   ["txn '{'", "Cannot read the transaction"],
   ["txn []", "it is not an object"],
-  [`txn '{"if":[]}'`, '"if" is not known in it, whose fields are compare, then, else'],
+  [`txn '{"if":[]}'`, '"if" is not known in a transaction, whose fields are compare, then, else'],
   [
     `txn '{"then":[{"kind":"put","key":"a","value":"x","laese":7}]}'`,
     '"laese" is not known in put; did you mean "lease"?',

@@ -24,7 +24,7 @@ const mutants: readonly Mutant[] = [
     name: "founder-not-looked-for",
     origin: "the peer lists of both nodes must refer to each other (specific to Balsa)",
     file: bootstrap,
-    find: "    if (!leadsToFounder) return refused(`its --peers do not lead to ${round.founder}`);\n",
+    find: "    if (!leadsToFounder) return refused(wrongFounderAddress(round.founder));\n",
     replace: "",
     whyItMatters: "a second process that has the bootstrapping node's name forms a cluster with the other nodes",
     focus: "founding",

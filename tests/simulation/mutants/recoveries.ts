@@ -81,8 +81,8 @@ const mutants: readonly Mutant[] = [
     also: [
       {
         file: joining,
-        find: "    if (missing !== undefined) return",
-        replace: "    if (missing !== undefined && found.length > 0) return",
+        find: "    if (missing !== undefined) {\n      return",
+        replace: "    if (missing !== undefined && found.length > 0) {\n      return",
       },
       {
         file: joining,

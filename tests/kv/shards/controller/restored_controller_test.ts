@@ -121,7 +121,7 @@ Deno.test("shards: if only one group has a newer configuration than the restored
     for (const shard of shards.keys()) assertEquals(servingGroups(world, shard), [1], `shard ${shard}`);
     assertStringIncludes(
       world.server("g2-1")?.groupStatus().problem ?? "",
-      "accepted a change before it had heard of this group",
+      "accepted a configuration change before this group could report its own configuration",
     );
     const lost = keys.find((key) => shards[shardOf(key, 12)] === 2) ?? "";
     await assertRejects(() => witness.get(lost, { timeoutMs: 1_000, consistency: "stale" }), ClerkError);
@@ -157,7 +157,7 @@ Deno.test("shards: if the restored controller does not know that a group has joi
     await simulation.sleep(1_000);
     assertStringIncludes(
       world.server("g3-1")?.groupStatus().problem ?? "",
-      "accepted a change before it had heard of this group",
+      "accepted a configuration change before this group could report its own configuration",
     );
   });
 });
