@@ -204,7 +204,7 @@ async function repair(options: OpenStorageOptions, error: StorageError, damaged:
         // `settleUncertainTail` may have moved the end of the log past the node's own last entry. If another member has
         // compacted the extra entries, they cannot be fetched, and the node may start without them. But the node must
         // never start while one of its own entries is missing.
-        const own = { ...known, last: damaged.last };
+        const own = { ...damaged, hardState: known.hardState };
         if (missingEntries(own).length > 0 || !isMissingCompacted(round)) {
           throw refusal(options, error, noCopies(round.missing, [...answered].sort(), names));
         }

@@ -159,8 +159,12 @@ export function isQuorum(answered: number, others: number): boolean {
  * up-to-date log among the other members (paper, section 5.4.1) contains all committed entries. If that log contains
  * this node's last entry, the node adopts the entries that follow, as if a leader had sent them. The node may never
  * have had some of them, but that is safe: the resulting log equals another member's log, and the node has not
- * acknowledged the extra entries. If the most up-to-date log lacks this node's last entry, no entry of the batch can
- * have been committed.
+ * acknowledged the extra entries.
+ *
+ * The batch may also have replaced conflicting entries at the end of this node's log. So the node adopts a more
+ * up-to-date log even if that log lacks its last entry, provided that the log ends in the node's current term or a
+ * later one. The node would accept the same replacement from the leader of that term. A log that ends in an earlier
+ * term holds nothing that was committed through this batch, because a leader counts replicas only for its own term.
  *
  * If some members do not reply in time, the node decides with the replies of a quorum. This is necessary because a
  * power failure can interrupt a write on every member. If each member then waited for all others, one dead member would
@@ -172,28 +176,36 @@ export function isQuorum(answered: number, others: number): boolean {
  * The node cannot adopt entries that the other members have compacted. If those members elect a leader, the node starts
  * with an empty directory. If they cannot elect one without this node's vote, the node drops the batch and starts.
  * Again, data is lost only if two faults coincide: the batch was acknowledged and then damaged, *and* a later election
- * takes place without any of the members that still have the batch.
+ * takes place without any of the members that still have the batch. The node takes the same risk, without waiting for
+ * an election, if the others have compacted so much that their logs cannot be compared with its own.
  *
  * *Term and vote.* A candidate makes its term durable before it requests votes (Figure 2, "Candidates"; thesis section
  * 3.8). So if this node has voted in some term, the candidate has stored that term or a later one. The node therefore
  * continues in the highest term that any node reports. It acts as if it had voted for itself in that term, so that it
- * cannot vote twice. It cannot have voted in any later term.
+ * cannot vote twice. It can have voted in a later term only if that term's candidate is among the members that failed
+ * to reply.
  */
 export function settleUncertainTail(damaged: DamagedLog, reports: readonly LogReport[]): DamagedLog {
-  const { meta, log, hardState } = damaged;
+  const { meta, hardState } = damaged;
   let { last } = damaged;
+  let keepsOurs = true;
   for (const { logs: [terms = []] } of reports) {
-    const end = terms.at(-1);
-    if (end === undefined) continue;
+    const [start, end] = [terms[0], terms.at(-1)];
+    if (start === undefined || end === undefined) continue;
     const theirs = { index: end.last, term: end.term };
-    const containsOurs = agreement(log.runs, terms) >= damaged.last.index;
-    if (containsOurs && isLater(theirs, last)) last = theirs;
+    const agreed = agreement(damaged.log.runs, terms);
+    const containsOurs = agreed >= damaged.last.index;
+    const replacesOurs = agreed >= start.first && theirs.term >= hardState.currentTerm;
+    if ((containsOurs || replacesOurs) && isLater(theirs, last)) [last, keepsOurs] = [theirs, containsOurs];
   }
+  // A replaced log becomes a former log. The next round finds out which of its entries are still valid.
+  const log = keepsOurs ? damaged.log : new KnownLog();
+  const former = keepsOurs ? damaged.former : [...damaged.former, damaged.log];
   log.addTerm(last);
   const currentTerm = Math.max(hardState.currentTerm, last.term, ...reports.map((report) => report.currentTerm));
   const hasVoted = currentTerm === hardState.currentTerm && hardState.votedFor !== null;
   const votedFor = hasVoted ? hardState.votedFor : meta.memberId;
-  return { ...damaged, last, hardState: { currentTerm, votedFor }, isTailUncertain: false };
+  return { ...damaged, log, former, last, hardState: { currentTerm, votedFor }, isTailUncertain: false };
 }
 
 /**

@@ -312,3 +312,58 @@ Deno.test("a node with a torn log refuses to start if the only other copy of its
     assertStringIncludes(world.refusals.get(victim)?.message ?? "", `entry ${committed - 1} may be committed`);
   }, { timeoutMs: 600_000 });
 });
+
+/**
+ * Makes a former leader acknowledge a write that replaces its own uncommitted entry. Then its power fails and that write
+ * is damaged. Only `leader` still has the committed entry; `stale` is stopped and lacks it.
+ */
+async function damageReplacingWrite(
+  world: MembersWorld,
+): Promise<{ victim: string; leader: string; stale: string; expected: string }> {
+  await world.bootstrap();
+  const victim = world.leader() ?? "";
+  const others = world.names.filter((id) => id !== victim);
+  let expected = await world.append(0, 2);
+  for (const id of others) await world.untilCaughtUp(id);
+  const clerk = world.clerk([victim]);
+  await clerk.put("session", "open");
+  const lastIndex = (id: string): number => Math.max(...entryPlaces(world.image(id)).keys());
+  const shared = lastIndex(victim);
+  for (const id of others) world.kill(id, "process");
+  const abandon = new AbortController();
+  const uncommitted = clerk.put("uncommitted", "", { signal: abandon.signal }).catch(() => {});
+  await world.until("an uncommitted entry", () => lastIndex(victim) > shared);
+  abandon.abort();
+  await uncommitted;
+  world.kill(victim, "process");
+
+  await Promise.all(others.map((id) => world.start(id)));
+  await world.until("a new leader", () => world.leader() !== null);
+  const leader = world.leader() ?? "";
+  const stale = others.find((id) => id !== leader) ?? "";
+  await using writer = world.clerk([leader]);
+  await writer.put("session", "open");
+  world.kill(stale, "process");
+  const appending = writer.append("log", "2 ");
+  await world.start(victim);
+  await appending;
+  expected += "2 ";
+  world.kill(victim, "power", "none");
+  const places = [...entryPlaces(world.image(victim)).values()].filter(({ id }) => id.index > shared);
+  world.simulation.process(victim).disk.restore(dataDir, withDamagedEntries(world.image(victim), places.slice(0, 1)));
+  return { victim, leader, stale, expected };
+}
+
+Deno.test("a node recovers a damaged last write that had replaced its uncommitted entries", async () => {
+  const world = new MembersWorld(1);
+  await world.simulation.run(async () => {
+    const { victim, leader, stale, expected } = await damageReplacingWrite(world);
+    // Every member answers the victim, but no leader can replicate the entry again before the only other copy is gone.
+    world.kill(leader, "process");
+    world.simulation.network.partition([[leader], [stale]]);
+    await Promise.all([world.start(leader), world.start(stale)]);
+    await world.start(victim);
+    world.kill(leader, "process");
+    assertEquals(await world.values("log", [victim, stale]), [expected, expected]);
+  }, { timeoutMs: 600_000 });
+});
