@@ -237,5 +237,5 @@ export const CoordinatorServer = {
   /** Starts a coordinator; see {@link Service.start}. */
   start: (options: ServiceOptions): Promise<CoordinatorServer> =>
     serverCheck.rejection("CoordinatorServer.start()", options) ??
-      Service.start(new CoordinatorMachine(), options, { validate }),
+      Service.start(new CoordinatorMachine(), options, { objection: validate }),
 };

@@ -89,7 +89,7 @@ export async function startKvService(
       onLeader();
       options.onStatus?.(status);
     },
-  }, role?.rules ?? { validate: rejectInternalOperation });
+  }, role?.rules ?? { objection: rejectInternalOperation });
   const { clock } = service;
   machine.clock = clock;
   const isLeader = (): boolean => service.node.leader === service.node.id;

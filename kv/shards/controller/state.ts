@@ -381,7 +381,7 @@ export function controllerRules(
     return cached = { latestNumber, tokens: new TokenTable(tokens), hashTags };
   };
   return {
-    validate: (request, clientVersion = hashTagsSince) => {
+    objection: (request, clientVersion = hashTagsSince) => {
       if (clientVersion < hashTagsSince && request.kind === "read" && settings().hashTags) {
         return "this sharded store uses hash tags, which this program's release of Balsa lacks; upgrade it to 0.2 or later";
       }

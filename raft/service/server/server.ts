@@ -54,7 +54,7 @@ export interface ServiceRules<Command, Query>
    * request is permanently rejected as invalid. `clientVersion` is the version that the client announced when it
    * connected.
    */
-  readonly validate?: (request: ServiceRequest<Command, Query>, clientVersion?: number) => Refusal | string | null;
+  readonly objection?: (request: ServiceRequest<Command, Query>, clientVersion?: number) => Refusal | string | null;
 }
 
 type Node<Command, Result, Query, Answer> = ServingNode<
@@ -180,7 +180,7 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
     return {
       service: this,
       handle: (request, respond, client, hold) => {
-        const refusal = this.#rules.validate?.(request, client.version) ?? null;
+        const refusal = this.#rules.objection?.(request, client.version) ?? null;
         if (typeof refusal === "string") respond(refusalToCbor({ kind: "badRequest", message: refusal }));
         else if (refusal !== null) respond(refusalToCbor(refusal));
         else answerRequest(this.#accessOf(client.caller), request, respond, client, hold);

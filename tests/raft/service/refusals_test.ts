@@ -1,11 +1,12 @@
 /** Refusals of the service layer: the replies to rejected commands, and invalid input to its clients. */
 import { assertEquals, assertRejects, assertStringIncludes, assertThrows } from "@std/assert";
+import { MemoryPlatform, Service } from "../../../raft/mod.ts";
 import { CallError } from "../../../raft/service/client/call_error.ts";
 import { settingsOf } from "../../../raft/service/client/options.ts";
 import { TokensClient } from "../../../raft/service/client/tokens_client.ts";
 import { refusalOf } from "../../../raft/service/replies.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
-import { LineCluster } from "./line_cluster.ts";
+import { Line, LineCluster } from "./line_cluster.ts";
 
 Deno.test("refusals: the reason for which a node rejects a command determines the kind of reply", () => {
   const members = { waiting: "", versionProblem: "", addressOf: () => null };
@@ -41,4 +42,17 @@ Deno.test("refusals: removing an unknown token fails with the cluster's reason",
     assertEquals([error.outcome, error.reason], ["notDone", "invalid"]);
     assertEquals(await tokens.list(), []);
   });
+});
+
+// `ServiceRules` is not exported, so the lists of published names do not cover its members.
+Deno.test("refusals: Service.start applies the rule `objection`, under the name that earlier releases gave it", async () => {
+  const line = new Line();
+  const peers = { n1: "127.0.0.1:1" };
+  const options = { id: "n1", listen: peers.n1, peers, dataDir: "n1", platform: new MemoryPlatform() };
+  await using service = await Service.start(line, options, {
+    objection: ({ kind }) => kind === "execute" ? "this service is read-only" : null,
+  });
+  await using client = service.client();
+  await assertRejects(() => client.execute("one"), CallError, "this service is read-only");
+  assertEquals(line.words, []);
 });
