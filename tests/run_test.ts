@@ -24,3 +24,21 @@ Deno.test("deno task test FILE: runs only that file, even if it is a long test, 
     await Deno.remove(directory, { recursive: true });
   }
 });
+
+Deno.test("deno task test --filter TEXT: the text is not taken for a path, even if it looks like one", async () => {
+  const cwd = await Deno.makeTempDir({ prefix: "balsa-run-" });
+  try {
+    await Deno.mkdir(`${cwd}/tests/support`, { recursive: true });
+    await Deno.writeTextFile(`${cwd}/tests/support/time_limit.ts`, "");
+    await Deno.mkdir(`${cwd}/without_jsr`);
+    await Deno.writeTextFile(`${cwd}/without_jsr/deno.json`, "{}");
+    for (const file of ["tests/quick_test.ts", "outside_test.ts"]) {
+      await Deno.writeTextFile(`${cwd}/${file}`, 'Deno.test("about mod.ts", () => {});');
+    }
+    const args = ["run", "-A", import.meta.resolve("./run.ts"), "--filter", "mod.ts"];
+    const { stdout } = await new Deno.Command(Deno.execPath(), { args, cwd, env: { NO_COLOR: "1" } }).output();
+    assertMatch(new TextDecoder().decode(stdout), /ok \| 1 passed \| 0 failed/);
+  } finally {
+    await Deno.remove(cwd, { recursive: true });
+  }
+});

@@ -86,6 +86,7 @@ async function checkRetriedBatch(release: NextRelease): Promise<void> {
   const batch = { kind: "batch", session: opened.session, firstSerial: 1, lowestSerial: 1, commands } as const;
   assertEquals(original.protocol.sinceOf(batch), currentVersion + 1);
   assertEquals(commands.flatMap((command) => original.inner.protocol.scopeOf?.(command)), keys);
+  assert(commands.every((command) => original.inner.protocol.isLong?.(command)), "a Clerk sends each call alone");
   const first = original.apply(batch, time);
 
   const restoring = restored.restoring();

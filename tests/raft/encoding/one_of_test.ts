@@ -192,6 +192,20 @@ Deno.test("one of: a code may be above 23", () => {
   }
 });
 
+Deno.test("one of: an item may have more than 22 fields", () => {
+  for (const count of [22, 23, 24]) {
+    const sizes = Array.from({ length: count }, (_, at) => at);
+    const limits = { name: "size", least: 0, most: count };
+    const shape = new OneOf<{ readonly kind: "row"; readonly sizes?: readonly number[] }>("thing", [{
+      kind: "row",
+      code: 1,
+      fields: (io, it) => ({ kind: "row", sizes: sizes.map((at) => io.integer(it.sizes?.[at] ?? 0, limits)) }),
+    }]);
+    assertEquals(bytesOf(shape, { kind: "row", sizes }).toHex(), encodeCbor([1, ...sizes]).toHex());
+    assertEquals(itemFrom(shape, encodeCbor([1, ...sizes])), { kind: "row", sizes });
+  }
+});
+
 Deno.test("one of: two kinds cannot share a code", () => {
   const again = { ...stone, kind: "pebble" } as unknown as Definition<Thing>;
   assertThrows(() => new OneOf<Thing>("thing", [...things.definitions, again]), Error, "two things have code 23");

@@ -276,11 +276,19 @@ Deno.test("a node with a torn log forms a majority with one other node, even if 
     world.kill(victim, "power", "none");
     tearLog(world, victim);
     expected += await world.append(2, 1_500);
+    // The others move on to a later term, in which the victim might have voted.
+    const tornTerm = world.status(leader)?.term ?? 0;
+    world.kill(leader, "process");
+    await world.start(leader);
+    await world.untilCaughtUp(leader);
+    const laterTerm = world.status(leader)?.term ?? 0;
+    assert(laterTerm > tornTerm);
     world.kill(other, "process");
     await world.until("no node to lead", () => world.leader() === null);
 
     await world.start(victim);
     assertEquals(world.refusals.get(victim), undefined);
+    assertEquals(world.status(victim)?.term, laterTerm);
     assert(world.reports.some((line) => line.startsWith(`${victim}: `) && line.includes("has compacted the entries")));
     assertEquals(await world.values("log", [leader, victim]), [expected, expected]);
   }, { timeoutMs: 600_000 });

@@ -1,0 +1,58 @@
+/** The decisions that a repair takes from the other members' reports. */
+import { assertEquals } from "@std/assert";
+import { emptyConfiguration } from "../../../raft/core/configuration.ts";
+import { zeroEntryId } from "../../../raft/core/types.ts";
+import type { LogReport } from "../../../raft/members/protocol.ts";
+import { isMissingCompacted, settleUncertainTail } from "../../../raft/members/repair.ts";
+import type { DamagedLog } from "../../../raft/storage/damaged_log.ts";
+import { EntryPool, KnownLog, type TermRun } from "../../../raft/storage/known_log.ts";
+
+const run = (term: number, first: number, last: number): TermRun => ({ term, first, last });
+
+function reportOf(terms: readonly TermRun[], held = terms): LogReport {
+  return { currentTerm: terms.at(-1)?.term ?? 0, logs: [terms], held };
+}
+
+/** Returns a log of five entries of term 1, followed by an uncertain tail. */
+function tornLog(currentTerm: number): DamagedLog {
+  return {
+    meta: { memberId: "n1#a" } as DamagedLog["meta"],
+    configuration: emptyConfiguration,
+    hardState: { currentTerm, votedFor: null },
+    last: { index: 5, term: 1 },
+    log: KnownLog.of([run(1, 1, 5)], 5),
+    former: [],
+    entries: new EntryPool(),
+    snapshot: { last: zeroEntryId, configuration: emptyConfiguration },
+    lastBatch: 1,
+    isTailUncertain: true,
+    places: [],
+  };
+}
+
+Deno.test("an uncertain tail: a conflicting log is adopted only if its leader could have replaced the node's entries", () => {
+  const conflicting = reportOf([run(1, 1, 3), run(2, 4, 4)]);
+  assertEquals(settleUncertainTail(tornLog(1), [conflicting]).last, { index: 4, term: 2 });
+  assertEquals(settleUncertainTail(tornLog(2), [conflicting]).last, { index: 4, term: 2 });
+  // The leader of term 3 may rely on the node's entries 4 and 5.
+  assertEquals(settleUncertainTail(tornLog(3), [conflicting]).last, { index: 5, term: 1 });
+  assertEquals(settleUncertainTail(tornLog(1), [reportOf([run(1, 1, 3)])]).last, { index: 5, term: 1 });
+});
+
+Deno.test("an uncertain tail: the most up-to-date log is adopted, whatever the order of the reports", () => {
+  const reports = [reportOf([run(1, 1, 9)]), reportOf([run(1, 1, 3), run(2, 4, 4)])];
+  for (const ordered of [reports, reports.toReversed()]) {
+    const damaged = tornLog(1);
+    assertEquals(settleUncertainTail(damaged, ordered).log.runs, [run(2, 4, 4)]);
+    // The repair falls back on the node's own log if it cannot fetch the adopted entries.
+    assertEquals(damaged.log.runs, [run(1, 1, 5)]);
+  }
+});
+
+Deno.test("missing entries count as compacted only if the member's log is intact and starts after them", () => {
+  const isCompacted = (report: LogReport): boolean =>
+    isMissingCompacted({ missing: [[6, 10]], answered: ["n2"], reports: [report], sources: [] });
+  assertEquals(isCompacted(reportOf([run(1, 10, 20)], [run(1, 11, 20)])), true);
+  assertEquals(isCompacted(reportOf([run(1, 9, 20)], [run(1, 10, 20)])), false);
+  assertEquals(isCompacted(reportOf([run(1, 10, 20)], [run(1, 11, 14), run(1, 16, 20)])), false);
+});
