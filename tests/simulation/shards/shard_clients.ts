@@ -47,7 +47,12 @@ export class ShardClients {
    * Shards of a group that is being given up. The other groups may apply that change before the operator gets the
    * reply, so these shards can lose data before {@link forfeit} is called.
    */
-  readonly #endangered = new Set<number>();
+  #endangered: ReadonlySet<number> = new Set();
+  /**
+   * For each client and shard, the value of `#losses` when the client chose the key of its latest acknowledged write.
+   * If no later loss has affected the shard, that write still exists, and so does the client's session.
+   */
+  readonly #lossesAtWrite = new WeakMap<ShardClerk, Map<number, number>>();
   readonly #simulation: Simulation;
   readonly #world: ShardedWorld;
   readonly #plan: ShardPlan;
@@ -93,9 +98,12 @@ export class ShardClients {
     await clerk.close();
   }
 
-  /** Records that a group is about to be given up, so that its data for these shards may be lost. */
+  /**
+   * Records that a group is about to be given up, so that its data for these shards may be lost. Replaces the shards of
+   * the previous call.
+   */
   endanger(shards: Iterable<number>): void {
-    for (const shard of shards) this.#endangered.add(shard);
+    this.#endangered = new Set(shards);
   }
 
   /**
@@ -104,6 +112,7 @@ export class ShardClients {
    */
   forfeit(shards: Iterable<number>): void {
     this.#losses++;
+    this.endanger([]);
     for (const shard of shards) this.#lostShards.set(shard, this.#losses);
   }
 
@@ -167,16 +176,21 @@ export class ShardClients {
     const value = this.ledger.value(token, this.#plan.paddingBytes);
     this.#writtenBytes += value.length;
     const call = this.recorder.begin({ f: kind, key, value });
+    const shard = shardOf(key, this.#plan.shardCount);
+    const lossesAtWrite = this.#lossesAtWrite.get(clerk) ?? new Map<number, number>();
+    this.#lossesAtWrite.set(clerk, lossesAtWrite);
+    const survivedLosses = lossesAtWrite.get(shard) ?? 0;
     try {
       await (kind === "put" ? clerk.put(key, value) : clerk.append(key, value));
       call.ok();
+      lossesAtWrite.set(shard, Number.parseInt(key));
       this.ledger.end(token, "done");
       this.#note(`${kind} ${key} ${token}: done`);
     } catch (error) {
       const isUnknown = error instanceof ClerkError && error.code === "unknown";
-      // No client here is idle for an hour, so an unknown session means that the session did not move with its shard.
-      const shard = shardOf(key, this.#plan.shardCount);
-      const isKept = !this.#lostShards.has(shard) && !this.#endangered.has(shard);
+      // No client here is idle for an hour, so an unknown session means that the session did not move with its shard,
+      // unless it was lost with a group.
+      const isKept = survivedLosses >= (this.#lostShards.get(shard) ?? 0) && !this.#endangered.has(shard);
       const isForgotten = isKept && /its session has expired/.test(String(error));
       if (isUnknown && (isForgotten || discardedResultError.test(error.message))) {
         throw new Violation("exactly-once", `${kind} ${key} ${token}: ${error.message}`);

@@ -337,7 +337,10 @@ export class ShardOperators {
         this.#clients.endanger(lost);
         const change = await controller.giveUp(group, options);
         this.#note(`giveUp ${group}: ${change.kind}, lost ${[...lost].join(" ")}`);
-        if (change.kind !== "changed" && change.kind !== "unchanged") return false;
+        if (change.kind !== "changed" && change.kind !== "unchanged") {
+          this.#clients.endanger([]);
+          return false;
+        }
         // Another group that has not seen the change may still hand a shard over to the given-up group when that group
         // comes back. In that case, every shard in `losses` may lose data.
         if (!await this.#isKnown(group, change.configuration.number)) {
