@@ -4,7 +4,8 @@
  * @module
  */
 import { CommandLine, UsageError } from "../support/command_line.ts";
-import { focusNames } from "./focused_plans.ts";
+import { type FocusName, focusNames } from "./focused_plans.ts";
+import { shardFocusNames } from "./shards/shard_focuses.ts";
 import type { SwarmSettings } from "./swarm_runner.ts";
 
 /** The parsed command line. */
@@ -30,7 +31,8 @@ export const usage = `deno task sim [--seeds N] [--seed S] [--trace] [--workers 
   --only CHECK,…    count only violations of these checks
   --shards          instead of a single cluster, simulate a sharded store with shard migrations
   --chaos MS        average duration of the fault phase, in virtual milliseconds
-  --focus NAME      concentrate every run on one family of faults: ${focusNames.join(", ")}
+  --focus NAME      concentrate every run on one family of faults: ${focusNames.join(", ")};
+                    with --shards: ${shardFocusNames.join(", ")}
 `;
 
 /** Parses the command line; throws a `UsageError` if it is invalid. */
@@ -40,9 +42,11 @@ export function parseArguments(args: readonly string[]): SimulationArguments {
     switches: ["trace", "json", "stop-on-first", "shards"],
   });
   const focusName = line.string("focus");
-  const focus = focusNames.find((name) => name === focusName) ?? null;
+  const choices: readonly FocusName[] = line.has("shards") ? shardFocusNames : focusNames;
+  const focus = choices.find((name) => name === focusName) ?? null;
   if (focusName !== undefined && focus === null) {
-    throw new UsageError(`Cannot use --focus ${focusName}: choose one of ${focusNames.join(", ")}`);
+    const where = line.has("shards") ? " with --shards" : "";
+    throw new UsageError(`Cannot use --focus ${focusName}${where}: choose one of ${choices.join(", ")}`);
   }
   const seed = line.integer("seed", 0);
   const seeds = line.integer("seeds", 1);

@@ -14,6 +14,7 @@ import {
   type MsRange,
   type SeededRandom,
 } from "../../raft/testing/mod.ts";
+import type { ShardFocus } from "./shards/shard_focuses.ts";
 import {
   diskErrorKinds,
   drawPlan,
@@ -60,11 +61,11 @@ export const scenarioNames = [
 /** The name of a scenario. */
 export type ScenarioName = typeof scenarioNames[number];
 
-/** All values of `--focus`. If the value names a scenario, only that scenario runs. */
+/** All values of `--focus` without `--shards`. If the value names a scenario, only that scenario runs. */
 export const focusNames = [...plannedNames, ...scenarioNames] as const;
 
-/** The name of a focus. */
-export type FocusName = typeof focusNames[number];
+/** The name of a focus, of a single cluster or of the sharded swarm. */
+export type FocusName = typeof focusNames[number] | ShardFocus;
 
 /** A focus of the main fault-injection run. */
 export type PlannedFocus = typeof plannedNames[number];

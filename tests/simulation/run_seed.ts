@@ -24,6 +24,7 @@ import { runRebuilds } from "./rebuilds/rebuilds.ts";
 import { runDeploys } from "./replicate/deploys.ts";
 import { runReplicate } from "./replicate/replicate.ts";
 import type { RunOptions, SeedReport } from "./seed_report.ts";
+import { isShardFocus } from "./shards/shard_focuses.ts";
 import type { SwarmPlan } from "./swarm_plan.ts";
 import { NewestCalls, releases, withNewestOperations } from "./upgrades.ts";
 import { Violation, violationOf } from "./violation.ts";
@@ -153,6 +154,7 @@ function isScenario(focus: FocusName): focus is ScenarioName {
 export async function runSeed(seed: number, options: RunOptions = {}): Promise<SeedReport> {
   const { focus, ...others } = options;
   if (focus !== undefined) {
+    if (isShardFocus(focus)) throw new RangeError(`Only the sharded swarm has the focus ${focus}`);
     return await (isScenario(focus) ? scenarios[focus](seed, others) : runUnderFaults(seed, { ...others, focus }));
   }
   let report = await runUnderFaults(seed, others);

@@ -15,8 +15,8 @@ export interface RunOptions {
   /** Duration of the fault phase, averaged over seeds, in milliseconds of virtual time. */
   readonly chaosMs?: number;
   /**
-   * Restricts the run to one family of faults or to one scenario (see `focused_plans.ts`). By default, the seed decides
-   * whether the run has a focus.
+   * Restricts the run to one family of faults or to one scenario (see `focused_plans.ts` and
+   * `shards/shard_focuses.ts`). By default, the seed decides whether the run of a single cluster has a focus.
    */
   readonly focus?: FocusName;
   /** The checks whose violations count. All by default. */

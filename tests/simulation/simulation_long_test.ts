@@ -8,7 +8,7 @@ import { electionTimeoutMs } from "../../raft/node/timing.ts";
 import { SeededRandom } from "../../raft/testing/mod.ts";
 import { parseArguments } from "./arguments.ts";
 import { type CounterName, Counters } from "./counters.ts";
-import { drawRun, type FocusName, focusNames } from "./focused_plans.ts";
+import { drawRun, focusNames } from "./focused_plans.ts";
 import { Ledger } from "./ledger.ts";
 import { runSeed } from "./run_seed.ts";
 import { StormGuard } from "./storm_guard.ts";
@@ -55,7 +55,7 @@ Deno.test("the same seed gives the same run, with and without a readable trace",
 });
 
 Deno.test("a focused run injects the faults of its focus, and passes", async () => {
-  const expected: Readonly<Record<FocusName, CounterName>> = {
+  const expected: Readonly<Record<typeof focusNames[number], CounterName>> = {
     coups: "leader deposed without noticing",
     elections: "candidate muted",
     absences: "node down for a long time",
@@ -203,6 +203,9 @@ Deno.test("the command line is parsed, and invalid arguments are rejected with a
     RangeError,
     "Cannot use --focus discs: choose one of coups,",
   );
+  assertEquals(parseArguments(["--shards", "--focus", "moves"]).focus, "moves");
+  assertThrows(() => parseArguments(["--focus", "moves"]), RangeError, "Cannot use --focus moves: choose");
+  assertThrows(() => parseArguments(["--shards", "--focus", "disks"]), RangeError, "--shards: choose one of moves,");
   assertThrows(() => parseArguments(["--seeds", "0"]), RangeError, "Cannot use --seeds 0");
   assertThrows(() => parseArguments(["--seeds"]), RangeError, "Cannot use --seeds without a value");
   assertThrows(() => parseArguments(["--sneed"]), RangeError, "Unknown argument: --sneed");

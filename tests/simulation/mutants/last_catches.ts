@@ -8,6 +8,7 @@
  * @module
  */
 import { type FocusName, focusNames } from "../focused_plans.ts";
+import { shardFocusNames } from "../shards/shard_focuses.ts";
 
 /** A run that caught a mutant. */
 export interface Catch {
@@ -36,7 +37,7 @@ export function parseCatches(text: string): Catches {
   const entries: Record<string, { readonly seed?: unknown; readonly focus?: unknown }> = JSON.parse(text);
   return new Map(
     Object.entries(entries).map(([name, { seed, focus }]) => {
-      const known = focusNames.find((one) => one === focus);
+      const known = [...focusNames, ...shardFocusNames].find((one) => one === focus);
       if (typeof seed !== "number" || !Number.isSafeInteger(seed) || seed < 0 || known !== focus) {
         throw new RangeError(`Invalid recorded catch of ${name}: ${JSON.stringify({ seed, focus })}`);
       }

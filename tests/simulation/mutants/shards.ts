@@ -226,6 +226,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
       '        return { kind: "results", results: command.command.commands.map(() => 1) };\n      }\n' +
       '      if (hosted === undefined) return { kind: "elsewhere", number: this.number };\n',
     whyItMatters: "a write that follows the configuration change is acknowledged and then lost",
+    focus: "moves",
   },
   {
     name: "key-of-another-shard-taken",
@@ -242,6 +243,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     find: "      hosted.store.waiting.close();\n",
     replace: "",
     whyItMatters: "a watch misses all changes at the new owner",
+    focus: "moves",
   },
   {
     name: "read-without-a-quorum",
@@ -330,6 +332,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     find: "    this.resumeAt(numbersPerMs * Math.max(this.clusterTimeMs, clusterTimeMs));\n",
     replace: "    this.resumeAt(0 * clusterTimeMs);\n",
     whyItMatters: "a client whose session was in the lost data now shares another client's session",
+    focus: "losses",
   },
   {
     name: "copies-for-a-lost-group-kept-for-ever",
@@ -338,6 +341,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     find: "      if (!isGivenUp(configuration, copy.to)) continue;\n",
     replace: "      if (copy.shard >= 0) continue;\n",
     whyItMatters: "the copy is kept forever, because no confirmation will ever arrive",
+    focus: "losses",
   },
   {
     name: "copies-for-a-lost-group-dropped-too-soon",
@@ -346,6 +350,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     find: 'one.shard === shard && one.state === "serving")',
     replace: "one.shard === shard)",
     whyItMatters: "a copy is dropped while the new owner is still waiting for it",
+    focus: "losses",
   },
   {
     name: "loss-not-told",
@@ -362,6 +367,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     find: "    if (!this.isAsking) return null;\n    const silent",
     replace: "    if (!this.isAsking || this.latest !== null) return null;\n    const silent",
     whyItMatters: "two configurations have the same number, and two groups fetch the same copy of a shard",
+    focus: "restores",
   },
   {
     name: "lost-configurations-not-written-again",

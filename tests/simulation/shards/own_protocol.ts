@@ -22,19 +22,21 @@ type Ask = (request: CborValue) => Promise<CborValue | null>;
 
 /**
  * Sends requests for a shard and then moves the shard. Rejects with a {@link Violation} if the shard's group breaks the
- * protocol.
+ * protocol. A request waits at the group's leader during the move, and with `waitsAtFollowers` also at each follower.
  */
 export async function checkOwnProtocol(
   { simulation, world }: ShardHealingContext,
   { shards, groups }: ShardConfiguration,
+  waitsAtFollowers: boolean,
 ): Promise<void> {
   const owner = shards[shard] ?? 0;
   const leader = world.server(world.leaderOf(owner) ?? "");
   if (leader === undefined) throw new Violation("liveness", `group ${owner} has no leader`);
   const { network, clock } = simulation.process("own protocol").start();
   const connections = new Connections({ network, clock, connectTimeoutMs: maxStepMs });
-  const destination = { address: leader.address, clusterName: clusterNameOf(owner) };
-  const ask: Ask = (request) => connections.ask(destination, [forShard, shard, request], 4 * maxStepMs);
+  const askAt = (address: string, request: CborValue): Promise<CborValue | null> =>
+    connections.ask({ address, clusterName: clusterNameOf(owner) }, [forShard, shard, request], 4 * maxStepMs);
+  const ask: Ask = (request) => askAt(leader.address, request);
 
   const keys = Array.from({ length: 100 }, (_, at) => `own ${at}`);
   const [right, wrong] = [true, false].map((isRight) =>
@@ -50,10 +52,11 @@ export async function checkOwnProtocol(
 
   const other = groupsOf({ groups }).find((group) => group !== owner);
   if (other === undefined) return;
-  const waiting = ask([wait, 4 * maxStepMs, [7, true, "", 0, 0, 1_000]]);
+  const watch = (address: string) => askAt(address, [wait, 4 * maxStepMs, [7, true, "", 0, 0, 1_000]]);
+  const waiting = waitsAtFollowers ? Promise.all((groups[owner] ?? []).map(watch)) : watch(leader.address);
   await simulation.sleep(100);
   await inOneStep(simulation, "the last move", world.controller().move(shard, other));
-  await inOneStep(simulation, "the reply to a request that waits on a moved shard", waiting);
+  await inOneStep<unknown>(simulation, "the reply to a request that waits on a moved shard", waiting);
 }
 
 /** Resends a command after the client has acknowledged its result. */

@@ -2,7 +2,7 @@
  * One seeded run of the sharded swarm. Groups join and leave under faults. Then the faults are healed, and the run
  * checks that calls were linearizable, no write was lost or applied twice, every shard is served by one group, no
  * former owner still keeps a copy of a shard, and replicas are equal. No server may stop except by an injected fault.
- * Finally, separate small stores are restored and rebuilt.
+ * Finally, unless the run has a focus, separate small stores are restored and rebuilt.
  *
  * @module
  */
@@ -11,9 +11,12 @@ import type { RunOptions, SeedReport } from "../seed_report.ts";
 import { shrinkThresholds } from "../../support/thresholds.ts";
 import { Violation } from "../violation.ts";
 import { forgetGroup, giveUpNewOwner } from "./forgotten_group.ts";
+import { loseOwner } from "./lost_owner.ts";
 import { checkOwnProtocol } from "./own_protocol.ts";
 import { replaceStores } from "./replaced_stores.ts";
+import { restoreUnseen } from "./restored_controller.ts";
 import { ShardClients } from "./shard_clients.ts";
+import { drawFocusedShardPlan, isShardFocus } from "./shard_focuses.ts";
 import { comeToRest, finalConfiguration, inOneStep, maxStepMs, outliveDeadGroup } from "./shard_healing.ts";
 import { ShardNemesis } from "./shard_nemesis.ts";
 import { longestChangeMs, ShardOperators } from "./shard_operators.ts";
@@ -38,7 +41,10 @@ class ShardRun {
 
   constructor(seed: number, options: RunOptions) {
     this.simulation = new Simulation({ seed: `shards ${seed}`, record: options.record === true });
-    this.plan = drawShardPlan(this.simulation.random.stream("plan"), options.chaosMs ?? defaultShardChaosMs);
+    const { chaosMs = defaultShardChaosMs, focus } = options;
+    if (focus !== undefined && !isShardFocus(focus)) throw new RangeError(`The sharded swarm has no focus ${focus}`);
+    const random = this.simulation.random.stream("plan");
+    this.plan = focus === undefined ? drawShardPlan(random, chaosMs) : drawFocusedShardPlan(random, chaosMs, focus);
     const { simulation, plan } = this;
     this.world = new ShardedWorld(simulation, {
       ...plan,
@@ -81,9 +87,11 @@ class ShardRun {
     await inOneStep(simulation, "the operators' last change", operating, 2 * plan.changeMs + longestChangeMs);
     const controller = world.controller();
     if (plan.outlivesDeadGroup) await outliveDeadGroup(this, controller);
+    if (plan.losesOwner) await loseOwner(this, controller);
     if (plan.forgetsGroup) await forgetGroup(this, controller);
     // Use a new client, because a restored controller has lost the old client's session.
     if (plan.givesUpNewOwner) await giveUpNewOwner(this, world.controller());
+    if (plan.restoresUnseen) await restoreUnseen(this);
     const configuration = await finalConfiguration(this, controller);
     const { number, shards } = configuration;
     // Wait for the groups that have left too. They still apply new configurations, and they drop their copy of a shard
@@ -99,9 +107,9 @@ class ShardRun {
     if (problem !== null) throw new Violation("acknowledged-writes", problem);
     await surveys.backUpLaggingFollowers(shards);
     surveys.check();
-    await checkOwnProtocol(this, configuration);
+    await checkOwnProtocol(this, configuration, plan.waitsAtFollowers);
     world.killAll();
-    await replaceStores(simulation);
+    if (plan.replacesStores) await replaceStores(simulation);
   }
 
   checkHistory(): Violation | null {

@@ -44,6 +44,14 @@ export interface ShardPlan {
   readonly forgetsGroup: boolean;
   /** Whether the run ends by giving up a group (declaring it permanently failed) before it has fetched its shards. */
   readonly givesUpNewOwner: boolean;
+  /** Whether, after the faults are healed, a group fails permanently while it serves shards. Only a focus sets this. */
+  readonly losesOwner: boolean;
+  /** Whether the run ends by restoring the controller while no group can reach it. Only a focus sets this. */
+  readonly restoresUnseen: boolean;
+  /** Whether watches wait at the followers too when the last shard moves. Only a focus sets this. */
+  readonly waitsAtFollowers: boolean;
+  /** Whether separate small stores are restored and rebuilt after the run. */
+  readonly replacesStores: boolean;
   /** Fraction of the operators' actions that are mistakes. */
   readonly clumsiness: number;
   /** Faults per minute. A blackout kills several servers at once. A rift cuts the links between the groups' leaders. */
@@ -95,6 +103,10 @@ export function drawShardPlan(random: SeededRandom, chaosMs: number): ShardPlan 
     paddingBytes,
     changeMs: random.pick([300, 1_000, 3_000]),
     outlivesDeadGroup,
+    losesOwner: false,
+    restoresUnseen: false,
+    waitsAtFollowers: false,
+    replacesStores: true,
     clumsiness: random.pick([0, 0.2, 0.5]),
     kills: rate(40),
     partitions: rate(30),

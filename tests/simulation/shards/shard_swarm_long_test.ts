@@ -3,6 +3,7 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { Violation } from "../violation.ts";
 import { runShardSeed } from "./run_shard_seed.ts";
+import { type ShardFocus, shardFocusNames } from "./shard_focuses.ts";
 import { comeToRest, maxStepMs } from "./shard_healing.ts";
 import { shardCounted } from "./shard_nemesis.ts";
 import { drawShardPlan } from "./shard_plan.ts";
@@ -22,6 +23,19 @@ Deno.test("a small swarm of sharded stores finds no violation, while shards move
   }
   assertEquals([...counts.keys()], shardCounted.faults);
   for (const [name, count] of counts) assert(count > 0 || name === "blackouts", `never happened: ${name}`);
+});
+
+Deno.test("a focused run of a sharded store injects the faults of its focus, and passes", async () => {
+  const expected: Readonly<Record<ShardFocus, string>> = {
+    moves: "changes of the configuration",
+    losses: "lost groups",
+    restores: "restored controllers",
+  };
+  for (const focus of shardFocusNames) {
+    const { violation, counts } = await runShardSeed(1, { focus });
+    assertEquals(violation, null, `replay: deno task sim --shards --seed 1 --trace --focus ${focus}`);
+    assert((counts[expected[focus]] ?? 0) > 0, `never happened: ${expected[focus]}`);
+  }
 });
 
 Deno.test("a sharded store: the same seed gives the same run, with and without a readable trace", async () => {
