@@ -322,6 +322,14 @@ Deno.test("state-machine-safety: reports different commands at the same index, a
   assertMatch(executed?.(execution(2, { previousIndex: 2 })) ?? "", /applies entry 2 after entry 2/);
 });
 
+Deno.test("state-machine-safety: reports that cluster time decreases, but not that a replica is behind", () => {
+  const { executed } = scene().check("state-machine-safety");
+  const at = (index: number, clusterTimeMs: number, replica = "a#1"): string | null | undefined =>
+    executed?.(execution(index, { replica, context: { index, term: 1, clusterTimeMs } }));
+  assertEquals([at(1, 10), at(2, 20), at(1, 10, "b#1"), at(3, 20)], [null, null, null, null]);
+  assertMatch(at(4, 19) ?? "", /applies entry 4 at cluster time 19, but entry 3 was applied at 20/);
+});
+
 Deno.test("replica-state: reports different states or results at the same index", () => {
   const { executed } = scene().check("replica-state");
   assertEquals(executed?.(execution(1)), null);

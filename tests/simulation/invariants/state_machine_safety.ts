@@ -1,7 +1,7 @@
 /**
  * State Machine Safety (paper, Figure 3): "if a server has applied a log entry at a given index to its state machine,
  * no other server will ever apply a different log entry for the same index". In addition, no replica applies an entry
- * out of order or twice.
+ * out of order or twice, and cluster time never decreases from one entry to the next.
  *
  * @module
  */
@@ -9,6 +9,7 @@ import type { Invariant } from "./invariant.ts";
 
 export function stateMachineSafety(): Invariant {
   const applied = new Map<number, string>();
+  let latest = { index: 0, clusterTimeMs: 0 };
   return {
     name: "state-machine-safety",
     executed({ replica, previousIndex, command, context }) {
@@ -22,6 +23,12 @@ export function stateMachineSafety(): Invariant {
       else if (known !== content) {
         return `${replica} applies ${content} at index ${index}, but another replica applied ${known}`;
       }
+      if (index <= latest.index) return null;
+      if (clusterTimeMs < latest.clusterTimeMs) {
+        return `${replica} applies entry ${index} at cluster time ${clusterTimeMs}, ` +
+          `but entry ${latest.index} was applied at ${latest.clusterTimeMs}`;
+      }
+      latest = { index, clusterTimeMs };
       return null;
     },
   };
