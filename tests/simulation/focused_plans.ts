@@ -25,6 +25,21 @@ import {
   type SwarmPlan,
 } from "./swarm_plan.ts";
 
+/**
+ * Short runs that each aim for one coincidence. Ordinary runs produce it too, but too rarely to catch a mutant within a
+ * few seeds. These focuses are never drawn, so adding one changes no other run.
+ */
+export const narrowNames = [
+  "calm",
+  "drops",
+  "overwrites",
+  "reboots",
+  "rollovers",
+  "clocks",
+  "removals",
+  "addresses",
+] as const;
+
 /** The focuses of the main fault-injection run. */
 const plannedNames = [
   "coups",
@@ -45,6 +60,7 @@ const plannedNames = [
   "upgrades",
   "lines",
   "timeouts",
+  ...narrowNames,
 ] as const;
 
 /** The scenarios that each seed runs after its main fault-injection run; see `scenario.ts`. */
@@ -76,13 +92,11 @@ export type PlannedFocus = typeof plannedNames[number];
  */
 const laterNames: readonly PlannedFocus[] = ["segments", "tails", "operator", "founding", "flaps", "upgrades", "lines"];
 
-/**
- * The focuses that are drawn, besides `laterNames`, if `--focus` is not given. `features` and `timeouts` are omitted,
- * because ordinary runs cover them.
- */
-const drawnNames = plannedNames.filter((name) =>
-  name !== "features" && name !== "timeouts" && !laterNames.includes(name)
-);
+/** These focuses run only if `--focus` names them, because ordinary runs cover them. */
+const undrawnNames: readonly PlannedFocus[] = ["features", "timeouts", ...narrowNames];
+
+/** The focuses that are drawn, besides `laterNames`, if `--focus` is not given. */
+const drawnNames = plannedNames.filter((name) => !undrawnNames.includes(name) && !laterNames.includes(name));
 
 /**
  * `share` is the fraction of runs that are focused. `time` is the duration of their fault phase, relative to the mean
@@ -159,6 +173,24 @@ function drawHighLatency(random: SeededRandom, timing: Timing): MsRange | null {
   if (random.chance(0.5)) return null;
   const minMs = electionTimeoutMs(timing) / 10;
   return { minMs, maxMs: 1.02 * minMs };
+}
+
+/** A short run with few calls, for a coincidence that does not depend on a high load. */
+function light(plan: SwarmPlan, chaosMs: number): SwarmPlan {
+  const { workload } = plan;
+  return {
+    ...plan,
+    chaosMs,
+    nodes: 3,
+    leaseReads: 0,
+    features: { share: 0, names: [], maxCount: 1 },
+    workload: { ...workload, clients: 2, pipeline: 1, thinkMs: 200, reads: 0.1, readerThinkMs: Infinity },
+  };
+}
+
+/** Timing with an election timeout of `timeoutMs`, in six ticks. */
+function timingOf(timeoutMs: number): Timing {
+  return { ...defaultTiming, tickMs: timeoutMs / 6, heartbeatTicks: 2, electionTimeoutTicks: 6 };
 }
 
 type Focus = (random: SeededRandom, plan: SwarmPlan) => Partial<SwarmPlan>;
@@ -395,5 +427,81 @@ const focuses: Readonly<Record<PlannedFocus, Focus>> = {
       clientKills: 5,
       transfers: 10,
     },
+  }),
+
+  // No faults, so that a run goes straight to the lasting cuts of `stability.ts`. The election timeout is so short that
+  // this check ends before the keepalive closes a cut connection. Only Raft itself can then replace a deaf leader.
+  calm: (_random, plan) => ({ ...light(plan, 0), timing: timingOf(90) }),
+
+  // Entries are lost, and so is the probe that repeats them. No snapshot and no new leader restarts the replication.
+  drops: (_random, plan) => ({
+    ...light(plan, 5_000),
+    timing: timingOf(600),
+    maxRaftState: -1,
+    faults: { ...noFaults, frameFaults: [{ request: { drop: 0.2 } }] },
+  }),
+
+  // A leader accepts commands that reach nobody, and its successor commits other commands at the same indexes. The old
+  // leader learns the new term before it misses its quorum, so its callers are still waiting when it applies them.
+  overwrites: (_random, plan) => {
+    const base = light(plan, 5_000);
+    return {
+      ...base,
+      timing: timingOf(600),
+      maxRaftState: -1,
+      serverTimeoutMs: 10_000,
+      workload: { ...base.workload, clients: 4, pipeline: 2, thinkMs: 200, timeoutMs: Infinity },
+      faults: { ...noFaults, flaps: 60 },
+    };
+  },
+
+  // The only voter elects itself as soon as it starts, and loses power during the slow fsync of its vote.
+  reboots: (_random, plan) => ({
+    ...light(plan, 20_000),
+    nodes: 1,
+    timing: timingOf(600),
+    faults: { ...noFaults, powerCuts: 200, slowDisks: 200, crashesAtStep: 200 },
+  }),
+
+  // A batch is partially written to a full disk, and a snapshot completes before the retry. The retry therefore starts
+  // a new segment, and then the power fails.
+  rollovers: (_random, plan) => {
+    const base = light(plan, 6_000);
+    return {
+      ...base,
+      timing: timingOf(300),
+      maxRaftState: 1_000,
+      walLimits: { segmentBytes: 20_000, minimumSegmentBytes: 200 },
+      workload: { ...base.workload, clients: 4, thinkMs: 100, paddingBytes: 200 },
+      faults: { ...noFaults, diskErrors: 1_500, diskErrorKinds: ["fullAndCrash"] },
+    };
+  },
+
+  // Wall clocks jump by hours. A session expires while its client waits for a lost reply, and a leader's clock is
+  // behind the timestamps in its log.
+  clocks: (random, plan) => {
+    const base = light(plan, 15_000);
+    return {
+      ...base,
+      nodes: random.pick([1, 3]),
+      workload: { ...base.workload, clients: 4, thinkMs: 400, timeoutMs: Infinity },
+      faults: { ...noFaults, frameFaults: [{ reply: { drop: 0.1 } }], wallJumps: 100, transfers: 60 },
+    };
+  },
+
+  // An operator removes a member while another member's disk is lost.
+  removals: (_random, plan) => ({
+    ...light(plan, 10_000),
+    timing: timingOf(300),
+    faults: { ...noFaults, mistakes: { ...noMistakes, lostDisks: 30, commands: 200 } },
+  }),
+
+  // A node moves while the others keep running with its former address in their flags, and a quorum needs that node.
+  addresses: (random, plan) => ({
+    ...light(plan, 8_000),
+    nodes: random.pick([2, 3]),
+    timing: timingOf(240),
+    interimHeals: 2,
+    faults: { ...noFaults, mistakes: { ...noMistakes, moves: 30 } },
   }),
 };

@@ -8,7 +8,7 @@ import { electionTimeoutMs } from "../../raft/node/timing.ts";
 import { SeededRandom } from "../../raft/testing/mod.ts";
 import { parseArguments } from "./arguments.ts";
 import { type CounterName, Counters } from "./counters.ts";
-import { drawRun, focusNames } from "./focused_plans.ts";
+import { drawRun, focusNames, narrowNames } from "./focused_plans.ts";
 import { Ledger } from "./ledger.ts";
 import { runSeed } from "./run_seed.ts";
 import { StormGuard } from "./storm_guard.ts";
@@ -74,6 +74,14 @@ Deno.test("a focused run injects the faults of its focus, and passes", async () 
     upgrades: "newest operation used",
     lines: "snapshot taken",
     timeouts: "disk in stalling phase",
+    calm: "links cut in a healthy cluster",
+    drops: "frames lost",
+    overwrites: "log truncated by a conflict",
+    reboots: "power lost",
+    rollovers: "crash at a new segment",
+    clocks: "wall clock jump",
+    removals: "member removed",
+    addresses: "node started at another address",
     distances: "run between distant nodes",
     locks: "lock passed on by a release",
     operations: "backup compared with the model",
@@ -88,6 +96,8 @@ Deno.test("a focused run injects the faults of its focus, and passes", async () 
       const { violation, counts } = await runSeed(seed, { focus });
       assertEquals(violation, null, `replay: deno task sim --seed ${seed} --trace --focus ${focus}`);
       counters.addAll(counts);
+      // A narrow focus injects no fault that other runs lack, so one run that reaches its aim is enough.
+      if (narrowNames.some((name) => name === focus) && counters.of(expected[focus]) > 0) break;
     }
     assert(counters.of(expected[focus]) > 0, `never happened: ${expected[focus]}`);
   }

@@ -80,6 +80,7 @@ export const electionMutants: readonly Mutant[] = [
     replace: "if (leadership.graceTicks < 0 && !isQuorumActive(state, leadership)) {",
     whyItMatters:
       "a leader that receives no replies does not step down, and prevents the other nodes from electing a new leader",
+    focus: "calm",
   },
   {
     name: "vote-kept-across-terms",
@@ -158,6 +159,7 @@ export const electionMutants: readonly Mutant[] = [
       replace: "",
     }],
     whyItMatters: "after a power loss, a leader may lead the same term again",
+    focus: "reboots",
   },
   {
     name: "up-to-date-without-terms",

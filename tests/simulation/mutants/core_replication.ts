@@ -33,6 +33,7 @@ export const replicationMutants: readonly Mutant[] = [
     find: "if (reply.matchIndex > 0 || progress.nextIndex === 1) progress.becomeReplicate();",
     replace: "if (hasAdvanced) progress.becomeReplicate();",
     whyItMatters: "a follower whose reply does not advance matchIndex never gets entries again",
+    focus: "drops",
   },
   {
     name: "heartbeats-behind-entries",
@@ -96,7 +97,7 @@ export const replicationMutants: readonly Mutant[] = [
     find: "if (progress !== undefined && progress.isSending(snapshot)) startSnapshot(state, progress);",
     replace: "if (progress?.pendingSnapshot === null && progress.isSending(snapshot)) startSnapshot(state, progress);",
     whyItMatters: "a follower waits forever for a snapshot that was deleted after two newer snapshots were taken",
-    focus: "absences",
+    focus: "disks",
   },
   {
     name: "snapshot-trusted-by-length",

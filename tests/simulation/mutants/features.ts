@@ -77,7 +77,7 @@ export const featureMutants: readonly Mutant[] = [
     find: "if (lock?.token !== token) return notHeld;",
     replace: "if (lock === null) return notHeld;",
     whyItMatters: "two clients believe that they hold the lock",
-    focus: "features",
+    focus: "operations",
   },
   {
     name: "tokens-used-again",

@@ -192,6 +192,7 @@ export const keyValueMutants: readonly Mutant[] = [
       replace: "",
     }],
     whyItMatters: "a write is executed twice, once in the expired session and once in the new session",
+    focus: "clocks",
   },
   {
     name: "new-serial-for-each-sending",

@@ -103,6 +103,7 @@ const mutants: readonly Mutant[] = [
     find: "return hasQuorum(jointConfiguration(configuration, membership), isHeard);",
     replace: "return hasQuorum(jointConfiguration(configuration, membership), () => true);",
     whyItMatters: "a member is removed while another member's disk is lost, and the cluster never commits again",
+    focus: "removals",
   },
   {
     name: "former-addresses-forgotten",
@@ -111,6 +112,7 @@ const mutants: readonly Mutant[] = [
     find: "formerAddresses: formerAddresses.slice(0, maxFormerAddresses) };",
     replace: "formerAddresses: formerAddresses.slice(0, 0) };",
     whyItMatters: "a node keeps dialling the outdated address in its flags",
+    focus: "addresses",
   },
   {
     name: "links-lead-to-former-addresses",
@@ -118,7 +120,19 @@ const mutants: readonly Mutant[] = [
     file: members,
     find: "    this.transport?.refresh(membersOf(view.configuration));\n",
     replace: "",
+    // A node also looks a member's addresses up again when that member connects or sends a request. Either would hide
+    // the bug.
+    also: [{
+      file: "raft/wire/tcp_transport.ts",
+      find: "    this.#dropLinkIfMoved(nodeId);\n",
+      replace: "",
+    }, {
+      file: "raft/members/known_cluster.ts",
+      find: "    this.transport?.refresh(members);\n",
+      replace: "",
+    }],
     whyItMatters: "a leader never finds a member that has moved",
+    focus: "addresses",
   },
   {
     name: "demoted-voter-forgotten",

@@ -96,6 +96,7 @@ export const nodeMutants: readonly Mutant[] = [
       replace: "this.#clusterTimeMs = clusterTimeMs;",
     }],
     whyItMatters: "expired items come back, and ordering by time breaks",
+    focus: "clocks",
   },
   {
     name: "cluster-time-lost-on-restore",
@@ -125,6 +126,7 @@ export const nodeMutants: readonly Mutant[] = [
       replace: `      this.#remove(proposedIn, slots, index)?.callback(this.#slotLost);`,
     }],
     whyItMatters: "a write is reported as done although another entry replaced it",
+    focus: "overwrites",
   },
   {
     name: "timeout-reported-as-not-done",
@@ -171,6 +173,7 @@ export const nodeMutants: readonly Mutant[] = [
       replace: "let drawn = 0;\n\n/** The state of one node. */",
     }],
     whyItMatters: "a failing seed cannot be reproduced",
+    focus: "founding",
     provokes: ["determinism"],
   },
   {

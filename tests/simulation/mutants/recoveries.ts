@@ -62,6 +62,7 @@ const mutants: readonly Mutant[] = [
       "  yield* withSequenceGap(machine, (sequence) => sequenceAfterLoss(sequence, header.clusterTimeMs, nowMs));\n",
     replace: "  yield* machine;\n",
     whyItMatters: "after a restore, a client gets the results of another client's calls",
+    focus: "rebuilds",
   },
   {
     name: "way-back-not-told",

@@ -160,7 +160,7 @@ export const storageMutants: readonly Mutant[] = [
     find: "    if (this.#hasUnsyncedTruncation) await this.#file.sync();\n",
     replace: "",
     whyItMatters: "a power loss undoes the truncation of a segment that is no longer the newest",
-    focus: "room",
+    focus: "rollovers",
   },
   {
     name: "full-disk-called-written",
