@@ -32,7 +32,7 @@ export const upgradeMutants: readonly Mutant[] = [
     origin: "the configuration raises the cluster version before any newer command is written",
     file: "raft/embed/replicated_state_machine.ts",
     find: "if (since > this.node.clusterVersion) {",
-    replace: "if (since > this.node.clusterVersion + 1) {",
+    replace: "if (since === Infinity) {",
     whyItMatters: "the first new command stops every older node",
     focus: "upgrades",
   },
