@@ -197,6 +197,8 @@ export const replicateMutants: readonly Mutant[] = [
     file: protocol,
     find: '3 * (result.message.length + String(result.code ?? "").length)',
     replace: "0",
+    // The details of an error repeat its message, so their size alone would keep the entry small enough.
+    also: [{ file: protocol, find: " + (result.details?.length ?? 0)", replace: "" }],
     focus: "replicate",
     whyItMatters: "calls that throw make an entry too large, and all calls in it are refused",
   },
