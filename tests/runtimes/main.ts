@@ -254,24 +254,32 @@ async function compareSpeed(): Promise<void> {
 }
 
 async function compareSeeds(count: number): Promise<void> {
-  const expected = JSON.stringify(await traceHashes(count));
-  const program = (library: string): string =>
-    `const { traceHashes } = await import("${library}"); const hashes = JSON.stringify(await traceHashes(${count}));`;
-  const compare = (name: string, hashes: string): void =>
+  const program = (library: string, skipScenarios: boolean): string =>
+    `const { traceHashes } = await import("${library}");
+    const hashes = JSON.stringify(await traceHashes(${count}, ${skipScenarios}));`;
+  const compare = (name: string, hashes: string, expected: readonly string[]): void => {
+    const isSame = hashes === JSON.stringify(expected);
     record(
       name,
-      hashes === expected,
-      `${count} seeds of the simulation, ${
-        hashes === expected ? "same traces as" : "traces differ from those"
-      } on Deno`,
+      isSame,
+      `${count} seeds of the simulation: ${isSame ? "same traces as on Deno" : `other traces: ${hashes}`}`,
     );
+  };
+  const expected = await traceHashes(count, false);
+  await Deno.writeTextFile(
+    `${work}/compare.js`,
+    `${program("./seeds.js", false)} console.log(hashes); process.exit();`,
+  );
   for (const { name, program: runtime } of runtimes) {
-    await Deno.writeTextFile(`${work}/compare.js`, `${program("./seeds.js")} console.log(hashes); process.exit();`);
-    compare(name, (await run(runtime, "compare.js")).text);
+    const { text } = await run(runtime, "compare.js");
+    // Node 22.10 also prints a warning when more than ten calls share an AbortSignal.
+    compare(name, /^\[".*/m.exec(text)?.[0] ?? text, expected);
   }
   const isInstalled = (await new Deno.Command(chromium, { args: ["--version"] }).output().catch(() => null)) !== null;
   if (!isInstalled) return console.log(`       Chromium: skipped, because ${chromium} was not found; set CHROMIUM`);
-  compare("Chromium", await runInChromium(`${work}/seeds_in_a_page.js`, `${program("./library.js")} send(hashes);`));
+  // The scenarios need node:crypto and Buffer, which a page does not have.
+  const inPage = await runInChromium(`${work}/seeds_in_a_page.js`, `${program("./library.js", true)} send(hashes);`);
+  compare("Chromium", inPage, await traceHashes(count, true));
 }
 
 async function main(): Promise<number> {

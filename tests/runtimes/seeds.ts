@@ -21,8 +21,10 @@ if ("Bun" in globalThis) {
 }
 
 /** Runs the seeds from 1 to `count`, and returns the trace hash of each. */
-export async function traceHashes(count: number): Promise<string[]> {
+export async function traceHashes(count: number, skipScenarios: boolean): Promise<string[]> {
   const hashes: string[] = [];
-  for (let seed = 1; seed <= count; seed++) hashes.push((await runSeed(seed, { chaosMs: 2_000 })).traceHash);
+  for (let seed = 1; seed <= count; seed++) {
+    hashes.push((await runSeed(seed, { chaosMs: 2_000, skipScenarios })).traceHash);
+  }
   return hashes;
 }
