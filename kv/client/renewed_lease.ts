@@ -20,6 +20,12 @@ export const renewalShare = 1 / 3;
 /** The delay before retrying a renewal whose outcome is unknown, in milliseconds. */
 const retryMs = 20;
 
+/**
+ * The holder treats its lease as expired this many milliseconds early. Cluster time is rounded to whole milliseconds, so
+ * the cluster may end a lease that much too soon; see `roundingMs` in `raft/node/timestamps.ts`.
+ */
+const marginMs = 2;
+
 interface RenewedLeaseOptions {
   readonly clock: Clock;
   /** The duration of the lease, in milliseconds. Each renewal restarts it. */
@@ -58,7 +64,7 @@ export abstract class RenewedLease implements AsyncDisposable {
 
   /** Whether the lease is still held, according to this client's clock. */
   get isHeld(): boolean {
-    return !this.#isReleased && !this.#lost.signal.aborted && this.remainingMs > 0;
+    return !this.#isReleased && !this.#lost.signal.aborted && this.remainingMs > marginMs;
   }
 
   /**
