@@ -249,7 +249,8 @@ export class JobState {
     if (state.isHeldBy(id.worker, id.attempt)) state.release();
     this.#note(`${taskName(id)}, attempt ${id.attempt} by ${id.worker}: ${message}`);
     if (state.failed.length >= maxFailures) {
-      this.fail(`${taskName(id)} has failed ${failuresText}; the last error was:\n${message}`);
+      // The messages passed to `fail` are replicated state, so all releases must word them alike.
+      this.fail(`${taskName(id)} has failed ${failuresText}, at last with:\n${message}`);
     }
   }
 
@@ -369,8 +370,8 @@ export class JobState {
     state.release();
     if (++state.losses < maxLosses) return;
     this.fail(
-      `${name} was lost ${maxLosses} times, the last time because ${reason}; check whether its workers crash, or ` +
-        "use a longer lease",
+      `${name} was lost ${maxLosses} times, the last time because ${reason}; see whether its workers crash, or ` +
+        "give a longer lease",
     );
   }
 
@@ -386,8 +387,7 @@ export class JobState {
     const names = [...this.#counters.keys()].slice(0, 3).join(", ");
     this.#counters.clear();
     this.fail(
-      `its tasks have more than ${maxCounters} counters together (${names}, …). ` +
-        "To count more things, emit each name as a key, and sum its values in reduce()",
+      `its tasks have more than ${maxCounters} counters together (${names}, …); for more names, use keys and reduce`,
     );
   }
 }

@@ -217,8 +217,7 @@ function write(to: CborWriter, kind: number, ...fields: readonly (string | numbe
 
 /** Returns an error's message. A command may throw any value, and converting it to a string must not stop the node. */
 export function messageOf(error: unknown): string {
-  return truncatedMessageOf(error, maxMessageLength) ??
-    "The command threw a value that cannot be converted to a string";
+  return truncatedMessageOf(error, maxMessageLength) ?? "The command threw a value that cannot be converted to text";
 }
 
 /** Returns an error's `code`, which programs use to distinguish errors. */

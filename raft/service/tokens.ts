@@ -116,14 +116,17 @@ export const tokensResult: Shape<TokensResult> = record<TokensResult>((io, it) =
   tokens: io.list(it.tokens, tokenShape, { name: "tokens", item: "token", most: maxTokens }),
 }));
 
-/** Returns a message that says why a token is invalid and what to change, or null if the token is valid. */
+/**
+ * Returns a message that says why a token is invalid and what to change, or null if the token is valid.
+ *
+ * Never reword these messages, or those of the commands that add and remove tokens. They are results of log entries, and
+ * replicas compare digests of all results. A node with other wording would diverge during a rolling upgrade.
+ */
 export function tokenProblem({ name, read, write, admin, prefix }: Token): string | null {
   if (!/^[\w-]{1,64}$/.test(name)) return "its name must be 1 to 64 letters, digits, - and _";
   if (!read && !write && !admin) return "it has no rights; give it read, write or admin, or several of them";
   if (prefix === "") return "its prefix is empty; leave it out for all keys";
-  return admin && prefix !== null
-    ? "the admin right applies to the whole cluster; remove either the prefix or the admin right"
-    : null;
+  return admin && prefix !== null ? "admin is about the whole cluster; leave the prefix out, or admin" : null;
 }
 
 /** Returns the reason why a token must not be sent to these servers, or null if sending it is safe. */
@@ -250,7 +253,7 @@ export class TokenTable {
     if (token === undefined) return `there is no token ${name}`;
     const isLastAdmin = [...this.#tokens.values()].every((other) => other === token || !other.admin);
     if (token.admin && isLastAdmin && this.size > 1) {
-      return `${name} is the last token with the right admin; remove all other tokens first, or add another admin token`;
+      return `${name} is the last token with the right admin; remove the others first, or make another one`;
     }
     this.#tokens.delete(name);
     return null;

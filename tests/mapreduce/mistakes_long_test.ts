@@ -98,7 +98,7 @@ Deno.test("mistakes: a map with an endless loop fails the job, and the message n
   assertEquals([ended.code, ended.stdout], [1, ""]);
   assertMatch(
     ended.stderr,
-    /map task 0 has failed three times; the last error was:\nit has shown no progress .* in .*in.txt, line 2/,
+    /map task 0 has failed three times, at last with:\nit has shown no progress .* in .*in.txt, line 2/,
   );
 });
 

@@ -61,7 +61,7 @@ Deno.test("commands: a command fails cleanly even if the thrown value has no str
       throw Object.create(null);
     },
     "threw",
-    "cannot be converted to a string",
+    "cannot be converted to text",
   );
   const error = Object.defineProperty(new Error("sold out"), "code", {
     get() {

@@ -25,7 +25,7 @@ Deno.test("tokens: an invalid command is refused with advice, and changes nothin
     [adding({ ...ops, admin: false }), "it has no rights; give it read, write or admin"],
     [adding(reader), "the first token must have the right admin"],
     [adding({ ...ops, name: "a.b" }), "its name must be 1 to 64 letters"],
-    [adding({ ...ops, prefix: "a" }), "the admin right applies to the whole cluster"],
+    [adding({ ...ops, prefix: "a" }), "admin is about the whole cluster; leave the prefix out, or admin"],
     [{ ...adding(ops), hash: "7f" } as TokenCommand, "its hash must be a SHA-256"],
     [{ kind: "remove", name: "ops" }, "there is no token ops"],
   ];
@@ -50,7 +50,7 @@ Deno.test("tokens: the last admin token cannot be removed while other tokens exi
   table.apply(adding(reader));
   assertStringIncludes(
     table.apply({ kind: "remove", name: "ops" }).problem ?? "",
-    "the last token with the right admin",
+    "is the last token with the right admin; remove the others first, or make another one",
   );
   assertEquals(table.apply({ kind: "remove", name: "reader" }).tokens, [ops]);
   assertEquals(table.apply({ kind: "remove", name: "ops" }), { problem: null, tokens: [] });

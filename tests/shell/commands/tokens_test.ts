@@ -16,7 +16,7 @@ const usageErrors: readonly (readonly [words: string, message: string])[] = [
   ["token", "use token list, add or remove"],
   ["token add ops --servers 127.0.0.1:1", "it has no rights; add --read, --write or --admin"],
   ["token add a.b --read --servers 127.0.0.1:1", "its name must be 1 to 64 letters"],
-  ["token add ops --admin --prefix a --servers 127.0.0.1:1", "remove either the prefix or the admin right"],
+  ["token add ops --admin --prefix a --servers 127.0.0.1:1", "leave the prefix out, or admin"],
   ["token add ops --admin --servers 192.0.2.1:1", "tokens beyond this machine need TLS"],
   ["get k --token ops --servers 127.0.0.1:1", "it is not of the form that balsa token add prints"],
   [`get k --token ${someToken} --servers 127.0.0.1:1,192.0.2.1:1`, "on its way to 192.0.2.1:1"],
