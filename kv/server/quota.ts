@@ -7,7 +7,6 @@
  */
 import { getHeapStatistics } from "node:v8";
 import { maxStoreBytes } from "../limits.ts";
-import type { Operation } from "../operations/mod.ts";
 import { countMemorySince } from "../state/memory.ts";
 import type { Platform } from "../../raft/mod.ts";
 import type { Clock, Timer } from "../../raft/ports/clock.ts";
@@ -63,78 +62,33 @@ export function quotaWithin(heapLimitBytes: number, processLimitBytes: number): 
   return Math.floor(Math.max(mebibyte, Math.min(maxStoreBytes, inHeap, inProcess)));
 }
 
-interface QuotaUpdaterOptions {
-  /** The quota that fits into this node's memory, in bytes. */
-  readonly quotaBytes: number;
-  /** Returns the current quota. */
-  readonly current: () => number;
-  readonly isLeader: () => boolean;
-  readonly propose: (operation: Operation, onSettled: () => void) => void;
-  readonly clock: Clock;
-}
-
-/** Sets the quota while this node is the leader. */
-export class QuotaUpdater {
-  readonly #options: QuotaUpdaterOptions;
-  #timer: Timer | null = null;
-
-  /** Does nothing until {@link check} is called. */
-  constructor(options: QuotaUpdaterOptions) {
-    this.#options = options;
-  }
-
-  /** Proposes the quota if needed. Call it when this node may have become the leader. */
-  check(): void {
-    const { quotaBytes: bytes, current, isLeader, propose, clock } = this.#options;
-    if (this.#timer !== null || !isLeader() || current() === bytes) return;
-    this.#timer = clock.after(retryMs, () => {
-      this.#timer = null;
-      this.check();
-    });
-    propose({ kind: "setQuota", bytes }, () => {});
-  }
-
-  /** Stops the task. */
-  close(): void {
-    this.#timer?.cancel();
-  }
-}
-
-interface AccountingUpgraderOptions {
-  /** The replica. Its cluster time is 0 until it has applied an entry. */
-  readonly service: { readonly node: { readonly clusterVersion: number }; readonly clusterTimeMs: number };
-  /** See `Store.countsMemory`. */
-  readonly countsMemory: () => boolean;
-  readonly isLeader: () => boolean;
-  /** Proposes the command "countMemory". */
+interface LeaderRuleOptions {
+  /** Whether this node leads, and the replicated state still needs the change. */
+  readonly isDue: () => boolean;
   readonly propose: () => void;
   readonly clock: Clock;
 }
 
-/**
- * Changes how an upgraded cluster measures its data against the quota: by memory use instead of encoded size. The
- * leader proposes this switch once the `VersionUpgrader` has raised the cluster version. A new cluster needs no
- * proposal: it switches when it applies its first entry.
- */
-export class AccountingUpgrader {
-  readonly #options: AccountingUpgraderOptions;
+/** Repeats a proposal until it has taken effect. */
+export class LeaderRule {
+  readonly #options: LeaderRuleOptions;
   #timer: Timer | null = null;
   #isClosed = false;
 
   /** Does nothing until {@link check} is called. */
-  constructor(options: AccountingUpgraderOptions) {
+  constructor(options: LeaderRuleOptions) {
     this.#options = options;
   }
 
-  /** Proposes the switch as soon as the cluster supports it. Call it when this node may have become the leader. */
+  /** Proposes the change if it is due. Call it when this node may have become the leader. */
   check(): void {
-    const { service, countsMemory, isLeader, propose, clock } = this.#options;
-    if (this.#timer !== null || this.#isClosed || !isLeader() || countsMemory()) return;
+    const { isDue, propose, clock } = this.#options;
+    if (this.#timer !== null || this.#isClosed || !isDue()) return;
     this.#timer = clock.after(retryMs, () => {
       this.#timer = null;
       this.check();
     });
-    if (service.clusterTimeMs > 0 && service.node.clusterVersion >= countMemorySince) propose();
+    propose();
   }
 
   /** Stops the task. */
@@ -142,4 +96,14 @@ export class AccountingUpgrader {
     this.#isClosed = true;
     this.#timer?.cancel();
   }
+}
+
+/**
+ * Whether an upgraded cluster may switch its quota from encoded size to memory use. A new cluster needs no proposal: it
+ * switches when it applies its first entry. Until then, its cluster time is 0.
+ */
+export function mayCountMemory(
+  replica: { readonly node: { readonly clusterVersion: number }; readonly clusterTimeMs: number },
+): boolean {
+  return replica.clusterTimeMs > 0 && replica.node.clusterVersion >= countMemorySince;
 }

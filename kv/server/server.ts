@@ -12,7 +12,7 @@ import { type Operation, rejectInternalOperation } from "../operations/mod.ts";
 import type { KvQuery } from "../operations/queries.ts";
 import type { Outcome, Store } from "../state/store.ts";
 import { LeaseExpirer, proposeAll } from "./leader_tasks.ts";
-import { AccountingUpgrader, quotaFor, QuotaUpdater } from "./quota.ts";
+import { LeaderRule, mayCountMemory, quotaFor } from "./quota.ts";
 import { type BackupSchedule, BackupScheduler, validateSchedule } from "../../raft/admin/scheduled_backups.ts";
 import { VersionUpgrader } from "./version_upgrader.ts";
 
@@ -103,14 +103,15 @@ export async function startKvService(
     raiseVersion: (version, forMs) => service.raiseVersion(version, forMs),
     propose: (above, onSettled) => propose({ kind: "keepVersions", above }, onSettled),
   });
-  const current = (): number => machine.state.store.quotaBytes;
-  const quota = new QuotaUpdater({ isLeader, propose, clock, quotaBytes: fitBytes, current });
-  const accounting = new AccountingUpgrader({
-    isLeader,
+  const quota = new LeaderRule({
     clock,
-    service,
-    countsMemory: () => machine.state.store.countsMemory,
-    propose: () => propose({ kind: "countMemory" }, () => {}),
+    isDue: () => isLeader() && machine.state.store.quotaBytes !== fitBytes,
+    propose: () => propose({ kind: "setQuota", bytes: fitBytes }, () => {}),
+  });
+  const accounting = new LeaderRule({
+    clock,
+    isDue: () => isLeader() && !machine.state.store.countsMemory,
+    propose: () => mayCountMemory(service) && propose({ kind: "countMemory" }, () => {}),
   });
   onLeader = () => {
     versions.check();

@@ -46,3 +46,10 @@ export function finishMix(state: number): number {
   mixed = Math.imul(mixed ^ (mixed >>> 13), 0xc2b2ae35);
   return mixed ^ (mixed >>> 16);
 }
+
+/** Mixes the UTF-16 code units of a string into the state of a digest. */
+export function mixText(state: number, text: string): number {
+  let mixed = state;
+  for (let at = 0; at < text.length; at++) mixed = mixWord(mixed, text.charCodeAt(at));
+  return mixed;
+}

@@ -14,7 +14,7 @@
  */
 import { inspect } from "node:util";
 import { OrderedMap } from "../collections/ordered_map.ts";
-import { finishMix, mixWord } from "../encoding/checksums.ts";
+import { finishMix, mixText } from "../encoding/checksums.ts";
 import { describeNumber } from "../encoding/fields.ts";
 import { closeCopy, lateChange } from "./closed_copies.ts";
 import { bytesOfText, decodeOrdinary, decodePlain, encodePlain, textOfBytes } from "./codec.ts";
@@ -449,12 +449,6 @@ function assertRecordable(entries: number): void {
 
 function digestOf(text: string, value: string): number {
   return finishMix(mixText(mixText(text.length, text), value));
-}
-
-function mixText(state: number, text: string): number {
-  let mixed = state;
-  for (let at = 0; at < text.length; at++) mixed = mixWord(mixed, text.charCodeAt(at));
-  return mixed;
 }
 
 function closeValue(value: unknown, place: Place): void {

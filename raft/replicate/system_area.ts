@@ -19,7 +19,7 @@ import { OrderedMap } from "../collections/ordered_map.ts";
 import { CborError, type CborValue } from "../encoding/cbor.ts";
 import { CborReader } from "../encoding/cbor_reader.ts";
 import { CborWriter } from "../encoding/cbor_writer.ts";
-import { finishMix, mixWord } from "../encoding/checksums.ts";
+import { finishMix, mixText, mixWord } from "../encoding/checksums.ts";
 import { endFrame, frameOf, FrameReader } from "../encoding/snapshot_frames.ts";
 import { defineThresholds } from "../ports/thresholds.ts";
 import { bytesOfText, textOfBytes } from "./codec.ts";
@@ -189,12 +189,6 @@ export class SystemArea {
 
 /** Shared, because every use is synchronous. */
 const scratch = new CborWriter();
-
-function mixText(state: number, text: string): number {
-  let mixed = state;
-  for (let at = 0; at < text.length; at++) mixed = mixWord(mixed, text.charCodeAt(at));
-  return mixed;
-}
 
 function writeRecord(to: CborWriter, key: string, value: string | null): void {
   to.text(key);

@@ -8,6 +8,7 @@
  *
  * @module
  */
+import { finishMix } from "../encoding/checksums.ts";
 import type { Random } from "../ports/clock.ts";
 
 /** A seeded source of random numbers. */
@@ -103,7 +104,5 @@ function hashText(text: string, basis: number): number {
   for (let position = 0; position < text.length; position++) {
     hash = Math.imul(hash ^ text.charCodeAt(position), 0x01000193);
   }
-  hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
-  hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
-  return hash ^ (hash >>> 16);
+  return finishMix(hash);
 }

@@ -96,50 +96,36 @@ export const untilInputEndsFlag = "--until-input-ends";
 
 /** Returns the arguments of a child process that runs a node with these settings. */
 export function toArguments(settings: NodeSettings): string[] {
-  const {
-    id,
-    listen,
-    advertise,
-    peers,
-    join,
-    dataDir,
-    clusterName,
-    isInsecure,
-    http,
-    api,
-    maxConnections,
-    log,
-    tls,
-    maxRaftState,
-    backups,
-    upgradeAfterMs,
-    shards,
-  } = settings;
-  return [
-    `--id=${id}`,
-    `--listen=${listen}`,
-    ...(advertise === undefined ? [] : [`--advertise=${advertise}`]),
-    `--data=${dataDir}`,
-    `--cluster=${clusterName}`,
-    ...(peers === undefined ? [] : [`--peers=${Object.entries(peers).map((pair) => pair.join("=")).join(",")}`]),
-    ...(join === undefined ? [] : [`--join=${join.join(",")}`]),
-    ...(isInsecure ? ["--insecure"] : []),
-    ...(http === undefined ? [] : [`--http=${http}`]),
-    ...(api === undefined ? [] : [`--api=${api.listen}`]),
-    ...(api?.origins === undefined ? [] : [`--api-origins=${api.origins.join(",")}`]),
-    ...(api?.hosts === undefined ? [] : [`--api-hosts=${api.hosts.join(",")}`]),
-    ...(maxConnections === undefined ? [] : [`--max-connections=${maxConnections}`]),
-    ...(log?.format === undefined ? [] : [`--log-format=${log.format}`]),
-    ...(log?.level === undefined ? [] : [`--log-level=${log.level}`]),
-    ...(tls === undefined ? [] : [`--tls-cert=${tls.cert}`, `--tls-key=${tls.key}`, `--tls-ca=${tls.ca}`]),
-    ...(maxRaftState === undefined ? [] : [`--max-raft-state=${maxRaftState}B`]),
-    ...(backups === undefined ? [] : [`--backups=${backups.directory}`]),
-    ...(backups?.everyMs === undefined ? [] : [`--backup-every=${backups.everyMs}ms`]),
-    ...(backups?.keep === undefined ? [] : [`--backup-keep=${backups.keep}`]),
-    ...(upgradeAfterMs === undefined ? [] : [`--upgrade-after=${upgradeAfterMs}ms`]),
-    ...(shards === undefined ? [] : [`--group=${shards.group}`, `--controllers=${shards.controllers.join(",")}`]),
-    untilInputEndsFlag,
-  ];
+  const { api, backups, log, peers, shards, tls } = settings;
+  const withUnit = (amount: number | undefined, unit: string) => amount === undefined ? undefined : amount + unit;
+  const flags = {
+    id: settings.id,
+    listen: settings.listen,
+    advertise: settings.advertise,
+    data: settings.dataDir,
+    cluster: settings.clusterName,
+    peers: peers && Object.entries(peers).map((pair) => pair.join("=")),
+    join: settings.join,
+    insecure: settings.isInsecure || undefined,
+    http: settings.http,
+    api: api?.listen,
+    apiOrigins: api?.origins,
+    apiHosts: api?.hosts,
+    maxConnections: settings.maxConnections,
+    logFormat: log?.format,
+    logLevel: log?.level,
+    tlsCert: tls?.cert,
+    tlsKey: tls?.key,
+    tlsCa: tls?.ca,
+    maxRaftState: withUnit(settings.maxRaftState, "B"),
+    backups: backups?.directory,
+    backupEvery: withUnit(backups?.everyMs, "ms"),
+    backupKeep: backups?.keep,
+    upgradeAfter: withUnit(settings.upgradeAfterMs, "ms"),
+    ...shards,
+  };
+  const given = Object.entries(flags).filter(([, value]) => value !== undefined);
+  return [...given.map(([name, value]) => `--${dashed(name)}${value === true ? "" : `=${value}`}`), untilInputEndsFlag];
 }
 
 /** Parses the arguments that {@link toArguments} returns. */

@@ -357,17 +357,14 @@ export class ShardController implements AsyncDisposable {
     settleCheck.assert("settled()", options, { number: [number, "number"] });
     const { clock } = this.#clerk;
     const limits = sharedDeadline(options, clock);
-    let noticedMs = clock.monotonicMs();
+    const notify = notifierOf(limits, clock);
     for (;;) {
       const pollStartMs = clock.monotonicMs();
       const configuration = await newestConfiguration(this.#clerk, limits) ?? this.#first();
       const reports = await reportsOf(configuration, this.#connections, this.#statusTimeoutMs);
       const waits = waitsOf(reports, configuration).filter((wait) => concerns(wait, configuration, options.shards));
       if (configuration.number >= number && waits.length === 0) return configuration;
-      if (clock.monotonicMs() >= noticedMs + noticeMs) {
-        noticedMs = clock.monotonicMs();
-        options.onWaiting?.(waits);
-      }
+      notify(waits);
       const isLate = await sleepBetweenPolls(limits, clock, clock.monotonicMs() - pollStartMs);
       if (limits.signal?.aborted) {
         throw new ClerkError("aborted", "Cannot wait for the shards to be moved: the signal was aborted");
@@ -410,14 +407,11 @@ export class ShardController implements AsyncDisposable {
     settleCheck.assert("passedOn()", options, { group: [group, "number"] });
     const { clock } = this.#clerk;
     const limits = sharedDeadline(options, clock);
-    let noticedMs = clock.monotonicMs();
+    const notify = notifierOf(limits, clock);
     for (;;) {
       const [wait] = await this.#waitsFor(group, limits);
       if (wait === undefined) return;
-      if (clock.monotonicMs() >= noticedMs + noticeMs) {
-        noticedMs = clock.monotonicMs();
-        options.onWaiting?.([wait]);
-      }
+      notify([wait]);
       if (await sleepBetweenPolls(limits, clock)) {
         const text = `Cannot confirm that group ${group}'s servers can be stopped: keep them running; ${
           waitText(wait)
@@ -535,7 +529,7 @@ export class ShardController implements AsyncDisposable {
   ): Promise<{ readonly clusterIds: Readonly<Record<GroupId, string>> } | ShardRefusal> {
     const clusterIds: Record<GroupId, string> = {};
     const { clock } = this.#clerk;
-    let noticedMs = clock.monotonicMs();
+    const notify = notifierOf(limits, clock);
     for (const group of groupsOf({ groups })) {
       for (;;) {
         const servers = groups[group] ?? [];
@@ -555,10 +549,7 @@ export class ShardController implements AsyncDisposable {
         }
         if (identity.kind !== "silentGroup") return identity;
         const { problem: reason } = identity;
-        if (clock.monotonicMs() >= noticedMs + noticeMs) {
-          noticedMs = clock.monotonicMs();
-          limits.onWaiting?.([waitFor(group, reason)]);
-        }
+        notify([waitFor(group, reason)]);
         if (await sleepBetweenPolls(limits, clock)) return identity;
       }
     }
@@ -611,4 +602,14 @@ async function sleepBetweenPolls(
   const isLate = remainingMs <= settlePollMs + pollMs;
   await sleep(clock, isLate ? Math.max(0, remainingMs) : settlePollMs, signal).catch(() => {});
   return isLate || signal?.aborted === true;
+}
+
+/** Returns a function that calls `onWaiting` at most once every {@link noticeMs}. */
+function notifierOf({ onWaiting }: SettleOptions, clock: Clock): (waits: readonly GroupWait[]) => void {
+  let noticedMs = clock.monotonicMs();
+  return (waits) => {
+    if (clock.monotonicMs() < noticedMs + noticeMs) return;
+    noticedMs = clock.monotonicMs();
+    onWaiting?.(waits);
+  };
 }

@@ -7,7 +7,7 @@
 import { ExpiryBudget } from "../../machine/machine.ts";
 import { type KvStatus, kvStatusOf } from "../../protocol.ts";
 import { LeaseExpirer, proposeAll } from "../../server/leader_tasks.ts";
-import { AccountingUpgrader, quotaFor } from "../../server/quota.ts";
+import { LeaderRule, mayCountMemory, quotaFor } from "../../server/quota.ts";
 import { VersionUpgrader } from "../../server/version_upgrader.ts";
 import { historiesPerGroup } from "../../state/watches.ts";
 import { Connections } from "../connections.ts";
@@ -113,7 +113,7 @@ export class ShardServer implements AsyncDisposable {
   readonly #mover: Mover;
   readonly #leaseExpirer: LeaseExpirer;
   readonly #versions: VersionUpgrader;
-  readonly #accounting: AccountingUpgrader;
+  readonly #accounting: LeaderRule;
   readonly #running: Promise<void>;
 
   private constructor(
@@ -163,12 +163,10 @@ export class ShardServer implements AsyncDisposable {
         replica.submitDecoded(command, machine.commandCodec.encode(command), onEnded);
       },
     });
-    this.#accounting = new AccountingUpgrader({
+    this.#accounting = new LeaderRule({
       clock: opened.clock,
-      service: replica,
-      countsMemory: () => machine.state.countsMemory,
-      isLeader: () => leader.leads,
-      propose: () => void leader.submit({ kind: "countMemory" }).catch(onFailed),
+      isDue: () => leader.leads && !machine.state.countsMemory,
+      propose: () => mayCountMemory(replica) && void leader.submit({ kind: "countMemory" }).catch(onFailed),
     });
     this.#service = new GroupService({
       machine,

@@ -7,6 +7,7 @@
  *
  * @module
  */
+import { finishMix } from "../../encoding/checksums.ts";
 
 /** When operations were called and when they returned. */
 export interface Timing {
@@ -225,7 +226,7 @@ export class VisitedConfigurations {
 
   /** Adds the configuration. Returns false if it was already present. */
   add(open: TakenSet, state: number): boolean {
-    const hash = mix(open.hash ^ Math.imul(state + 1, 0x9e3779b1));
+    const hash = finishMix(open.hash ^ Math.imul(state + 1, 0x9e3779b1));
     const start = this.#append(open, state);
     const mask = this.#slots.length - 1;
     for (let slot = hash & mask;; slot = (slot + 1) & mask) {
@@ -292,13 +293,4 @@ export class VisitedConfigurations {
     this.#slots = slots;
     this.#hashes = hashes;
   }
-}
-
-/** Mixes a hash so that all of its bits affect the low bits (the finalizer of MurmurHash3). */
-function mix(hash: number): number {
-  let mixed = hash ^ (hash >>> 16);
-  mixed = Math.imul(mixed, 0x85ebca6b);
-  mixed ^= mixed >>> 13;
-  mixed = Math.imul(mixed, 0xc2b2ae35);
-  return mixed ^ (mixed >>> 16);
 }
