@@ -195,7 +195,7 @@ const mayImport: ImportRules = {
   "shell/program.ts": ["shell/", "raft/internal.ts", "deno.json"],
 
   // Builds for Node, Bun and web pages.
-  "tools/": ["web/tape.ts", "package.json"],
+  "tools/": ["web/common/tape.ts", "package.json"],
   // The documentation page that lists the flags is generated from the definitions of the shell's commands.
   "tools/flags_page.ts": ["shell/", "raft/internal.ts"],
   // A release has one module per entry point, so the build needs the names that each entry point exports.

@@ -4,15 +4,15 @@
  *
  * @module
  */
-import type { TraceReplay } from "../web/tape.ts";
+import type { TraceReplay } from "../web/common/tape.ts";
 import { forDrawing, root, scriptFor } from "./targets.ts";
 
 const pages = new URL("web/", root);
 
-/** Reads a file from `web/`, and replaces the placeholder `<!-- stage -->` with the contents of `stage.html`. */
+/** Reads a file from `web/`, and replaces the placeholder `<!-- stage -->` with the contents of `common/stage.html`. */
 export async function readPage(name: string): Promise<string> {
   const text = await Deno.readTextFile(new URL(name, pages));
-  return text.includes("<!-- stage -->") ? text.replace("<!-- stage -->", await readPage("stage.html")) : text;
+  return text.includes("<!-- stage -->") ? text.replace("<!-- stage -->", await readPage("common/stage.html")) : text;
 }
 
 /** Returns `NAME.html` as a self-contained page. Inlines the bundled `NAME.ts`, the style sheet `style`, and `data`. */
@@ -30,5 +30,9 @@ export async function wholePage(name: string, style: string, data = ""): Promise
 export function traceReplayPage(replay: TraceReplay): Promise<string> {
   // Escape "<", because "</" would close the script element and "<!--" would change how the element is parsed.
   const json = JSON.stringify(replay).replaceAll("<", "\\u003c");
-  return wholePage("trace_replay", "stage.css", `<script type="application/json" id="film">${json}</script>`);
+  return wholePage(
+    "playground/trace_replay",
+    "common/stage.css",
+    `<script type="application/json" id="film">${json}</script>`,
+  );
 }

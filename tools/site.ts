@@ -55,11 +55,11 @@ class Site {
 
   /** Writes the playground. It links to source files, which are added to `#sources` so that they become pages. */
   async writePlayground(): Promise<void> {
-    const script = await scriptFor("web/playground.ts");
+    const script = await scriptFor("web/playground/playground.ts");
     for (const [, file] of script.matchAll(/file:"([\w/]+\.ts)"/g)) this.#sources.add(file ?? "");
     this.#write("docs/playground/playground.js", script);
     this.#write("docs/playground/index.html", await readPage("../docs/playground/index.html"));
-    this.#write("docs/playground/stage.css", await readPage("stage.css"));
+    this.#write("docs/playground/stage.css", await readPage("common/stage.css"));
   }
 
   /** Writes a page for each path in `#sources`. */

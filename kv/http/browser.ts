@@ -1,5 +1,5 @@
 /**
- * Serves the key browser, a web page for viewing and editing keys. Its source is `web/keys*`.
+ * Serves the key browser, a web page for viewing and editing keys. Its source is `web/keys/`.
  *
  * @module
  */

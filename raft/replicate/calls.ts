@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { AlterationFinder, warnOnce } from "./alterations.ts";
-import { decodeOrdinary, encodeArgument } from "./codec.ts";
-import { StateError } from "./copy.ts";
+import { AlterationFinder, warnOnce } from "./state/alterations.ts";
+import { decodeOrdinary, encodeArgument } from "./state/codec.ts";
+import { StateError } from "./state/copy.ts";
 import { errorFrom, type ThrownError } from "./error_details.ts";
 import { keyProblem, needsUpgrade, type ObjectCall, type ObjectResult } from "./object_protocol.ts";
 import { systemVersion } from "./system_area.ts";

@@ -25,12 +25,12 @@
  *
  * @module
  */
-import { Follow } from "./follow.ts";
+import { Follow } from "./feed/follow.ts";
 import { objectProtocol } from "./object_protocol.ts";
 import { callsOf, readCheck } from "./calls.ts";
 import type { Replicated } from "./replicate.ts";
-import { StateCopy } from "./state_copy.ts";
-import { Viewers } from "./viewers.ts";
+import { StateCopy } from "./feed/state_copy.ts";
+import { Viewers } from "./feed/viewers.ts";
 import { realPlatform } from "../embed/open.ts";
 import { ServiceClient } from "../service/client/client.ts";
 import { serviceClientCheck, type ServiceClientOptions, settingsOf } from "../service/client/options.ts";

@@ -11,7 +11,7 @@
  * @module
  */
 import { truncate, truncatedMessageOf } from "../encoding/truncate.ts";
-import { decodeOrdinary, decodePlain, encodePlain } from "./codec.ts";
+import { decodeOrdinary, decodePlain, encodePlain } from "./state/codec.ts";
 
 /** Limits for an error and its causes: the size of all their properties in bytes, and the length of the chain. */
 const maxPropertiesBytes = 16 * 1024;

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { StateError } from "./copy.ts";
+import { StateError } from "./state/copy.ts";
 import type { NodeOptions } from "../embed/open.ts";
 
 /** The nodes of this process by data directory. The map is global, so that it survives a hot reload of this module. */

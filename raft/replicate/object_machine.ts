@@ -14,9 +14,9 @@ import { ShapeError } from "../encoding/fields.ts";
 import { digestOf } from "../node/value_digest.ts";
 import { type Clock, type Random, realClock, realRandom } from "../ports/clock.ts";
 import type { CommandContext, Protocol, RepeatContext, Restoring, ServedMachine } from "../service/served_machine.ts";
-import { type Alteration, StateBrokenError, StateError } from "./copy.ts";
-import { Feed } from "./feed.ts";
-import type { FeedAnswer, FeedQuery } from "./feed_protocol.ts";
+import { type Alteration, StateBrokenError, StateError } from "./state/copy.ts";
+import { Feed } from "./feed/feed.ts";
+import type { FeedAnswer, FeedQuery } from "./feed/feed_protocol.ts";
 import {
   encodedUndefined,
   encodeResult,
@@ -28,9 +28,9 @@ import {
 } from "./object_protocol.ts";
 import { type CommandSources, deterministic, randomFrom, sourcesOf } from "./old_commands.ts";
 import { Program, type ProgramOptions, type ReplicatedCommand, versionCounter } from "./program.ts";
-import { failingCounter, hasRecurring } from "./schedule.ts";
+import { failingCounter, hasRecurring } from "./jobs/schedule.ts";
 import { SpeculativeObject } from "./speculative_object.ts";
-import { decodePlain, maxEntries, PlainState, StateReader } from "./state.ts";
+import { decodePlain, maxEntries, PlainState, StateReader } from "./state/state.ts";
 import { hasSystemWrites, splitChanges, SystemArea, SystemAreaReader, systemVersion, tables } from "./system_area.ts";
 
 /** A state with its commands. */

@@ -27,9 +27,9 @@ import type { CborWriter } from "../encoding/cbor_writer.ts";
 import { ShapeError } from "../encoding/fields.ts";
 import { truncate, truncatedMessageOf } from "../encoding/truncate.ts";
 import type { Protocol } from "../service/served_machine.ts";
-import { encodePlain } from "./codec.ts";
-import { StateError } from "./copy.ts";
-import { type FeedAnswer, feedAnswers, feedQueries, type FeedQuery } from "./feed_protocol.ts";
+import { encodePlain } from "./state/codec.ts";
+import { StateError } from "./state/copy.ts";
+import { type FeedAnswer, feedAnswers, feedQueries, type FeedQuery } from "./feed/feed_protocol.ts";
 import { systemVersion } from "./system_area.ts";
 
 /** A call of one of the program's commands. */

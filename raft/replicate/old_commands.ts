@@ -7,7 +7,7 @@
 import { checksumOfText } from "../encoding/checksums.ts";
 import { CallError } from "../service/client/call_error.ts";
 import type { ClusterStatus, MemberReport } from "../service/status.ts";
-import { StateError } from "./copy.ts";
+import { StateError } from "./state/copy.ts";
 
 // While such a command runs, nondeterministic functions are replaced with stubs. A stub throws an error that suggests
 // an alternative. All replicas therefore reject the command on its first call, instead of diverging later.

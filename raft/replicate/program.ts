@@ -21,9 +21,9 @@
  */
 import { describeNumber } from "../encoding/fields.ts";
 import type { Tell } from "../monitoring/events.ts";
-import { warnOnce } from "./alterations.ts";
-import { type Alteration, StateError } from "./copy.ts";
-import type { PlainState } from "./state.ts";
+import { warnOnce } from "./state/alterations.ts";
+import { type Alteration, StateError } from "./state/copy.ts";
+import type { PlainState } from "./state/state.ts";
 import { type SystemArea, systemVersion, tables } from "./system_area.ts";
 import { quote } from "../encoding/truncate.ts";
 

@@ -6,7 +6,7 @@
  */
 import { CallError } from "../service/client/call_error.ts";
 import type { ServiceCallOptions, ServiceReadOptions } from "../service/client/options.ts";
-import { StateError } from "./copy.ts";
+import { StateError } from "./state/copy.ts";
 import type { ObjectMachine } from "./object_machine.ts";
 import { initialProblem } from "./object_protocol.ts";
 import { versionCounter } from "./program.ts";

@@ -32,19 +32,19 @@
  *
  * @module
  */
-import { assignedVariable } from "./assigned_variable.ts";
+import { assignedVariable } from "./state/assigned_variable.ts";
 import { callsOf, readCheck, type ReplicatedCalls } from "./calls.ts";
-import { ContactMonitor } from "./contact_monitor.ts";
-import { StateError, withPrototypes } from "./copy.ts";
-import { Follow, type FollowOptions } from "./follow.ts";
+import { ContactMonitor } from "./feed/contact_monitor.ts";
+import { StateError, withPrototypes } from "./state/copy.ts";
+import { Follow, type FollowOptions } from "./feed/follow.ts";
 import { claimProcess, closeWithServer } from "./host_process.ts";
 import { ObjectMachine } from "./object_machine.ts";
 import { MemberPrograms } from "./old_commands.ts";
 import type { ProgramOptions, ReplicatedCommand } from "./program.ts";
 import { Readiness } from "./readiness.ts";
 import { Scheduler } from "./scheduler.ts";
-import type { CommandState, CopiedAnswer, ReadFunction, StorableState } from "./state_types.ts";
-import { Viewers } from "./viewers.ts";
+import type { CommandState, CopiedAnswer, ReadFunction, StorableState } from "./state/state_types.ts";
+import { Viewers } from "./feed/viewers.ts";
 import { type BackupSchedule, BackupScheduler, backupsKind, validateSchedule } from "../admin/scheduled_backups.ts";
 import { EventLog, type NodeEvent } from "../monitoring/events.ts";
 import { defaultUpgradeAfterMs } from "../node/members_port.ts";
@@ -72,7 +72,7 @@ export type {
   Scalar,
   StorableState,
   UntypedList,
-} from "./state_types.ts";
+} from "./state/state_types.ts";
 export type {
   CommandResult,
   EffectContext,
@@ -82,10 +82,10 @@ export type {
   ReplicatedContext,
   ReplicatedEffect,
 } from "./program.ts";
-export { ReplicatedMap, type ReplicatedRange } from "./replicated_map.ts";
-export { type LargeCollection, StateError } from "./copy.ts";
+export { ReplicatedMap, type ReplicatedRange } from "./state/replicated_map.ts";
+export { type LargeCollection, StateError } from "./state/copy.ts";
 export type { ThrownError } from "./error_details.ts";
-export type { Follow, FollowOptions } from "./follow.ts";
+export type { Follow, FollowOptions } from "./feed/follow.ts";
 export { CallError, type CallErrorReason } from "../service/client/call_error.ts";
 
 /** Options of {@link replicate}: the node, the state and its commands. */

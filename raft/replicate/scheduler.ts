@@ -17,8 +17,8 @@
 import { defineThresholds } from "../ports/thresholds.ts";
 import type { Service } from "../service/server/server.ts";
 import type { ClusterStatus } from "../service/status.ts";
-import { EffectRunner } from "./effects.ts";
-import type { FeedAnswer, FeedQuery } from "./feed_protocol.ts";
+import { EffectRunner } from "./jobs/effects.ts";
+import type { FeedAnswer, FeedQuery } from "./feed/feed_protocol.ts";
 import type { ObjectMachine } from "./object_machine.ts";
 import type { ObjectCommand, ObjectResult } from "./object_protocol.ts";
 import { versionCounter } from "./program.ts";

@@ -12,12 +12,12 @@ import { CborWriter } from "../encoding/cbor_writer.ts";
 import type { Random } from "../ports/clock.ts";
 import { defineThresholds } from "../ports/thresholds.ts";
 import type { EntryContext, RunContext, Running, RunTask } from "../service/served_machine.ts";
-import { writeCheck, writeInitial } from "./changes.ts";
-import { decodeOrdinary } from "./codec.ts";
-import { type Alteration, StateBrokenError, StateError } from "./copy.ts";
+import { writeCheck, writeInitial } from "./state/changes.ts";
+import { decodeOrdinary } from "./state/codec.ts";
+import { type Alteration, StateBrokenError, StateError } from "./state/copy.ts";
 import { detailsOf, stackOf } from "./error_details.ts";
-import { fingerprintOf, forgetExpired, recall, refusalIfFull, remember } from "./idempotency.ts";
-import type { Invocation } from "./inherited.ts";
+import { fingerprintOf, forgetExpired, recall, refusalIfFull, remember } from "./jobs/idempotency.ts";
+import type { Invocation } from "./state/inherited.ts";
 import {
   encodedUndefined,
   encodeResult,
@@ -30,8 +30,8 @@ import {
   type ObjectResult,
 } from "./object_protocol.ts";
 import { type Program, type ReplicatedContext, type Stored, versionCounter } from "./program.ts";
-import { hasRecurring, jobAt, Schedule } from "./schedule.ts";
-import { manyEntries, maxEntries, type PlainState } from "./state.ts";
+import { hasRecurring, jobAt, Schedule } from "./jobs/schedule.ts";
+import { manyEntries, maxEntries, type PlainState } from "./state/state.ts";
 import { type SystemArea, systemVersion, tables } from "./system_area.ts";
 
 const thresholds = defineThresholds("idempotency", {

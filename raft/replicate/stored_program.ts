@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { withPrototypes } from "./copy.ts";
+import { withPrototypes } from "./state/copy.ts";
 import { ObjectMachine } from "./object_machine.ts";
 import { versionCounter } from "./program.ts";
 import { tables } from "./system_area.ts";

@@ -22,7 +22,7 @@ import { CborWriter } from "../encoding/cbor_writer.ts";
 import { finishMix, mixText, mixWord } from "../encoding/checksums.ts";
 import { endFrame, frameOf, FrameReader } from "../encoding/snapshot_frames.ts";
 import { defineThresholds } from "../ports/thresholds.ts";
-import { bytesOfText, textOfBytes } from "./codec.ts";
+import { bytesOfText, textOfBytes } from "./state/codec.ts";
 
 /** The first cluster version that has a system area; see `core/version.ts`. */
 export const systemVersion = 7;

@@ -6,8 +6,8 @@
  * @module
  */
 import process from "node:process";
-import { ReplicatedMap } from "../../raft/replicate/replicated_map.ts";
-import { PlainState, StateReader } from "../../raft/replicate/state.ts";
+import { ReplicatedMap } from "../../raft/replicate/state/replicated_map.ts";
+import { PlainState, StateReader } from "../../raft/replicate/state/state.ts";
 import { reachableBytes } from "../lab/memory/reachable_bytes.ts";
 
 interface Account {

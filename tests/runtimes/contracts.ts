@@ -22,7 +22,7 @@ import "../raft/embed/health_test.ts";
 import "../raft/monitoring/cached_test.ts";
 import "../raft/monitoring/http_test.ts";
 import "../raft/ports/host_names_test.ts";
-import "../raft/replicate/plain_state_test.ts";
+import "../raft/replicate/state/plain_state_test.ts";
 import "../raft/service/tokens_test.ts";
 import "./cluster.ts";
 import { runTests } from "./register.ts";

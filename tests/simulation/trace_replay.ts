@@ -4,9 +4,9 @@
  *
  * @module
  */
-import { describeMessage } from "../../web/messages.ts";
-import { record } from "../../web/recorder.ts";
-import { emptyTape, type Flight, forgetBefore, linkName, type Tape } from "../../web/tape.ts";
+import { describeMessage } from "../../web/playground/messages.ts";
+import { record } from "../../web/playground/recorder.ts";
+import { emptyTape, type Flight, forgetBefore, linkName, type Tape } from "../../web/common/tape.ts";
 import type { PeerMessage, RaftEvent } from "../../raft/core/message.ts";
 import { Raft } from "../../raft/core/raft.ts";
 import { nameOf } from "../../raft/core/types.ts";

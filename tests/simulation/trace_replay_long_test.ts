@@ -1,5 +1,5 @@
 import { assert, assertEquals } from "@std/assert";
-import type { TraceReplay } from "../../web/tape.ts";
+import type { TraceReplay } from "../../web/common/tape.ts";
 import { replaySeed } from "./trace_replay.ts";
 import { runSeed } from "./run_seed.ts";
 

@@ -5,7 +5,7 @@
  * @module
  */
 import { assert, assertEquals, assertNotEquals, assertRejects } from "@std/assert";
-import { scenes } from "../../web/scenes.ts";
+import { scenes } from "../../web/playground/scenes.ts";
 import { run } from "../../tools/run.ts";
 import { rootPath } from "../../tools/targets.ts";
 import { BrowserPage } from "../runtimes/browser_page.ts";

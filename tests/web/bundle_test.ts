@@ -7,5 +7,5 @@ import { assertStringIncludes } from "@std/assert";
 import { scriptFor } from "../../tools/targets.ts";
 
 Deno.test("the playground bundles for a browser; if not, add the missing import to tools/browser.ts", async () => {
-  assertStringIncludes(await scriptFor("web/playground.ts"), "Figure 8 of the paper");
+  assertStringIncludes(await scriptFor("web/playground/playground.ts"), "Figure 8 of the paper");
 });

@@ -11,7 +11,7 @@ import {
   statisticsOf,
   summaryOf,
   verdictOf,
-} from "../../web/live_view.ts";
+} from "../../web/status/live_view.ts";
 import {
   type ClusterStatus,
   type MemberReport,

@@ -5,9 +5,9 @@
  * @module
  */
 import { assert, assertEquals } from "@std/assert";
-import { scenes } from "../../web/scenes.ts";
-import { latest, newestEntry, type NodeFrame, termAt } from "../../web/tape.ts";
-import { World } from "../../web/world.ts";
+import { scenes } from "../../web/playground/scenes.ts";
+import { latest, newestEntry, type NodeFrame, termAt } from "../../web/common/tape.ts";
+import { World } from "../../web/playground/world.ts";
 
 /** Plays a scene to its end. */
 async function play(id: string): Promise<World> {

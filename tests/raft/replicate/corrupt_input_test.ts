@@ -4,11 +4,11 @@ import { type CborValue, encodeCbor } from "../../../raft/encoding/cbor.ts";
 import { CborError } from "../../../raft/encoding/cbor_value.ts";
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
 import { endFrame, frameOf } from "../../../raft/encoding/snapshot_frames.ts";
-import { changeCodes, replayChanges, writeChanges } from "../../../raft/replicate/changes.ts";
-import { decodePlain, encodeCopy } from "../../../raft/replicate/codec.ts";
-import { StateError } from "../../../raft/replicate/copy.ts";
+import { changeCodes, replayChanges, writeChanges } from "../../../raft/replicate/state/changes.ts";
+import { decodePlain, encodeCopy } from "../../../raft/replicate/state/codec.ts";
+import { StateError } from "../../../raft/replicate/state/copy.ts";
 import { ObjectMachine } from "../../../raft/replicate/object_machine.ts";
-import { PlainState } from "../../../raft/replicate/state.ts";
+import { PlainState } from "../../../raft/replicate/state/state.ts";
 
 type Row = readonly [code: number, key: string, first: unknown, second?: unknown];
 

@@ -1,7 +1,7 @@
 import { assert, assertEquals, assertInstanceOf, assertThrows } from "@std/assert";
 import { deterministic, randomFrom } from "../../../raft/replicate/old_commands.ts";
-import { PlainState } from "../../../raft/replicate/state.ts";
-import { StateError } from "../../../raft/replicate/copy.ts";
+import { PlainState } from "../../../raft/replicate/state/state.ts";
+import { StateError } from "../../../raft/replicate/state/copy.ts";
 import { lowerGuard, raiseGuard, RealWorldError } from "../../../raft/testing/simulation.ts";
 
 const nondeterministicCalls: readonly (readonly [() => unknown, string])[] = [

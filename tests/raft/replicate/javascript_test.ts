@@ -14,7 +14,7 @@ import {
   ReplicatedMap,
   StateError,
 } from "../../../raft/replicate/replicate.ts";
-import { PlainState } from "../../../raft/replicate/state.ts";
+import { PlainState } from "../../../raft/replicate/state/state.ts";
 
 type Plain = ReturnType<typeof initial> & Record<string, unknown>;
 type Step<State = Plain, Argument = undefined> = (

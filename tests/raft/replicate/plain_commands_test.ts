@@ -6,7 +6,7 @@ import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { inspect } from "node:util";
 import vm from "node:vm";
 import { MemoryPlatform } from "../../../raft/embed/platform.ts";
-import { assignedVariable } from "../../../raft/replicate/assigned_variable.ts";
+import { assignedVariable } from "../../../raft/replicate/state/assigned_variable.ts";
 import { CallError, CommandError, replicate, ReplicatedMap, StateError } from "../../../raft/replicate/replicate.ts";
 
 const address = "127.0.0.1:7001";

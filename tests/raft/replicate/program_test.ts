@@ -12,7 +12,7 @@ import {
 } from "../../../raft/replicate/replicate.ts";
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
 import { ObjectMachine } from "../../../raft/replicate/object_machine.ts";
-import { PlainState } from "../../../raft/replicate/state.ts";
+import { PlainState } from "../../../raft/replicate/state/state.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { AppCluster } from "./app_cluster.ts";
 

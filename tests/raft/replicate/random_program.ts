@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { copyPlain } from "../../../raft/replicate/copy.ts";
+import { copyPlain } from "../../../raft/replicate/state/copy.ts";
 import type { SeededRandom } from "../../../raft/testing/seeded_random.ts";
 
 const keys = ["a", "b", "cd", "7", "10", "__proto__", "constructor", "then", ""] as const;

@@ -115,7 +115,7 @@ export const replicateMutants: readonly Mutant[] = [
   {
     name: "replicate-replaced-object-in-another-order",
     origin: "comparing an object with its replacement includes the order of the keys",
-    file: "raft/replicate/changes.ts",
+    file: "raft/replicate/state/changes.ts",
     find: "if (isKept ? !Object.is(kept[at], key) : hasKey(old, key)) return null;",
     replace: "",
     focus: "replicate",
@@ -222,7 +222,7 @@ export const replicateMutants: readonly Mutant[] = [
       '      if ((error as Error).name === "CborError") throw error;\n      const failure = this.#reportFailure(request, error);\n',
     // Produces a reply that cannot be encoded. On its own, this edit violates the check "connect" but stops no node.
     also: [{
-      file: "raft/replicate/feed_protocol.ts",
+      file: "raft/replicate/feed/feed_protocol.ts",
       find: "to.array(2 * answer.changes.length);",
       replace: "to.array(answer.changes.length > 2 ? 70_000 : 2 * answer.changes.length);",
     }, {

@@ -5,9 +5,9 @@
  */
 import type { Mutant } from "./mutant.ts";
 
-const copy = "raft/replicate/state_copy.ts";
-const feed = "raft/replicate/feed.ts";
-const transfers = "raft/replicate/transfers.ts";
+const copy = "raft/replicate/feed/state_copy.ts";
+const feed = "raft/replicate/feed/feed.ts";
+const transfers = "raft/replicate/feed/transfers.ts";
 
 /** Each mutant breaks a different invariant. */
 export const connectMutants: readonly Mutant[] = [
@@ -38,7 +38,7 @@ export const connectMutants: readonly Mutant[] = [
   {
     name: "replicate-connect-plain-state-in-one-chunk",
     origin: "the plain part of a state, outside its ReplicatedMaps, is also sent in slices",
-    file: "raft/replicate/state.ts",
+    file: "raft/replicate/state/state.ts",
     find: "offset: offset + thresholds.bytes }",
     replace: "offset: Infinity }",
     focus: "replicate",

@@ -7,9 +7,9 @@ import type { Mutant } from "./mutant.ts";
 
 const copy = "raft/replicate/speculative_object.ts";
 const program = "raft/replicate/program.ts";
-const schedule = "raft/replicate/schedule.ts";
+const schedule = "raft/replicate/jobs/schedule.ts";
 const scheduler = "raft/replicate/scheduler.ts";
-const effects = "raft/replicate/effects.ts";
+const effects = "raft/replicate/jobs/effects.ts";
 const machine = "raft/replicate/object_machine.ts";
 
 const mutants: readonly Omit<Mutant, "focus">[] = [

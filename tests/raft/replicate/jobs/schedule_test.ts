@@ -1,0 +1,253 @@
+/** Timers, effects and recurring work. */
+import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
+import {
+  CallError,
+  type EffectContext,
+  type ProgramOptions,
+  type ReplicatedContext,
+  StateError,
+} from "../../../../raft/replicate/replicate.ts";
+import { Schedule } from "../../../../raft/replicate/jobs/schedule.ts";
+import { SystemArea, tables } from "../../../../raft/replicate/system_area.ts";
+import { Simulation } from "../../../../raft/testing/mod.ts";
+import { AppCluster } from "../app_cluster.ts";
+
+interface Diary {
+  notes: string[];
+}
+
+const commands = {
+  note: (state: Diary, text = "tick") => state.notes.push(text),
+  fail(state: Diary): void {
+    state.notes.push("failed");
+    throw new Error("no ink");
+  },
+  /** Runs the function with this index in {@link scripts}. */
+  script: (_state: Diary, at: number, context: ReplicatedContext) => scripts[at]?.(context),
+};
+const scripts: ((context: ReplicatedContext) => void)[] = [];
+
+class Diaries extends AppCluster<Diary, typeof commands> {
+  readonly events: string[];
+
+  constructor(simulation: Simulation, program: ProgramOptions<Diary>) {
+    const events: string[] = [];
+    super(simulation, {
+      state: () => ({ notes: [] }),
+      commands,
+      maxRaftState: 2000,
+      onEvent: ({ event, message }) => void events.push(`${event}: ${message}`),
+      ...program,
+    });
+    this.events = events;
+  }
+
+  /** Runs `script` as a command. */
+  run(script: (context: ReplicatedContext) => void, id = "n1"): Promise<void> {
+    return this.server(id).call.script(scripts.push(script) - 1);
+  }
+
+  notes(id = "n1"): Promise<string[]> {
+    return this.server(id).read(({ notes }) => notes);
+  }
+
+  figure(name: string): unknown {
+    return this.server(this.leader() ?? "n1").status().figures[name];
+  }
+
+  event(text: string): Promise<void> {
+    return this.until(text, () => this.events.some((event) => event.includes(text)));
+  }
+
+  async restart(): Promise<void> {
+    for (const id of this.ids) this.kill(id, "power");
+    await this.startAll();
+  }
+}
+
+function test(name: string, program: ProgramOptions<Diary>, body: (cluster: Diaries) => Promise<void>): void {
+  Deno.test(`schedule: ${name}`, async () => {
+    using simulation = new Simulation({ seed: name });
+    await simulation.run(() => body(new Diaries(simulation, program)));
+  });
+}
+
+test("timers run in order and never early, and can be replaced or cancelled by key", {}, async (cluster) => {
+  await cluster.startAll();
+  await cluster.run(({ after }) => {
+    after(2000, "note", "second");
+    after(2000, "note", "third");
+    after(1000, "note", "replaced", { key: "a" });
+    after(1000, "note", "cancelled", { key: "b" });
+    after(-5, "note", "first");
+  });
+  await cluster.run(({ after, cancel }) => {
+    after(3000, "note", "last", { key: "a" });
+    cancel("b");
+    cancel("unknown");
+  });
+  await cluster.simulation.sleep(1700);
+  assertEquals([await cluster.notes(), cluster.figure("timers")], [["first"], 3]);
+  await cluster.simulation.sleep(1400);
+  assertEquals([await cluster.notes(), cluster.figure("timers")], [["first", "second", "third", "last"], undefined]);
+});
+
+Deno.test("schedule: a timer that has run or was cancelled leaves no record of its key", () => {
+  const system = new SystemArea();
+  const schedule = new Schedule(system, { has: () => true, effect: () => undefined, every: new Map() }, {
+    next: () => 0,
+  });
+  schedule.open();
+  for (const key of ["runs", "cancelled"]) schedule.after(0, "note", undefined, { key });
+  schedule.cancel("cancelled");
+  schedule.commit(0);
+  assertEquals(system.count(tables.timerKeys), 1);
+  schedule.take(system.due(tables.timers, 0, 1)[0]);
+  assertEquals([system.count(tables.timers), system.count(tables.timerKeys)], [0, 0]);
+});
+
+test("a command that throws schedules and cancels nothing", {}, async (cluster) => {
+  await cluster.startAll();
+  await cluster.run(({ after }) => after(500, "note", "kept", { key: "a" }));
+  await assertRejects(() =>
+    cluster.run(({ after, cancel }) => {
+      after(0, "note", "lost");
+      cancel("a");
+      throw new Error("no");
+    })
+  );
+  await cluster.simulation.sleep(1000);
+  assertEquals(await cluster.notes(), ["kept"]);
+});
+
+test("timers survive snapshots and restarts, and clients do not see them", {}, async (cluster) => {
+  await cluster.startAll();
+  await using client = cluster.client();
+  await client.read(() => null);
+  for (let at = 0; at < 40; at++) await cluster.run(({ after }) => after(5000, "note", String(at), { key: `k${at}` }));
+  assert(cluster.server("n1").status().snapshotIndex > 0);
+  assertEquals(await client.read((state) => state), { notes: [] });
+  await cluster.restart();
+  await cluster.run(({ cancel }) => cancel("k0"));
+  await cluster.simulation.sleep(6000);
+  assertEquals(await client.read(({ notes }) => notes), Array.from({ length: 39 }, (_, at) => String(at + 1)));
+});
+
+test("a timer that throws is removed and reported", {}, async (cluster) => {
+  await cluster.startAll();
+  await cluster.run(({ after }) => after(0, "fail"));
+  await cluster.event("timerFailed: The scheduled command fail failed and changed nothing: no ink");
+  assertEquals([await cluster.notes(), cluster.figure("timers")], [[], undefined]);
+});
+
+test("a timer is postponed while its command is unknown, and blocks no other timer", {}, async (cluster) => {
+  const newer = { ...commands, shout: (state: Diary) => state.notes.push("HEY") };
+  await cluster.startAll({ commands: newer });
+  await cluster.run(({ after }) => [after(1000, "shout"), after(1001, "note")]);
+  await cluster.restart();
+  await cluster.event("shout is postponed");
+  assertEquals([await cluster.notes(), cluster.figure("retrying")], [["tick"], 1]);
+  await cluster.stopAll();
+  await cluster.startAll({ commands: newer });
+  await cluster.until("the timer", async () => (await cluster.notes()).includes("HEY"));
+});
+
+test("invalid requests are rejected with the reason", {}, async (cluster) => {
+  await cluster.startAll();
+  let kept: ReplicatedContext | undefined;
+  const cases: readonly (readonly [(context: ReplicatedContext) => void, string])[] = [
+    [({ after }) => after(0, "toString"), "no command or effect"],
+    [({ after }) => after(NaN, "note"), "the delay is NaN"],
+    [({ after }) => after(Infinity, "note"), "the delay is Infinity"],
+    [({ after }) => after(0, "note", () => {}), "argument is a function"],
+    [({ after }) => after(0, "note", "x".repeat(70_000)), "65536 is the limit"],
+    [({ after }) => after(0, "note", "", { key: "" }), "1 to 256 characters"],
+    [({ after }) => after(0, "note", "", "key" as never), "as in { key }"],
+    [({ after }) => Array.from({ length: 20 }, () => after(0, "note", "x".repeat(60_000))), "divide the work"],
+  ];
+  for (const [script, text] of cases) await assertRejects(() => cluster.run(script), StateError, text);
+  await cluster.run((context) => void (kept = context));
+  await assertRejects(() => Promise.try(() => kept?.after(0, "note")), StateError, "after the command has ended");
+  assertEquals([await cluster.notes(), cluster.figure("timers")], [[], undefined]);
+});
+
+test("recurring work keeps its due time across restarts, and runs only once for all missed periods", {
+  every: { note: 5000, fail: 1000 },
+}, async (cluster) => {
+  await cluster.startAll();
+  for (let restarts = 0; restarts < 3; restarts++) {
+    await cluster.simulation.sleep(2000);
+    await cluster.restart();
+  }
+  await cluster.simulation.sleep(1500);
+  assertEquals([await cluster.notes(), cluster.figure("timers")], [["tick"], 2]);
+  await cluster.stopAll();
+  await cluster.simulation.sleep(60_000);
+  await cluster.startAll();
+  await cluster.simulation.sleep(3000);
+  assertEquals(await cluster.notes(), ["tick", "tick"]);
+  await cluster.stopAll();
+  await cluster.startAll({ every: {} });
+  await cluster.simulation.sleep(6000);
+  assertEquals([await cluster.notes(), cluster.figure("timers")], [["tick", "tick"], undefined]);
+});
+
+test("an effect is retried with backoff and the same id", {}, async (cluster) => {
+  const attempts: (EffectContext & { argument: unknown; atMs: number })[] = [];
+  const mail = (argument: unknown, context: EffectContext): void => {
+    if (attempts.push({ ...context, argument, atMs: cluster.simulation.nowMs }) < 4) throw new Error("no route");
+  };
+  await cluster.startAll({ effects: { mail } });
+  await cluster.run(({ after }) => after(0, "mail", { to: "ann" }));
+  await cluster.event("effectFailed: The effect mail failed and will be retried: no route");
+  await cluster.until("the status", () => cluster.figure("retrying") === 1);
+  await cluster.until("success", () => cluster.figure("effects") === undefined);
+  assertEquals(
+    attempts.map(({ attempt, argument }) => [attempt, argument]),
+    [1, 2, 3, 4].map((n) => [n, { to: "ann" }]),
+  );
+  assertEquals([new Set(attempts.map(({ id }) => id)).size, cluster.figure("retrying")], [1, undefined]);
+  const [, , third, fourth] = attempts.map(({ atMs }) => atMs);
+  assert((fourth ?? 0) - (third ?? 0) >= 3000);
+});
+
+test("an effect is aborted on a deposed leader, and repeated by the next", {}, async (cluster) => {
+  const attempts: EffectContext[] = [];
+  const mail = (_: unknown, context: EffectContext) => attempts.push(context) === 1 ? new Promise(() => {}) : null;
+  await cluster.startAll({ effects: { mail } });
+  await cluster.run(({ after }) => after(0, "mail"));
+  await cluster.until("the start", () => attempts.length === 1);
+  cluster.simulation.network.disconnect(cluster.leader() ?? "");
+  await cluster.until("the repetition", () => attempts.length === 2 && attempts[0]?.signal.aborted === true);
+  assertEquals(attempts[0]?.id, attempts[1]?.id);
+});
+
+test("effects that outlast their timeout block no others, and are not started twice", {}, async (cluster) => {
+  const started: unknown[] = [];
+  const mail = (at: unknown) => cluster.simulation.sleep(started.push(at) <= 64 ? 5000 : 0);
+  await cluster.startAll({ effects: { mail }, effectTimeoutMs: 1000 });
+  await cluster.run(({ after }) => Array.from({ length: 70 }, (_, at) => after(0, "mail", at)));
+  await cluster.simulation.sleep(500);
+  assertEquals(started.length, 64);
+  await cluster.event("not finished within 1000 ms");
+  await cluster.simulation.sleep(500);
+  assertEquals(started.length, 70);
+  await cluster.until("success", () => cluster.figure("effects") === undefined, 30_000);
+  assertEquals(started.length, 70);
+});
+
+test("the first timer raises the cluster version, or fails and names the outdated member", {}, async (cluster) => {
+  await cluster.startAll({ version: 6 });
+  for (const id of ["n1", "n2"]) await cluster.stop(id).then(() => cluster.start(id));
+  await cluster.until("a leader", () => cluster.leader() !== null);
+  const script = ({ after }: ReplicatedContext): void => after(0, "note");
+  const [refused, other] = await Promise.allSettled([cluster.run(script), cluster.server("n1").call.note("plain")]);
+  assert(refused.status === "rejected" && refused.reason instanceof CallError && refused.reason.outcome === "notDone");
+  assertStringIncludes(refused.reason.message, "n3 runs version 6");
+  assertEquals(other.status, "fulfilled");
+  await cluster.stop("n3").then(() => cluster.start("n3"));
+  await cluster.server("n3").read(() => null);
+  await cluster.run(script);
+  await cluster.simulation.sleep(500);
+  assertEquals(await cluster.notes(), ["plain", "tick"]);
+});

@@ -1,0 +1,139 @@
+/// <reference lib="dom" />
+/**
+ * The key browser's list. However large the store is, the list holds only one page of keys, without their values.
+ *
+ * @module
+ */
+import { byId, html, setAttributes, setText } from "../common/elements.ts";
+import { ApiError, type KeyPage, listKeys } from "./keys_api.ts";
+import { keyLabel, messageOf, showMessage } from "./keys_view.ts";
+
+const noKeys: KeyPage = { entries: [], cursor: null };
+
+/** What the list reports. */
+export interface ListEvents {
+  readonly onSelect: (key: string) => void;
+  /** The access token is missing, or does not allow reading the prefix. */
+  readonly onDenied: () => void;
+}
+
+/** One page of the keys with a prefix. */
+export class KeyList {
+  readonly #events: ListEvents;
+  readonly #list = byId("keys", HTMLOListElement);
+  readonly #notice = byId("notice", HTMLParagraphElement);
+  readonly #previous = byId("previous", HTMLButtonElement);
+  readonly #next = byId("next", HTMLButtonElement);
+  #prefix = "";
+  /** The cursors that led to the current page; empty on the first page. */
+  #cursors: string[] = [];
+  #page = noKeys;
+  #rows = new Map<string, HTMLButtonElement>();
+  #selected: string | null = null;
+  /** The request in flight. */
+  #loading: AbortController | null = null;
+  #isStale = false;
+
+  constructor(events: ListEvents) {
+    this.#events = events;
+    this.#previous.onclick = () => this.#turnTo(this.#cursors.slice(0, -1));
+    this.#next.onclick = () => this.#turnTo([...this.#cursors, this.#page.cursor ?? ""]);
+  }
+
+  /** Shows the first page of a prefix. */
+  browse(prefix: string): void {
+    this.#prefix = prefix;
+    this.#turnTo([]);
+  }
+
+  /** Highlights a key, or none. */
+  select(key: string | null): void {
+    // When the editor closes, focus the key's row. On a phone, the list is hidden while the editor is open, so the user
+    // would otherwise lose their place.
+    if (key === null && this.#selected !== null) this.#rows.get(this.#selected)?.focus();
+    this.#selected = key;
+    for (const [own, row] of this.#rows) setAttributes(row, { "aria-current": own === key && "true" });
+  }
+
+  /** Notes that a key has changed. A key that sorts after the end of the current page does not make the page stale. */
+  changed(key: string): void {
+    const { entries, cursor } = this.#page;
+    if (this.#loading !== null || cursor === null || key <= (entries.at(-1)?.key ?? "")) this.#isStale = true;
+  }
+
+  /** Reads the page again. If a request is in flight, a later call of `refreshIfStale` does the reading. */
+  refresh(): void {
+    this.#isStale = true;
+    this.refreshIfStale();
+  }
+
+  /** Reads the page again if it may have changed. */
+  refreshIfStale(): void {
+    if (this.#isStale && this.#loading === null) void this.#load();
+  }
+
+  #turnTo(cursors: string[]): void {
+    this.#cursors = cursors;
+    this.#rows = new Map();
+    this.#previous.disabled = this.#next.disabled = true;
+    void this.#load();
+  }
+
+  async #load(): Promise<void> {
+    this.#loading?.abort();
+    const { signal } = this.#loading = new AbortController();
+    this.#isStale = false;
+    try {
+      const page = await listKeys(this.#prefix, this.#cursors.at(-1) ?? null, signal);
+      if (signal.aborted) return;
+      this.#draw(page);
+      const none = this.#prefix === "" ? "The store has no keys yet." : "No key has this prefix.";
+      showMessage(this.#notice, page.entries.length > 0 ? "" : this.#cursors.length > 0 ? "No more keys." : none);
+    } catch (error) {
+      if (signal.aborted) return;
+      const isPermanent = error instanceof ApiError && error.isPermanent;
+      // After a temporary failure, keep showing the keys of this page, because they are still useful.
+      if (isPermanent || this.#rows.size === 0) this.#draw(noKeys);
+      showMessage(this.#notice, messageOf(error), "bad");
+      if (error instanceof ApiError && error.isDenied) this.#events.onDenied();
+      // Wait before allowing a retry. `#loading` is still set during the wait, so `refreshIfStale` starts no request.
+      if (!isPermanent) await new Promise((resolve) => setTimeout(resolve, 2_000));
+      if (signal.aborted) return;
+      this.#isStale = !isPermanent;
+    }
+    this.#loading = null;
+  }
+
+  /** Updates the rows in place, so that a refresh disturbs neither the focus nor a click in progress. */
+  #draw(page: KeyPage): void {
+    const old = this.#rows;
+    this.#page = page;
+    this.#rows = new Map(page.entries.map(({ key, version }) => {
+      const row = old.get(key) ?? this.#createRow(key);
+      const label = html("small", {}, `version ${version}`);
+      if (row.lastChild?.textContent !== label.textContent) {
+        row.lastChild?.replaceWith(label);
+        if (old.size > 0) row.classList.add("changed");
+      }
+      return [key, row];
+    }));
+    const items = [...this.#rows.values()].flatMap((row) => row.parentElement ?? []);
+    for (const item of [...this.#list.children]) if (!items.some((kept) => kept === item)) item.remove();
+    for (const [at, item] of items.entries()) {
+      if (this.#list.children[at] !== item) this.#list.insertBefore(item, this.#list.children[at] ?? null);
+    }
+    this.select(this.#selected);
+    this.#previous.disabled = this.#cursors.length === 0;
+    this.#next.disabled = page.cursor === null;
+    byId("pages", HTMLElement).hidden = this.#previous.disabled && this.#next.disabled;
+    setText(byId("page", HTMLElement), `Page ${this.#cursors.length + 1}`);
+  }
+
+  #createRow(key: string): HTMLButtonElement {
+    const row = html("button", { type: "button" }, keyLabel(key, this.#prefix), html("small"));
+    row.onclick = () => this.#events.onSelect(key);
+    row.onanimationend = () => row.classList.remove("changed");
+    html("li", {}, row);
+    return row;
+  }
+}

@@ -1,0 +1,174 @@
+/// <reference lib="dom" />
+/**
+ * The playground: a simulated cluster that runs in the page, either under the user's control or following a scripted
+ * scene.
+ *
+ * @module
+ */
+import { byId, html, setAttributes, setText } from "../common/elements.ts";
+import { Player, type Source } from "./player.ts";
+import { type Scene, scenes } from "./scenes.ts";
+import { forgetBefore } from "../common/tape.ts";
+import { World } from "./world.ts";
+
+/** How far back the recording reaches, in simulated milliseconds. */
+const historyMs = 60_000;
+
+/** Statistics of the continuously writing client. */
+let tally = { writes: 0, longestMs: 0 };
+
+/** A healthy cluster for free experimentation. */
+const live: Scene = {
+  id: "live",
+  title: "Live",
+  text:
+    "Real servers run in this page, and a client writes continuously. Kill the leader: the others elect a new one, and " +
+    "no acknowledged write is lost. Click a node to cut its power or a link to cut it; drag a message away to drop it.",
+  source: { file: "raft/core/raft.ts", name: "step" },
+  world: { nodes: 5, seed: Math.floor(Math.random() * 1e6) },
+  async prepare(world) {
+    await world.until(() => world.leader !== null, "a leader");
+    await world.put("visits", "0");
+  },
+  async play(world) {
+    world.narrate(`${world.leader} leads, and a client writes. What happens when it dies?`);
+    await world.keepWriting("visits", (tookMs) => {
+      tally = { writes: tally.writes + 1, longestMs: Math.max(tally.longestMs, tookMs) };
+    });
+  },
+};
+
+/** A simulated cluster, and the player that displays it. */
+class Show {
+  readonly world: World;
+  readonly #player: Player;
+  #isClosed = false;
+
+  private constructor(world: World) {
+    this.world = world;
+    const firstMs = world.nowMs;
+    const source: Source = {
+      tape: world.tape,
+      get beginMs() {
+        return Math.max(firstMs, world.nowMs - historyMs);
+      },
+      get endMs() {
+        return world.nowMs;
+      },
+      actions: {
+        power: (name) => this.act(() => world.node(name)?.power === "off" ? world.powerOn(name) : world.powerOff(name)),
+        link: (one, other) => this.act(() => world.setCut(one, other, !world.isCut(one, other))),
+        lose: (id) => world.lose(id),
+        delay: (id, byMs) => world.delay(id, byMs),
+        hold: () => {},
+      },
+      advance: (untilMs) => this.#advance(untilMs),
+      marked: null,
+    };
+    this.#player = new Player(source);
+  }
+
+  /** Prepares a scene and starts it. */
+  static async start(scene: Scene): Promise<Show> {
+    const world = new World(scene.world);
+    await world.simulation.run(() => scene.prepare(world));
+    world.tape.notes.length = 0;
+    const show = new Show(world);
+    scene.play(world).catch((error) => world.narrate(`The scene failed: ${error.message}`));
+    show.#player.isPlaying = !matchMedia("(prefers-reduced-motion: reduce)").matches;
+    return show;
+  }
+
+  /**
+   * Applies a change to the running cluster and resumes playback. If an earlier moment is shown, first seeks to the
+   * present.
+   */
+  act(change: () => void): void {
+    this.#player.toEnd();
+    change();
+    this.#player.isPlaying = true;
+  }
+
+  /** Stops the player and the simulation. */
+  close(): void {
+    this.#isClosed = true;
+    this.#player.close();
+    this.world[Symbol.dispose]();
+  }
+
+  async #advance(untilMs: number): Promise<void> {
+    if (this.#isClosed) return;
+    const { simulation, tape } = this.world;
+    await simulation.runFor(untilMs - simulation.nowMs);
+    forgetBefore(tape, simulation.nowMs - historyMs);
+  }
+}
+
+let show: Show | null = null;
+/** Serializes scene starts, because only one cluster can be recorded at a time. */
+let starting = Promise.resolve();
+
+/** Returns the scene with this id. An id such as "nodes-7" selects the {@link live} scene with that many nodes. */
+function sceneOf(id: string): Scene {
+  const nodes = Number(/^nodes-([1-9])$/.exec(id)?.[1] ?? 5);
+  return scenes.find((one) => one.id === id) ?? { ...live, world: { ...live.world, nodes } };
+}
+
+/** Updates the client's statistics and the kill button on every animation frame. */
+function updateControls(): void {
+  const { leader, tape } = show?.world ?? { leader: null, tape: null };
+  byId("kill", HTMLButtonElement).disabled = leader === null;
+  const isLive = tape !== null && tally.writes > 0;
+  const writes = `${tally.writes} ${tally.writes === 1 ? "write" : "writes"} acknowledged`;
+  const text = isLive ? `${writes}; the longest took ${(tally.longestMs / 1000).toFixed(2)} s of simulated time.` : "";
+  setText(byId("tally", HTMLParagraphElement), text);
+  requestAnimationFrame(updateControls);
+}
+
+function choose(id: string): void {
+  const scene = sceneOf(id);
+  for (const button of document.querySelectorAll("#scenes button")) {
+    const isChosen = button.getAttribute("data-scene") === scene.id;
+    setAttributes(button, { "aria-pressed": isChosen ? "true" : "false" });
+    if (isChosen) button.scrollIntoView({ block: "nearest", inline: "center" });
+  }
+  setText(byId("title", HTMLHeadingElement), scene.title);
+  setText(byId("text", HTMLParagraphElement), scene.text);
+  const { file, name } = scene.source;
+  const code = html("a", { href: `../../${file}.html#${name}` }, html("code", {}, name), ` in ${file}`);
+  const sizes = ["3", "5", "7"].flatMap((nodes) => [" ", html("a", { href: `#nodes-${nodes}` }, nodes)]);
+  const more = scene.id === live.id ? [". Nodes:", ...sizes] : [];
+  byId("source", HTMLParagraphElement).replaceChildren("Source code: ", code, ...more);
+  starting = starting.then(async () => {
+    show?.close();
+    show = null;
+    tally = { writes: 0, longestMs: 0 };
+    show = await Show.start(scene);
+  }).catch((error) => setText(byId("text", HTMLParagraphElement), `This scene cannot start: ${error.message}`));
+}
+
+/** Runs "put KEY VALUE" or "get KEY". */
+function command(text: string): void {
+  const [, verb, key = "", value = ""] = /^\s*(put|get)\s+(\S+)\s*(.*?)\s*$/.exec(text) ?? [];
+  const { world } = show ?? {};
+  const hint = byId("hint", HTMLParagraphElement);
+  if (world === undefined) return;
+  if (verb === undefined || (verb === "put") !== (value !== "")) return setText(hint, "Enter put KEY VALUE or get KEY");
+  setText(hint, "");
+  show?.act(() => void (verb === "put" ? world.put(key, value) : world.get(key)));
+}
+
+byId("scenes", HTMLElement).append(...[live, ...scenes].map(({ id, title }) => {
+  const button = html("button", { type: "button", "data-scene": id }, title);
+  button.addEventListener("click", () => location.hash = id);
+  return button;
+}));
+byId("client", HTMLFormElement).addEventListener("submit", (event) => {
+  event.preventDefault();
+  command(byId("command", HTMLInputElement).value);
+});
+byId("kill", HTMLButtonElement).addEventListener("click", () => show?.act(() => show?.world.killLeader()));
+byId("mend", HTMLButtonElement).addEventListener("click", () => show?.act(() => show?.world.heal()));
+updateControls();
+addEventListener("hashchange", () => choose(location.hash.slice(1)));
+choose(location.hash.slice(1));
