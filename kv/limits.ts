@@ -15,12 +15,6 @@ export const maxKeyBytes = 4 * 1024;
 export const maxValueBytes = 1024 * 1024;
 
 /**
- * The first cluster version with monotonic key versions: a key that is deleted and created again never repeats a
- * version. See `Store.keepVersions` and `raft/core/version.ts`.
- */
-export const keepVersionsSince = 6;
-
-/**
  * Memory overhead per key, in addition to the bytes of the key and its value. `tests/bench/key_memory.ts` measures it.
  * Replicated.
  */
@@ -64,9 +58,6 @@ export const maxLeaseMs = 60 * 60 * 1000;
 /** Maximum number of locks held at a time. Replicated. */
 export const maxLocks = 100_000;
 
-/** The first cluster version that supports lock queues, and comparisons of fencing tokens in transactions. */
-export const lockQueuesSince = 7;
-
 /** Maximum number of waiters for all locks together. Replicated. */
 export const maxLockWaiters = 100_000;
 
@@ -103,9 +94,6 @@ export const clerkWatchBytes = 1024 * 1024;
 /** Minimum and maximum TTL of a lease, in milliseconds of cluster time: 0.1 s and 31 days. Replicated. */
 export const minTtlMs = 100;
 export const maxTtlMs = 31 * 24 * 60 * 60 * 1000;
-
-/** The first cluster version in which keys can have a TTL. */
-export const keyTtlsSince = 7;
 
 /** Maximum TTL of a key, in milliseconds of cluster time: 10 years. The minimum is 1. Replicated. */
 export const maxKeyTtlMs = 3650 * 24 * 60 * 60 * 1000;

@@ -106,6 +106,7 @@ const mayImport: ImportRules = {
     "raft/embed/open.ts",
     "raft/embed/replicated_state_machine.ts",
     "raft/core/types.ts",
+    "raft/core/version.ts",
     "raft/node/",
     "raft/collections/",
     "raft/encoding/",
@@ -128,6 +129,7 @@ const mayImport: ImportRules = {
     "raft/collections/",
     "raft/encoding/",
     "raft/core/invariant.ts",
+    "raft/core/version.ts",
     "raft/admin/backup.ts",
     "raft/admin/scheduled_backups.ts",
   ],
@@ -148,6 +150,7 @@ const mayImport: ImportRules = {
 
   "kv/": [
     "raft/mod.ts",
+    "raft/core/version.ts",
     "raft/embed/open.ts",
     "raft/admin/backup.ts",
     "raft/admin/scheduled_backups.ts",
@@ -164,6 +167,7 @@ const mayImport: ImportRules = {
   "kv/state/": [
     "kv/limits.ts",
     "kv/values.ts",
+    "kv/version.ts",
     "raft/collections/",
     "raft/encoding/",
     "raft/ports/clock.ts",
@@ -181,6 +185,7 @@ const mayImport: ImportRules = {
     "kv/state/",
     "kv/limits.ts",
     "kv/values.ts",
+    "kv/version.ts",
     "raft/encoding/",
     "raft/service/protocol.ts",
     "raft/service/served_machine.ts",

@@ -3,7 +3,8 @@
  *
  * @module
  */
-import { lockQueuesSince, maxLeaseMs, minLeaseMs } from "../limits.ts";
+import { maxLeaseMs, minLeaseMs } from "../limits.ts";
+import { lockQueuesSince } from "../version.ts";
 import { lockName, type OperationDefinition, ticket, token } from "./operation.ts";
 import type { IntegerLimits } from "../../raft/encoding/fields.ts";
 

@@ -4,8 +4,8 @@
  *
  * @module
  */
-import { keepVersionsSince, maxStoreBytes } from "../limits.ts";
-import { countMemorySince } from "../state/memory.ts";
+import { maxStoreBytes } from "../limits.ts";
+import { countMemorySince, keepVersionsSince } from "../version.ts";
 import type { OperationDefinition } from "./operation.ts";
 import { type IntegerLimits, maxCounter } from "../../raft/encoding/fields.ts";
 

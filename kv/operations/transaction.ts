@@ -3,8 +3,9 @@
  *
  * @module
  */
-import { lockQueuesSince, maxTransactionOperations } from "../limits.ts";
+import { maxTransactionOperations } from "../limits.ts";
 import type { NumericOutcome, Store, StoreChanges, StoreEntry } from "../state/store.ts";
+import { lockQueuesSince } from "../version.ts";
 import {
   type Append,
   append,

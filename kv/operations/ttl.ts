@@ -3,7 +3,8 @@
  *
  * @module
  */
-import { keyTtlsSince, maxDeletedKeys, maxKeyTtlMs } from "../limits.ts";
+import { maxDeletedKeys, maxKeyTtlMs } from "../limits.ts";
+import { keyTtlsSince } from "../version.ts";
 import { bytesToSet, withLifetime } from "./lifetime.ts";
 import { key, type OperationDefinition, value, version } from "./operation.ts";
 import type { Value } from "../values.ts";

@@ -7,10 +7,10 @@
  */
 import { getHeapStatistics } from "node:v8";
 import { maxStoreBytes } from "../limits.ts";
-import { countMemorySince } from "../state/memory.ts";
 import type { Platform } from "../../raft/mod.ts";
 import type { Clock, Timer } from "../../raft/ports/clock.ts";
 import { processMemoryLimit } from "../../raft/ports/memory_limit.ts";
+import { countMemorySince } from "../version.ts";
 
 type HeapLimit = Pick<Platform, "heapLimitBytes">;
 

@@ -4,9 +4,9 @@
  *
  * @module
  */
-import { keepVersionsSince } from "../limits.ts";
 import { defaultUpgradeAfterMs, type VersionObstacle } from "../../raft/node/members_port.ts";
 import type { Clock, Timer } from "../../raft/ports/clock.ts";
+import { keepVersionsSince } from "../version.ts";
 
 /** The delay before a leader retries a proposal that has not taken effect, in milliseconds. */
 const retryMs = 1_000;

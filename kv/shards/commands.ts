@@ -23,10 +23,9 @@
  *
  * @module
  */
-import { keepVersionsSince } from "../limits.ts";
-import { countMemorySince } from "../state/memory.ts";
 import type { Operation } from "../operations/mod.ts";
 import { kvProtocol } from "../protocol.ts";
+import { countMemorySince, hashTagsSince, keepVersionsSince, scopedShardsSince } from "../version.ts";
 import {
   configurationFromCbor,
   configurationToCbor,
@@ -36,8 +35,6 @@ import {
   type ShardConfiguration,
   type ShardCopy,
 } from "./config.ts";
-import { hashTagsSince } from "./hash_tags.ts";
-import { scopedShardsSince } from "./store_identity.ts";
 import { type CborValue, decodeCbor } from "../../raft/encoding/cbor.ts";
 import { CborReader } from "../../raft/encoding/cbor_reader.ts";
 import { CborWriter } from "../../raft/encoding/cbor_writer.ts";

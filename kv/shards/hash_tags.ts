@@ -8,15 +8,12 @@
  *    item, so those releases cannot decode them. The controller also refuses clients of those releases, so that they
  *    get a clear error message. The encoding is unchanged in stores without hash tags.
  * 3. **Releases that predate hash tags never serve such a store.** The controller and the groups accept the store's
- *    configurations only from cluster version {@link hashTagsSince} on. Before a group joins, its servers are checked
+ *    configurations only from cluster version `hashTagsSince` on. Before a group joins, its servers are checked
  *    for that version.
  * 4. **A group checks the shard of every key** (`server/service.ts`), so a client that hashes wrongly stores nothing.
  *
  * @module
  */
-
-/** The first cluster version with hash tags. */
-export const hashTagsSince = 7;
 
 /**
  * Returns the text between the first "{" and the next "}", as in Redis Cluster; null if that is missing or empty. If a

@@ -84,6 +84,7 @@
  */
 import type { Operation } from "../operations/mod.ts";
 import type { KvQuery } from "../operations/queries.ts";
+import { fetchRequesterSince } from "../version.ts";
 import {
   chunkFrom,
   chunkToCbor,
@@ -282,9 +283,6 @@ export function forShard(shard: number, request: CborValue | BodyWriter): BodyWr
     else writer.value(request);
   };
 }
-
-/** The first version whose servers accept the `by` field of a fetch; see `raft/core/version.ts`. */
-const fetchRequesterSince = 6;
 
 /** Encodes the fetch request of group `by` for a server of the given version. */
 export function fetchToCbor(

@@ -86,9 +86,6 @@ export function supersedes(store: string, other: string): boolean {
 
 // Sequence numbers. The formulas below determine replicated state, so they must never change.
 
-/** The first cluster version in which a new shard starts at {@link firstShardSequence}; see `raft/core/version.ts`. */
-export const scopedShardsSince = 7;
-
 /** 2020-01-01T00:00:00Z. */
 const epochMs = 1_577_836_800_000;
 

@@ -29,12 +29,6 @@ import type { Value } from "../values.ts";
 import { utf8Bytes } from "../../raft/encoding/fields.ts";
 
 /**
- * The first cluster version in which the quota counts memory. In earlier versions, it counts the encoded size of keys
- * and values, and ignores the other tables.
- */
-export const countMemorySince = 7;
-
-/**
  * Returns the charge for a string of `bytes` UTF-8 bytes. If a string has even one character beyond Latin-1, V8 stores
  * all of its characters in two bytes each. A Latin-1 string that is not pure ASCII is also charged two bytes per
  * character, because some decoders produce the two-byte form for it.

@@ -39,20 +39,38 @@
 /** The highest cluster version that this release supports. */
 export const currentVersion = 7;
 
-/** Since this version, peers support numbered pings and multi-part messages; see `wire/frame.ts`. */
-export const partsVersion = 5;
-
-/**
- * Since this version, a new or recovered cluster uses the current time to choose the number at which its ids start.
- * This keeps two clusters from issuing the same ids, such as session ids and lease ids. See `service/sequence.ts`.
- */
-export const scopedIdsVersion = 7;
-
-/**
- * Since this version, log entries record jumps of the wall clock, so that a jump does not make leases expire early. See
- * `node/timestamps.ts`.
- */
-export const timeStepsVersion = 7;
-
 /** The oldest version that can share a cluster with {@link currentVersion}. */
 export const firstVersion = 3;
+
+// Version gates: the first cluster version of each feature. A released gate never changes. Those of the store are in
+// `kv/version.ts`.
+
+/** The leader executes a command and logs its changes; see `service/server/changes_entry.ts`. */
+export const speculativeEntriesSince = 4;
+
+/** Peers support numbered pings and multi-part messages; see `wire/frame.ts`. */
+export const messagePartsSince = 5;
+
+/** Servers answer a request for an excerpt of a snapshot; see `service/protocol.ts`. */
+export const excerptsSince = 6;
+
+/**
+ * A new or recovered cluster uses the current time to choose the number at which its ids start. This keeps two clusters
+ * from issuing the same ids, such as session ids and lease ids. See `service/sequence.ts`.
+ */
+export const scopedIdsSince = 7;
+
+/** Log entries record jumps of the wall clock, so that a jump expires no lease early; see `node/timestamps.ts`. */
+export const timeStepsSince = 7;
+
+/** Replicas reject a speculative entry that executes a serial number twice. */
+export const deduplicationSince = 7;
+
+/** Clients understand the reply `failed`; see `service/replies.ts`. */
+export const failedReplySince = 7;
+
+/** The state of `replicate()` has a system area; see `replicate/system_area.ts`. */
+export const systemAreaSince = 7;
+
+/** The changes of `replicate()` may contain byte patches and moved maps; see `replicate/state/changes.ts`. */
+export const compactChangesSince = 7;

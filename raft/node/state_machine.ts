@@ -27,7 +27,7 @@ import { type CborValue, decodeCbor, encodeCbor } from "../encoding/cbor.ts";
 import type { StateFigures } from "../monitoring/state_metrics.ts";
 
 // Re-exported so that users of a node can compare these constants with the node's cluster version.
-export { currentVersion, timeStepsVersion } from "../core/version.ts";
+export { currentVersion, timeStepsSince } from "../core/version.ts";
 
 /** The log position and cluster time of a command. They are the same on every node. */
 export interface ApplyContext {

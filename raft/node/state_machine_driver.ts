@@ -5,7 +5,7 @@
  * @module
  */
 import type { CommandEntry, ConfigurationEntry, Entry, LogIndex, SnapshotMeta } from "../core/types.ts";
-import { scopedIdsVersion } from "../core/version.ts";
+import { scopedIdsSince } from "../core/version.ts";
 import type { Commands } from "./commands.ts";
 import { LogPace, Snapshotter, type SnapshotView } from "./snapshots.ts";
 import type { RaftNode } from "./node.ts";
@@ -183,7 +183,7 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
     const measuredMs = this.#clusterTimeMs + elapsedMs;
     if (!isFirst && measuredMs < clusterTimeMs) this.#options.machine.timeStepped?.(measuredMs, clusterTimeMs);
     this.#clusterTimeMs = clusterTimeMs;
-    if (isFirst && this.#clusterVersion >= scopedIdsVersion) this.#options.machine.bootstrapped?.(clusterTimeMs);
+    if (isFirst && this.#clusterVersion >= scopedIdsSince) this.#options.machine.bootstrapped?.(clusterTimeMs);
   }
 
   #configure({ configuration, isRecovery, recoveredAtMs }: ConfigurationEntry): void {

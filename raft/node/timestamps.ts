@@ -26,7 +26,7 @@
  */
 import type { RaftEvent } from "../core/message.ts";
 import type { Term } from "../core/types.ts";
-import { timeStepsVersion } from "../core/version.ts";
+import { timeStepsSince } from "../core/version.ts";
 import type { Clock } from "../ports/clock.ts";
 
 /**
@@ -80,7 +80,7 @@ export class Timestamps {
     // extend leases.
     this.#monotonicMs = this.#clock.monotonicMs();
     const clusterTimeMs = this.#wallMs = this.#clock.wallMs();
-    if (clusterVersion < timeStepsVersion || this.#isContinuous(term)) return { clusterTimeMs, elapsedMs: undefined };
+    if (clusterVersion < timeStepsSince || this.#isContinuous(term)) return { clusterTimeMs, elapsedMs: undefined };
     return { clusterTimeMs, elapsedMs: Math.max(0, Math.floor(this.#monotonicMs - this.#previousMs) - roundingMs) };
   }
 

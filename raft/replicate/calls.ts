@@ -3,12 +3,12 @@
  *
  * @module
  */
+import { systemAreaSince } from "../core/version.ts";
 import { AlterationFinder, warnOnce } from "./state/alterations.ts";
 import { decodeOrdinary, encodeArgument } from "./state/codec.ts";
 import { StateError } from "./state/copy.ts";
 import { errorFrom, type ThrownError } from "./error_details.ts";
 import { keyProblem, needsUpgrade, type ObjectCall, type ObjectResult } from "./object_protocol.ts";
-import { systemVersion } from "./system_area.ts";
 import { CallError } from "../service/client/call_error.ts";
 import {
   consistencies,
@@ -100,7 +100,7 @@ async function executeWithKey(
       throw cause;
     }
     const feature = key === "" ? "A command that uses timers" : "An idempotency key";
-    const message = `${feature} requires cluster version ${systemVersion}: start all members with a newer Balsa`;
+    const message = `${feature} requires cluster version ${systemAreaSince}: start all members with a newer Balsa`;
     throw new CallError(cause.outcome, cause.reason, message, { cause });
   }
 }

@@ -10,6 +10,7 @@
  *
  * @module
  */
+import { systemAreaSince } from "../core/version.ts";
 import { ShapeError } from "../encoding/fields.ts";
 import { digestOf } from "../node/value_digest.ts";
 import { type Clock, type Random, realClock, realRandom } from "../ports/clock.ts";
@@ -31,7 +32,7 @@ import { Program, type ProgramOptions, type ReplicatedCommand, versionCounter } 
 import { failingCounter, hasRecurring } from "./jobs/schedule.ts";
 import { SpeculativeObject } from "./speculative_object.ts";
 import { decodePlain, maxEntries, PlainState, StateReader } from "./state/state.ts";
-import { hasSystemWrites, splitChanges, SystemArea, SystemAreaReader, systemVersion, tables } from "./system_area.ts";
+import { hasSystemWrites, splitChanges, SystemArea, SystemAreaReader, tables } from "./system_area.ts";
 
 /** A state with its commands. */
 export class ObjectMachine<State extends object>
@@ -184,7 +185,7 @@ export class ObjectMachine<State extends object>
       retrying: system.number(failingCounter),
       idempotencyKeys: system.count(tables.results),
     };
-    const programProblem = this.unavailableReason(systemVersion);
+    const programProblem = this.unavailableReason(systemAreaSince);
     return {
       commands: JSON.stringify(this.sources),
       entries: this.state.entries,

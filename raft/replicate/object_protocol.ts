@@ -21,6 +21,7 @@
  *
  * @module
  */
+import { systemAreaSince } from "../core/version.ts";
 import { CborError } from "../encoding/cbor.ts";
 import type { CborReader } from "../encoding/cbor_reader.ts";
 import type { CborWriter } from "../encoding/cbor_writer.ts";
@@ -30,7 +31,6 @@ import type { Protocol } from "../service/served_machine.ts";
 import { encodePlain } from "./state/codec.ts";
 import { StateError } from "./state/copy.ts";
 import { type FeedAnswer, feedAnswers, feedQueries, type FeedQuery } from "./feed/feed_protocol.ts";
-import { systemVersion } from "./system_area.ts";
 
 /** A call of one of the program's commands. */
 export interface ObjectCall {
@@ -96,7 +96,7 @@ export const encodedUndefined: Uint8Array = encodePlain(undefined, "encodedUndef
  */
 export const needsUpgrade = {
   kind: "wrong",
-  message: `The command uses context.after or context.cancel, which require cluster version ${systemVersion}`,
+  message: `The command uses context.after or context.cancel, which require cluster version ${systemAreaSince}`,
   code: "clusterVersion",
 } as const satisfies ObjectResult;
 
@@ -169,12 +169,12 @@ export const objectProtocol: Protocol<ObjectCommand, ObjectResult, FeedQuery, Fe
         : 3 * (result.message.length + String(result.code ?? "").length) + (result.details?.length ?? 0),
   },
   resultFor(result, clientVersion) {
-    if (result.kind === "done" || clientVersion >= systemVersion) return result;
+    if (result.kind === "done" || clientVersion >= systemAreaSince) return result;
     const { details: _, ...rest } = result;
     return rest;
   },
   sinceOf: (command) =>
-    command.kind === "initialize" || (command.kind === "call" && command.key === undefined) ? 0 : systemVersion,
+    command.kind === "initialize" || (command.kind === "call" && command.key === undefined) ? 0 : systemAreaSince,
   keptBytesOf: (result) => result.kind === "done" ? result.value.length : result.details?.length ?? 0,
   query: { ...feedQueries, read: (from) => readOwn(feedQueries.read, from) },
   answer: feedAnswers,

@@ -19,12 +19,13 @@
  *
  * @module
  */
+import { systemAreaSince } from "../core/version.ts";
 import { describeNumber } from "../encoding/fields.ts";
 import type { Tell } from "../monitoring/events.ts";
 import { warnOnce } from "./state/alterations.ts";
 import { type Alteration, StateError } from "./state/copy.ts";
 import type { PlainState } from "./state/state.ts";
-import { type SystemArea, systemVersion, tables } from "./system_area.ts";
+import { type SystemArea, tables } from "./system_area.ts";
 import { quote } from "../encoding/truncate.ts";
 
 /** The context that a command receives as its third parameter, after the state and the argument. */
@@ -211,8 +212,8 @@ export class Program<State extends object> {
       return `the state has version ${stored}, but this node runs version ${this.version} of the program; deploy ` +
         `version ${stored} or later`;
     }
-    return this.version > 0 && clusterVersion < systemVersion
-      ? `a program with a \`version\` requires cluster version ${systemVersion}; start all members with this release`
+    return this.version > 0 && clusterVersion < systemAreaSince
+      ? `a program with a \`version\` requires cluster version ${systemAreaSince}; start all members with this release`
       : null;
   }
 
@@ -223,7 +224,7 @@ export class Program<State extends object> {
 
   /** Returns the fields that must be filled in. */
   newFields(stored: Stored<State>, clusterVersion: number): string[] {
-    if (clusterVersion < systemVersion) this.presumeDeletions(stored);
+    if (clusterVersion < systemAreaSince) this.presumeDeletions(stored);
     return this.absentFields(stored).filter((field) => !this.#presumedDeleted.has(field));
   }
 
@@ -238,7 +239,7 @@ export class Program<State extends object> {
         `The stored state lacks the field ${
           JSON.stringify(field)
         } of state(). It is not filled in, because a command ` +
-          `may have deleted it before cluster version ${systemVersion}. If the field is new, assign it in migrate()`,
+          `may have deleted it before cluster version ${systemAreaSince}. If the field is new, assign it in migrate()`,
       );
     }
   }

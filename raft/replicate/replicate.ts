@@ -32,6 +32,7 @@
  *
  * @module
  */
+import { speculativeEntriesSince } from "../core/version.ts";
 import { assignedVariable } from "./state/assigned_variable.ts";
 import { callsOf, readCheck, type ReplicatedCalls } from "./calls.ts";
 import { ContactMonitor } from "./feed/contact_monitor.ts";
@@ -50,7 +51,6 @@ import { EventLog, type NodeEvent } from "../monitoring/events.ts";
 import { defaultUpgradeAfterMs } from "../node/members_port.ts";
 import { invalidNodeOption, realPlatform } from "../embed/open.ts";
 import { CallError } from "../service/client/call_error.ts";
-import { changesVersion } from "../service/server/changes_entry.ts";
 import type { ServiceReadOptions } from "../service/client/options.ts";
 import { Service, serviceKinds, type ServiceOptions } from "../service/server/server.ts";
 import type { ServiceStatus } from "../service/status.ts";
@@ -259,7 +259,7 @@ export async function serveObject<State extends object, Commands>(
     call: callsOf(async (call, callOptions) => {
       const { name } = call;
       await readiness.initialize(callOptions);
-      if (service.node.clusterVersion < changesVersion && !programs.isShared(name)) await programs.check(name);
+      if (service.node.clusterVersion < speculativeEntriesSince && !programs.isShared(name)) await programs.check(name);
       return await client.execute(call, callOptions);
     }),
     async read(selector, readOptions) {

@@ -14,6 +14,7 @@
  *
  * @module
  */
+import { systemAreaSince } from "../core/version.ts";
 import { defineThresholds } from "../ports/thresholds.ts";
 import type { Service } from "../service/server/server.ts";
 import type { ClusterStatus } from "../service/status.ts";
@@ -22,7 +23,7 @@ import type { FeedAnswer, FeedQuery } from "./feed/feed_protocol.ts";
 import type { ObjectMachine } from "./object_machine.ts";
 import type { ObjectCommand, ObjectResult } from "./object_protocol.ts";
 import { versionCounter } from "./program.ts";
-import { systemVersion, tables, timeOf } from "./system_area.ts";
+import { tables, timeOf } from "./system_area.ts";
 
 const thresholds = defineThresholds("scheduler", {
   /** Maximum number of timers in flight. */
@@ -119,7 +120,7 @@ export class Scheduler<State extends object> implements Disposable {
     const [machine, service] = [this.#machine, this.#service];
     const { appliedIndex, readableState: { log, currentTerm } } = service.node;
     if (log.termAt(appliedIndex) !== currentTerm) return catchUpMs;
-    if (service.node.clusterVersion < systemVersion) return await this.#upgradeCluster(signal);
+    if (service.node.clusterVersion < systemAreaSince) return await this.#upgradeCluster(signal);
     if (!machine.isPrepared) return await this.#prepare(signal);
     const { system } = machine;
     const nowMs = service.clock.wallMs();
@@ -148,7 +149,7 @@ export class Scheduler<State extends object> implements Disposable {
     const { program } = machine;
     if (machine.isInitialized) program.presumeDeletions(machine);
     if (!program.needsSystemArea) return maxSleepMs;
-    const failure = await service.raiseVersion(systemVersion, 0);
+    const failure = await service.raiseVersion(systemAreaSince, 0);
     if (failure === null) return catchUpMs;
     if (failure !== "notUnderstood" || signal.aborted) return retryMs;
     const what = program.version > 0 ? "run a program with a `version`" : "start the work in `every`";
@@ -192,7 +193,7 @@ function successorIn(
     if (member.kind !== "up" || member.id === self || !voters.includes(member.id)) return [];
     const { state, figures, memberId, lastApplied } = member.status;
     const version = Number(figures.programVersion ?? 0);
-    const canMigrate = version > stored && clusterVersion >= systemVersion;
+    const canMigrate = version > stored && clusterVersion >= systemAreaSince;
     const canServe = state === "running" && figures.programProblem === undefined && (version === stored || canMigrate);
     return canServe ? [{ memberId, version, lastApplied }] : [];
   });

@@ -8,6 +8,7 @@
  *
  * @module
  */
+import { systemAreaSince } from "../core/version.ts";
 import { CborWriter } from "../encoding/cbor_writer.ts";
 import type { Random } from "../ports/clock.ts";
 import { defineThresholds } from "../ports/thresholds.ts";
@@ -32,7 +33,7 @@ import {
 import { type Program, type ReplicatedContext, type Stored, versionCounter } from "./program.ts";
 import { hasRecurring, jobAt, Schedule } from "./jobs/schedule.ts";
 import { manyEntries, maxEntries, type PlainState } from "./state/state.ts";
-import { type SystemArea, systemVersion, tables } from "./system_area.ts";
+import { type SystemArea, tables } from "./system_area.ts";
 
 const thresholds = defineThresholds("idempotency", {
   /** Maximum number of expired keys that one command removes. */
@@ -104,7 +105,7 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
   }
 
   get #hasSystemArea(): boolean {
-    return this.#clusterVersion >= systemVersion;
+    return this.#clusterVersion >= systemAreaSince;
   }
 
   /** See {@link Running.digest}. */

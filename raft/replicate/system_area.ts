@@ -24,9 +24,6 @@ import { endFrame, frameOf, FrameReader } from "../encoding/snapshot_frames.ts";
 import { defineThresholds } from "../ports/thresholds.ts";
 import { bytesOfText, textOfBytes } from "./state/codec.ts";
 
-/** The first cluster version that has a system area; see `core/version.ts`. */
-export const systemVersion = 7;
-
 /** The first character of a key selects its table. Keys are well-formed strings, and values are Latin-1 strings. */
 export const tables = {
   /** Counters, by name. */

@@ -366,7 +366,7 @@ export function viewRequest(view: number): CborValue {
 
 /**
  * Like {@link viewRequest}, for the part of the state that a query selects. The node must support cluster version
- * {@link excerptsSince}.
+ * `excerptsSince`.
  */
 export function excerptRequest<Query>(view: number, query: Query, shape: Shape<Query>): BodyWriter {
   return (writer) => {
@@ -376,6 +376,3 @@ export function excerptRequest<Query>(view: number, query: Query, shape: Shape<Q
     shape.write(writer, query);
   };
 }
-
-/** The first cluster version that supports {@link excerptRequest}; see `core/version.ts`. */
-export const excerptsSince = 6;

@@ -4,6 +4,7 @@
  * @module
  */
 import { nameOf, type NodeId } from "../core/types.ts";
+import { failedReplySince } from "../core/version.ts";
 import { CborError, type CborValue } from "../encoding/cbor.ts";
 import { CborReader } from "../encoding/cbor_reader.ts";
 import type { Shape } from "../encoding/shape.ts";
@@ -93,14 +94,11 @@ export const replyThresholds: { readonly bytes: number } = defineThresholds("rep
   bytes: { normal: 1024 * 1024, tiny: 16 },
 });
 
-/** A client understands the reply `failed` if it supports at least this cluster version. */
-const failedSince = 7;
-
 /** Returns the reply to a request that failed with an unexpected error. Clients do not retry such a request. */
 export function failureReply({ message, clientVersion }: RequestFailure<unknown>, isCommand: boolean): CborValue {
   if (!isCommand) return refusalToCbor({ kind: "badRequest", message });
   // To older clients, a result of null means that the command may have been executed and its result is lost.
-  return clientVersion >= failedSince ? refusalToCbor({ kind: "failed", message }) : doneToCbor([null]);
+  return clientVersion >= failedReplySince ? refusalToCbor({ kind: "failed", message }) : doneToCbor([null]);
 }
 
 /** Returns a writer of a reply that contains as many of the results or answers as fit. */

@@ -10,13 +10,14 @@
  *
  * @module
  */
+import { excerptsSince } from "../core/version.ts";
 import type { CborValue } from "../encoding/cbor_value.ts";
 import { CborWriter } from "../encoding/cbor_writer.ts";
 import type { SnapshotView } from "../node/snapshots.ts";
 import type { Clock, Random, Timer } from "../ports/clock.ts";
 import type { Network } from "../ports/network.ts";
 import { defineThresholds } from "../ports/thresholds.ts";
-import { excerptsSince, viewRequest } from "./protocol.ts";
+import { viewRequest } from "./protocol.ts";
 import { doneToCbor, type Refusal, type Reply, replyReader } from "./replies.ts";
 import { askStatus, type ServiceStatus } from "./status.ts";
 import type { BodyReader, BodyWriter } from "../wire/rpc.ts";

@@ -88,7 +88,7 @@ interface QueuedMessage {
 const heartbeatKey = "heartbeat";
 
 /**
- * Sends messages on an open connection. The peer must support numbered pings and messages in parts; see `partsVersion`
+ * Sends messages on an open connection. The peer must support numbered pings and messages in parts; see `messagePartsSince`
  * in `core/version.ts`.
  */
 export class Outbox {

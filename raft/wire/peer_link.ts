@@ -18,7 +18,7 @@
  */
 import type { PeerMessage } from "../core/message.ts";
 import type { NodeId } from "../core/types.ts";
-import { partsVersion } from "../core/version.ts";
+import { messagePartsSince } from "../core/version.ts";
 import type { Tell } from "../monitoring/events.ts";
 import { Backoff, type Clock, type Random, type Timer } from "../ports/clock.ts";
 import type { Network } from "../ports/network.ts";
@@ -69,7 +69,7 @@ type LinkState =
     readonly connection: Connection;
     readonly sinceMs: number;
     /**
-     * The send queue. It is null if the peer's version is older than {@link partsVersion}; frames are then written
+     * The send queue. It is null if the peer's version is older than {@link messagePartsSince}; frames are then written
      * directly to the connection.
      */
     readonly outbox: Outbox | null;
@@ -305,7 +305,7 @@ export class PeerLink {
       },
       closed: (reason) => this.#closed(connection, reason),
     });
-    const outbox = version >= partsVersion ? new Outbox(write, clock) : null;
+    const outbox = version >= messagePartsSince ? new Outbox(write, clock) : null;
     this.#state = { kind: "open", connection, sinceMs: clock.monotonicMs(), outbox };
     for (const frame of state.queue) outbox === null ? write(frame) : outbox.enqueue(frame);
   }

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { keepVersionsSince } from "../../kv/limits.ts";
+import { keepVersionsSince } from "../../kv/version.ts";
 import { currentVersion } from "../../raft/core/version.ts";
 import { type Edit, patched } from "../simulation/mutants/mutant.ts";
 

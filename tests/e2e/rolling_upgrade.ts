@@ -5,7 +5,7 @@
  * @module
  */
 import { assert, assertEquals } from "@std/assert";
-import { lockQueuesSince } from "../../kv/limits.ts";
+import { lockQueuesSince } from "../../kv/version.ts";
 import { Clerk } from "../../mod.ts";
 import { until } from "../support/until.ts";
 import { ProcessCluster } from "../support/process_cluster.ts";

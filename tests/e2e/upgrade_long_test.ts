@@ -1,7 +1,7 @@
 /** Tests a rolling upgrade and a rollback under load, with real processes of two releases. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
+import { keepVersionsSince } from "../../kv/version.ts";
 import type { KvStatus } from "../../mod.ts";
-import { keepVersionsSince } from "../../kv/limits.ts";
 import { currentVersion } from "../../raft/core/version.ts";
 import { nodeCommandLine } from "../../shell/process/node_settings.ts";
 import { NextRelease, OtherRelease } from "./next_release.ts";

@@ -5,7 +5,6 @@
  *
  * @module
  */
-import { keepVersionsSince } from "../../kv/limits.ts";
 import type { Outcome } from "../../kv/state/store.ts";
 import type { KvAnswer } from "../../kv/operations/answers.ts";
 import { connectWrite } from "../../kv/operations/connect.ts";
@@ -13,6 +12,7 @@ import type { Operation } from "../../kv/operations/mod.ts";
 import { setQuota } from "../../kv/operations/settings.ts";
 import type { KvQuery } from "../../kv/operations/queries.ts";
 import { kvProtocol } from "../../kv/protocol.ts";
+import { keepVersionsSince } from "../../kv/version.ts";
 import { currentVersion } from "../../raft/core/version.ts";
 import { CallError } from "../../raft/service/client/call_error.ts";
 import { ServiceClient } from "../../raft/service/client/client.ts";

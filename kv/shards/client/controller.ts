@@ -18,6 +18,7 @@ import { Clerk } from "../../client/clerk.ts";
 import { ClerkError } from "../../client/errors.ts";
 import { type CallOptions, type ClerkOptions, defaultTimeoutMs } from "../../client/options.ts";
 import { type SharedDeadline, sharedDeadline } from "../../client/shared_time.ts";
+import { hashTagsSince } from "../../version.ts";
 import { Connections } from "../connections.ts";
 import {
   answerFrom,
@@ -61,7 +62,6 @@ import {
   type ShardConfiguration,
   type ShardRefusal,
 } from "../config.ts";
-import { hashTagsSince } from "../hash_tags.ts";
 import { newStoreId } from "../store_identity.ts";
 import { realPlatform } from "../../../raft/embed/open.ts";
 import { type Clock, sleep } from "../../../raft/ports/clock.ts";

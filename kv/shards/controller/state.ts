@@ -31,6 +31,7 @@ import type { Store } from "../../state/store.ts";
 import { type Operation, operations } from "../../operations/mod.ts";
 import type { KvQuery } from "../../operations/queries.ts";
 import { endOfPrefix, type Value, valuesEqual } from "../../values.ts";
+import { hashTagsSince } from "../../version.ts";
 import {
   answerFrom,
   answerOf,
@@ -60,7 +61,6 @@ import {
   successorProblem,
   tokensElsewhere,
 } from "../config.ts";
-import { hashTagsSince } from "../hash_tags.ts";
 import { CborError, decodeCbor, encodeCbor } from "../../../raft/encoding/cbor.ts";
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
 import { ShapeError } from "../../../raft/encoding/fields.ts";

@@ -72,11 +72,12 @@
  *
  * @module
  */
-import { keyTtlsSince, lockQueuesSince } from "../../limits.ts";
+import { timeStepsSince } from "../../../raft/core/version.ts";
 import type { Outcome } from "../../state/store.ts";
 import type { KvAnswer } from "../../operations/answers.ts";
 import { type KvQuery } from "../../operations/queries.ts";
 import type { KvMachineOptions } from "../../machine/machine.ts";
+import { keyTtlsSince, lockQueuesSince } from "../../version.ts";
 import {
   type CopyChunk,
   type CopyName,
@@ -112,7 +113,6 @@ import {
   type SnapshotSource,
   sourceOf,
   type StateMachine,
-  timeStepsVersion,
 } from "../../../raft/node/state_machine.ts";
 import { defineThresholds } from "../../../raft/ports/thresholds.ts";
 import type { SessionResult } from "../../../raft/service/protocol.ts";
@@ -332,7 +332,7 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
 
   /** See `StateMachine.timeStepped`. Only served shards are affected. */
   timeStepped(fromMs: number, toMs: number): void {
-    if (this.#clusterVersion < timeStepsVersion) return;
+    if (this.#clusterVersion < timeStepsSince) return;
     for (const hosted of this.#state.serving.values()) hosted.timeStepped(fromMs, toMs);
   }
 

@@ -9,6 +9,7 @@
 import { Clerk } from "../../client/clerk.ts";
 import { ClerkError } from "../../client/errors.ts";
 import type { CallOptions, ClerkOptions, GetOptions } from "../../client/options.ts";
+import { scopedShardsSince } from "../../version.ts";
 import {
   answerOf,
   askingIn,
@@ -30,7 +31,7 @@ import {
   type ShardConfiguration,
 } from "../config.ts";
 import type { ShardGroupMachine } from "../machine/machine.ts";
-import { scopedShardsSince, storeNameOf } from "../store_identity.ts";
+import { storeNameOf } from "../store_identity.ts";
 import { CborError } from "../../../raft/encoding/cbor.ts";
 import { ShapeError } from "../../../raft/encoding/fields.ts";
 import type { OpenedRaft } from "../../../raft/embed/open.ts";

@@ -14,7 +14,7 @@
  * @module
  */
 import { ClerkError } from "../../client/errors.ts";
-import { keepVersionsSince, keyTtlsSince } from "../../limits.ts";
+import { keepVersionsSince, keyTtlsSince } from "../../version.ts";
 import type { Connections, RequestFor } from "../connections.ts";
 import type { ConfigurationReader } from "../controller/configurations.ts";
 import { type CopyChunk, type GroupCommand, isReplacement } from "../commands.ts";

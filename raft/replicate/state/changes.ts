@@ -59,9 +59,6 @@ const initialCode = 8;
 const checkCode = 9;
 const movedCode = 10;
 
-/** The first cluster version that has patches and moved maps. */
-export const compactVersion = 7;
-
 /** A compact description of a newly stored ReplicatedMap: a map that was already in the state, plus changes to it. */
 export interface Move {
   /**
@@ -77,7 +74,7 @@ export interface Move {
 export interface ChangeFormat extends Pick<StateCodec, "encode"> {
   /**
    * Returns a function that describes a map as a {@link Move}. That function returns null if the map must be written
-   * whole. This property is present from {@link compactVersion} on. Its presence also enables patches of Uint8Arrays.
+   * whole. This property is present from `compactChangesSince` on. Its presence also enables patches of Uint8Arrays.
    */
   readonly movesOf?: (() => (map: LargeCollection) => Move | null) | undefined;
 }

@@ -34,13 +34,14 @@
  * @module
  */
 import { invariant } from "../../core/invariant.ts";
+import { compactChangesSince } from "../../core/version.ts";
 import { CborError, type CborValue } from "../../encoding/cbor.ts";
 import { CborWriter } from "../../encoding/cbor_writer.ts";
 import { mixWord } from "../../encoding/checksums.ts";
 import { endFrame, frameOf, FrameReader } from "../../encoding/snapshot_frames.ts";
 import { defineThresholds } from "../../ports/thresholds.ts";
 import { AlterationFinder } from "./alterations.ts";
-import { type ChangeWriter, compactVersion, replayChanges, type ReplayTarget, writeChanges } from "./changes.ts";
+import { type ChangeWriter, replayChanges, type ReplayTarget, writeChanges } from "./changes.ts";
 import { bytesOfText, decodePlain, encodeCopy, textOfBytes } from "./codec.ts";
 import { entriesOf } from "./container.ts";
 import {
@@ -526,7 +527,7 @@ function writeTo(recorder: ChangeRecorder, transaction: Transaction, root: objec
   try {
     writeChanges(recorder, transaction.changes, maxBytes, {
       encode: (maps) => encodeState(maps, maxBytes),
-      movesOf: clusterVersion < compactVersion ? undefined : () => moveFinder(transaction.mapsOf(root)),
+      movesOf: clusterVersion < compactChangesSince ? undefined : () => moveFinder(transaction.mapsOf(root)),
     });
   } catch (error) {
     to.reset(begin);

@@ -33,18 +33,13 @@
  *
  * @module
  */
+import { deduplicationSince, speculativeEntriesSince } from "../../core/version.ts";
 import { CborReader } from "../../encoding/cbor_reader.ts";
 import { CborWriter } from "../../encoding/cbor_writer.ts";
 import type { Shape } from "../../encoding/shape.ts";
 import type { CommandCodec } from "../../node/state_machine.ts";
 import { commandPool, type SessionCommand } from "../protocol.ts";
 import { maxOutstanding, type SessionTable } from "../session_table.ts";
-
-/** The first cluster version with speculative entries; see `core/version.ts`. */
-export const changesVersion = 4;
-
-/** The first cluster version in which replicas reject an entry that executes a serial number twice. */
-export const deduplicationVersion = 7;
 
 const changesCode = 5;
 const beginCode = 6;
@@ -158,8 +153,8 @@ export class LogCodec<Command, Result> implements CommandCodec<LogCommand<Comman
 
   /** See {@link CommandCodec}. */
   sinceOf(command: LogCommand<Command, Result>): number {
-    if (command.kind === "begin") return changesVersion;
-    if (command.kind === "changes") return command.rejectsDuplicates ? deduplicationVersion : changesVersion;
+    if (command.kind === "begin") return speculativeEntriesSince;
+    if (command.kind === "changes") return command.rejectsDuplicates ? deduplicationSince : speculativeEntriesSince;
     return this.#protocol.sinceOf?.(command) ?? 0;
   }
 }

@@ -15,20 +15,14 @@
  *
  * @module
  */
+import { deduplicationSince, speculativeEntriesSince } from "../../core/version.ts";
 import { CborWriter, Pool } from "../../encoding/cbor_writer.ts";
 import type { SubmitOutcome } from "../../node/errors.ts";
 import type { ReplicatedStateMachine } from "../../embed/replicated_state_machine.ts";
 import type { OpenedRaft } from "../../embed/open.ts";
 import type { Clock, Random } from "../../ports/clock.ts";
 import { defineThresholds } from "../../ports/thresholds.ts";
-import {
-  changesVersion,
-  deduplicationVersion,
-  type ExecutedBatch,
-  hasRun,
-  isAccepted,
-  type LogCommand,
-} from "./changes_entry.ts";
+import { type ExecutedBatch, hasRun, isAccepted, type LogCommand } from "./changes_entry.ts";
 import type { Overruns } from "./overruns.ts";
 import type { Running, RunTask } from "../served_machine.ts";
 import type { SessionCommand, SessionResult } from "../protocol.ts";
@@ -209,8 +203,8 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
       this.#speculative = null;
       return this.#refuseAll({ kind: "notDone", reason: "notLeader", leader: node.activeLeader });
     }
-    if (node.clusterVersion < changesVersion) return this.#handleOldCluster();
-    if (node.clusterVersion < deduplicationVersion) this.#requestVersion(deduplicationVersion);
+    if (node.clusterVersion < speculativeEntriesSince) return this.#handleOldCluster();
+    if (node.clusterVersion < deduplicationSince) this.#requestVersion(deduplicationSince);
     const speculative = this.#speculative;
     // If the term has changed, another node may have been the leader since the copy was created.
     if (speculative === null || speculative.term !== node.readableState.currentTerm) return this.#begin();
@@ -442,7 +436,7 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
     changes: Uint8Array,
   ): void {
     const { sessions, replica } = this.#options;
-    const rejectsDuplicates = replica.node.clusterVersion >= deduplicationVersion;
+    const rejectsDuplicates = replica.node.clusterVersion >= deduplicationSince;
     const entry = {
       kind: "changes",
       id: this.#newId(),
@@ -533,7 +527,7 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
       this.#isOldCluster = isOld;
       this.#schedule();
     };
-    if (this.#requestVersion(changesVersion, answered)) {
+    if (this.#requestVersion(speculativeEntriesSince, answered)) {
       clock.after(firstCheckTimeoutMs, () => this.#isOldCluster ?? answered(true));
     }
     if (this.#isOldCluster !== true) return;

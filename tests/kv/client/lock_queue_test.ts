@@ -1,7 +1,7 @@
 /** Waiting for locks on a simulated cluster. The scenario in `tests/simulation/locks/` adds faults. */
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { lockQueuesSince } from "../../../kv/limits.ts";
 import { ClerkError, Election, Lock } from "../../../kv/mod.ts";
+import { lockQueuesSince } from "../../../kv/version.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { addToken } from "../../simulation/operations/administration.ts";
 import { type ClusterOptions, KvCluster } from "../../support/simulated_cluster.ts";

@@ -2,7 +2,7 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { Clerk, CompactedError, KvServer, Lock } from "../../../kv/mod.ts";
 import { restoreBackup } from "../../../raft/admin/backup.ts";
-import { scopedIdsVersion } from "../../../raft/core/version.ts";
+import { scopedIdsSince } from "../../../raft/core/version.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { dataDir, Machines } from "../../simulation/recoveries/machines.ts";
 
@@ -39,7 +39,7 @@ test("a lock that is in the restored backup stays held", async (simulation, mach
 test("release() does not free another client's lock that has the same token", async (_, machines, lockOf) => {
   // At this older cluster version, every new cluster numbers its commands from 1. So the original cluster and its
   // replacement issue the same fencing token.
-  machines.version = scopedIdsVersion - 1;
+  machines.version = scopedIdsSince - 1;
   machines.start("n1");
   const former = await lockOf("former").acquire();
   machines.stop("n1");

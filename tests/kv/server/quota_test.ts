@@ -5,7 +5,7 @@
 import { assert, assertEquals } from "@std/assert";
 import process from "node:process";
 import { quotaFor, quotaWithin } from "../../../kv/server/quota.ts";
-import { countMemorySince } from "../../../kv/state/memory.ts";
+import { countMemorySince } from "../../../kv/version.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { configFlags } from "../../support/deno_config.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";

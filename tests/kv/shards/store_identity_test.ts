@@ -14,7 +14,7 @@ import {
   restoredSequence,
   supersedes,
 } from "../../../kv/shards/store_identity.ts";
-import { scopedIdsVersion } from "../../../raft/core/version.ts";
+import { scopedIdsSince } from "../../../raft/core/version.ts";
 import { maxCounter } from "../../../raft/encoding/fields.ts";
 import { realClock, realRandom } from "../../../raft/ports/clock.ts";
 import { configuration } from "./some_groups.ts";
@@ -74,7 +74,7 @@ Deno.test("sequence numbers: new shards start at a time-based number only if the
       const command = groupCommandCodec.decode(
         groupCommandCodec.encode({ kind: "configure", configuration: next, isScoped }),
       );
-      assertEquals(groupCommandCodec.sinceOf?.(command), isScoped ? scopedIdsVersion : 0);
+      assertEquals(groupCommandCodec.sinceOf?.(command), isScoped ? scopedIdsSince : 0);
       machine.apply(command, { index, term: 1, clusterTimeMs: nowMs });
     }
     assertEquals(machine.state.serving.get(1)?.sequence, isScoped ? firstShardSequence(2, nowMs) : 0);

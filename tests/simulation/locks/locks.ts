@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { lockQueuesSince } from "../../../kv/limits.ts";
+import { lockQueuesSince } from "../../../kv/version.ts";
 import { currentVersion } from "../../../raft/core/version.ts";
 import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { shrinkThresholds } from "../../support/thresholds.ts";

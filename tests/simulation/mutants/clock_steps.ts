@@ -21,8 +21,8 @@ export const clockStepMutants: readonly Mutant[] = ([
     name: "new-leader-trusts-its-clock",
     origin: "leaders have different clocks, and a clock may be set while its node is down",
     file: timestamps,
-    find: "if (clusterVersion < timeStepsVersion || this.#isContinuous(term))",
-    replace: "if (clusterVersion < timeStepsVersion || term !== this.#term || this.#isContinuous(term))",
+    find: "if (clusterVersion < timeStepsSince || this.#isContinuous(term))",
+    replace: "if (clusterVersion < timeStepsSince || term !== this.#term || this.#isContinuous(term))",
     whyItMatters: "a leader whose clock is ahead of its predecessor's ends leases early",
   },
   {

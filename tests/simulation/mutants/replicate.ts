@@ -169,7 +169,7 @@ export const replicateMutants: readonly Mutant[] = [
       file: runs,
       find: "isFull || this.#isInFlight(position)",
       replace:
-        "isFull || (this.#options.replica.node.clusterVersion < deduplicationVersion && this.#isInFlight(position))",
+        "isFull || (this.#options.replica.node.clusterVersion < deduplicationSince && this.#isInFlight(position))",
     }],
     focus: "replicate",
     whyItMatters: "a bug in the leader makes calls run twice",

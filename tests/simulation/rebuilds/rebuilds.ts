@@ -11,7 +11,7 @@
  */
 import { Clerk, CompactedError, KvServer } from "../../../kv/mod.ts";
 import { restoreBackup } from "../../../raft/admin/backup.ts";
-import { currentVersion, scopedIdsVersion } from "../../../raft/core/version.ts";
+import { currentVersion, scopedIdsSince } from "../../../raft/core/version.ts";
 import { recoverDataDirectory } from "../../../raft/admin/disk.ts";
 import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { dataDir, Machines } from "../recoveries/machines.ts";
@@ -52,7 +52,7 @@ class Rebuilds implements Scenario {
       timing: { tickMs: 50, heartbeatTicks: 4, electionTimeoutTicks: 10, clockDriftBound: 1.1 },
       maxRaftState: this.#random.pick([-1, 2_000]),
     });
-    this.#machines.version = this.#kind === "older release" ? scopedIdsVersion - 1 : currentVersion;
+    this.#machines.version = this.#kind === "older release" ? scopedIdsSince - 1 : currentVersion;
   }
 
   get names(): readonly string[] {

@@ -3,9 +3,8 @@
  *
  * @module
  */
-import { currentVersion } from "../../../raft/core/version.ts";
+import { currentVersion, speculativeEntriesSince } from "../../../raft/core/version.ts";
 import { replicate } from "../../../raft/replicate/replicate.ts";
-import { changesVersion } from "../../../raft/service/server/changes_entry.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import type { Counters } from "../counters.ts";
 import { Violation } from "../violation.ts";
@@ -50,7 +49,7 @@ export class Nodes {
     this.#counters = counters;
     this.#random = simulation.random.stream("faults");
     this.release = plan.firstRelease;
-    this.isEdited = plan.firstRelease >= changesVersion;
+    this.isEdited = plan.firstRelease >= speculativeEntriesSince;
     this.peers = Object.fromEntries(
       Array.from({ length: plan.nodes }, (_, at) => [`n${at + 1}`, `10.0.0.${at + 1}:7001`]),
     );

@@ -13,9 +13,8 @@
  *
  * @module
  */
-import { currentVersion } from "../../../raft/core/version.ts";
+import { currentVersion, speculativeEntriesSince } from "../../../raft/core/version.ts";
 import { connect } from "../../../raft/replicate/connect.ts";
-import { changesVersion } from "../../../raft/service/server/changes_entry.ts";
 import { LeaderLink } from "../../../raft/service/client/leader_link.ts";
 import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { Counters } from "../counters.ts";
@@ -210,7 +209,7 @@ class ReplicateScenario implements Scenario {
 
   /**
    * Upgrades the remaining nodes, and then allows the program's code to change. Log entries from before
-   * `changesVersion` are replayed by running their commands, so a snapshot must cover those entries first.
+   * `speculativeEntriesSince` are replayed by running their commands, so a snapshot must cover those entries first.
    */
   async #upgrade(): Promise<void> {
     const nodes = this.#nodes;
@@ -218,7 +217,7 @@ class ReplicateScenario implements Scenario {
     if (nodes.isEdited) return;
     await using caller = this.#connect();
     const deadlineMs = this.simulation.nowMs + patientMs;
-    while (nodes.running.some(({ app }) => app.status().clusterVersion < changesVersion)) {
+    while (nodes.running.some(({ app }) => app.status().clusterVersion < speculativeEntriesSince)) {
       if (this.simulation.nowMs > deadlineMs) throw new Violation("liveness", "the cluster version was not raised");
       await caller.call(patient);
       await this.simulation.sleep(100);

@@ -1,7 +1,7 @@
 /** Locks and their queues in a sharded store. */
 import { assert, assertEquals } from "@std/assert";
-import { lockQueuesSince } from "../../../../kv/limits.ts";
 import { Lock } from "../../../../kv/mod.ts";
+import { lockQueuesSince } from "../../../../kv/version.ts";
 import { currentVersion } from "../../../../raft/core/version.ts";
 import { inWorld, numberOf } from "../in_world.ts";
 

@@ -1,7 +1,7 @@
 /** Tests the memory quota of shard groups on simulated servers. */
 import { assert, assertEquals, assertRejects } from "@std/assert";
+import { countMemorySince } from "../../../../kv/version.ts";
 import { ClerkError } from "../../../../mod.ts";
-import { countMemorySince } from "../../../../kv/state/memory.ts";
 import { currentVersion } from "../../../../raft/core/version.ts";
 import { inWorld, numberOf } from "../in_world.ts";
 

@@ -1,6 +1,6 @@
 /** Shards move between groups of different cluster versions. */
 import { assertEquals } from "@std/assert";
-import { keepVersionsSince } from "../../../../kv/limits.ts";
+import { keepVersionsSince } from "../../../../kv/version.ts";
 import { currentVersion } from "../../../../raft/core/version.ts";
 import { inWorld, numberOf } from "../in_world.ts";
 

@@ -3,8 +3,8 @@
  * ReplicatedMap that moves within the state, only a reference is logged.
  */
 import { assert, assertEquals } from "@std/assert";
+import { compactChangesSince } from "../../../../raft/core/version.ts";
 import { CborWriter } from "../../../../raft/encoding/cbor_writer.ts";
-import { compactVersion } from "../../../../raft/replicate/state/changes.ts";
 import { ReplicatedMap } from "../../../../raft/replicate/state/replicated_map.ts";
 import { PlainState } from "../../../../raft/replicate/state/state.ts";
 
@@ -54,7 +54,9 @@ const commands: Readonly<Record<string, (state: Shop) => unknown>> = {
 
 Deno.test("changes: a moved map and a changed byte take a few bytes, but only from cluster version 7 on", () => {
   for (const [name, command] of Object.entries(commands)) {
-    const [compact, whole] = [compactVersion, compactVersion - 1].map((version) => changesOf(command, version).length);
+    const [compact, whole] = [compactChangesSince, compactChangesSince - 1].map((version) =>
+      changesOf(command, version).length
+    );
     assert(compact! < 150 && whole! > 10_000, `${name}: ${compact} and ${whole} bytes`);
   }
 });
@@ -69,7 +71,7 @@ Deno.test("changes: a map is logged whole if another map in the state has the sa
     byDigest.set(map.digest, map);
     if (twin === undefined) continue;
     const state = { spare: twin.set(-1, padding), ...initial(), shop: { title: "a", orders: map.set(-1, padding) } };
-    assert(changesOf(commands.spread!, compactVersion, state).length > padding.length);
+    assert(changesOf(commands.spread!, compactChangesSince, state).length > padding.length);
     return;
   }
 });
@@ -78,6 +80,6 @@ Deno.test("changes: a patch or a move that does not match the state changes noth
   for (const command of [commands.corners!, commands.spread!]) {
     const other = new PlainState({ shop: { title: "a", orders: ordersOf("y") }, canvas: new Uint8Array(9000) });
     const before = other.encode();
-    assertEquals([other.repeat(changesOf(command, compactVersion)), other.encode()], [false, before]);
+    assertEquals([other.repeat(changesOf(command, compactChangesSince)), other.encode()], [false, before]);
   }
 });
