@@ -80,7 +80,10 @@ const lockIsHeld: Definition<LockIsHeld> = {
   since: lockQueuesSince,
   fields: (io, it) => ({ kind: "lock", lock: io.text(it.lock, lockName), token: io.integer(it.token, token) }),
 };
-const comparisonShape: OneOf<Comparison> = new OneOf<Comparison>("comparison", [versionIs, valueIs, lockIsHeld]);
+
+/** The definitions of all comparisons. */
+export const comparisonDefinitions = [versionIs, valueIs, lockIsHeld] as readonly Definition<Comparison>[];
+const comparisonShape: OneOf<Comparison> = new OneOf<Comparison>("comparison", comparisonDefinitions);
 
 /**
  * Executes the writes in `then` if all comparisons hold, and the writes in `else` otherwise. Changes nothing if a write

@@ -9,6 +9,7 @@ import { KvMachine } from "../../../kv/machine/machine.ts";
 import { type Operation, operationDefinitions, operations } from "../../../kv/operations/mod.ts";
 import { lease as leaseLimits, prefix as prefixLimits } from "../../../kv/operations/operation.ts";
 import { isQuery } from "../../../kv/operations/queries.ts";
+import { type Comparison, comparisonDefinitions } from "../../../kv/operations/transaction.ts";
 import { kvProtocol } from "../../../kv/protocol.ts";
 import { ShardClerk } from "../../../kv/shards/client/clerk.ts";
 import type { Outcome } from "../../../kv/state/store.ts";
@@ -63,6 +64,22 @@ Deno.test("operations: a new operation has a new code and an unreleased, documen
   }
 });
 
+Deno.test("operations: a transaction needs the cluster version of each comparison and step in it", () => {
+  const empty = { kind: "transaction", comparisons: [], then: [], else: [] } as const;
+  const comparisons: Record<string, [Comparison, number]> = {
+    version: [{ kind: "version", key: "k", version: 1 }, 0],
+    value: [{ kind: "value", key: "k", value: "v" }, 0],
+    lock: [{ kind: "lock", lock: "l", token: 1 }, 7],
+  };
+  for (const { kind } of comparisonDefinitions) {
+    assert(kind in comparisons, `add the comparison ${kind} and its cluster version to this test`);
+    const [comparison, since] = comparisons[kind]!;
+    assertEquals(kvProtocol.sinceOf?.({ ...empty, comparisons: [comparison] }), since, kind);
+  }
+  const step = { kind: "putWithTtl", key: "k", value: "v", ttlMs: 1 } as const;
+  for (const branch of ["then", "else"]) assertEquals(kvProtocol.sinceOf?.({ ...empty, [branch]: [step] }), 7, branch);
+});
+
 Deno.test("operations: access tokens cover every key and prefix that an operation names", () => {
   for (const definition of operationDefinitions) {
     const { kind, scope } = definition;
@@ -93,7 +110,8 @@ Deno.test("operations: the ShardClerk can route every operation that it offers",
 });
 
 /**
- * Executes a random operation. First it sets each of the operation's keys to `value` and gives the key a lease or a TTL.
+ * Executes a random operation. First it sets each of the operation's keys to `value` and gives the key a lease or a
+ * TTL.
  */
 function executeRandom(
   definition: Definition,
