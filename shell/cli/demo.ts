@@ -47,7 +47,7 @@ export async function runDemo(output: Output, signal: AbortSignal = new AbortCon
   {
     await using cluster = await DemoCluster.start(5);
     await using clerk = cluster.clerk();
-    for (const chapter of chapters) await unlessAborted(signal, chapter({ narrator, cluster, clerk }));
+    for (const chapter of chapters) await unlessAborted(signal, chapter({ narrator, cluster, clerk, signal }));
   }
   const tookMs = renderDuration(performance.now() - start);
   if (narrator.failed > 0) {

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { type Clerk, ClerkError } from "../../mod.ts";
+import { type Clerk, ClerkError, type KvStatus } from "../../mod.ts";
 import { type DemoCluster, timeUntil } from "./demo_cluster.ts";
 import type { Output } from "../common/output.ts";
 import { type Palette, palette, renderBytes, renderDuration, renderTable } from "../common/render.ts";
@@ -61,8 +61,11 @@ export class Narrator {
   }
 }
 
-/** How long a chapter waits for an expected event, such as an election, in milliseconds. */
-const timeoutMs = 8000;
+/** How long a chapter waits for an expected event, such as a catch-up, in milliseconds. Enough for a busy machine. */
+const timeoutMs = 60_000;
+
+/** After this time without a leader, in milliseconds, the demo says that it is still waiting. */
+const slowElectionMs = 5000;
 
 /** The arguments of a chapter. */
 export interface Stage {
@@ -72,15 +75,30 @@ export interface Stage {
   readonly cluster: DemoCluster;
   /** A client that knows every node. */
   readonly clerk: Clerk;
+  /** Aborted when the user stops the tour. */
+  readonly signal: AbortSignal;
+}
+
+/** Returns the leader once there is one. Raft promises no time for an election, so a slow one refutes no claim. */
+async function waitForLeader({ narrator, cluster, signal }: Stage): Promise<KvStatus> {
+  while (true) {
+    signal.throwIfAborted();
+    const leader = cluster.leader();
+    if (leader !== null) return leader;
+    if (await timeUntil(() => signal.aborted || cluster.leader() !== null, slowElectionMs) === null) {
+      narrator.say("No leader yet; the machine may be busy. Still waiting (Ctrl-C stops the tour)…");
+    }
+  }
 }
 
 /** The nodes elect a leader. */
-export async function electLeader({ narrator, cluster }: Stage): Promise<void> {
+export async function electLeader(stage: Stage): Promise<void> {
+  const { narrator, cluster } = stage;
   narrator.chapter("Five nodes elect a leader");
   narrator.say(`${cluster.ids.join(", ")} listen on loopback, each with a log on disk; none of them leads yet.`);
-  const tookMs = await timeUntil(() => cluster.leader() !== null, timeoutMs);
-  const leader = cluster.leader();
-  if (leader === null || tookMs === null) return narrator.claim(false, "a majority follows one leader");
+  const start = performance.now();
+  const leader = await waitForLeader(stage);
+  const tookMs = performance.now() - start;
   narrator.claim(true, `${leader.id} is elected leader of term ${leader.term} after ${renderDuration(tookMs)}`);
   const leaders = cluster.statuses().filter((status) => status.role === "leader" && status.term === leader.term);
   narrator.claim(leaders.length === 1, "no other node leads that term");
@@ -120,10 +138,10 @@ export async function manyKeys({ narrator, clerk }: Stage): Promise<void> {
 }
 
 /** The leader fails. The remaining nodes elect a new leader, and no data is lost. */
-export async function loseLeader({ narrator, cluster, clerk }: Stage): Promise<void> {
+export async function loseLeader(stage: Stage): Promise<void> {
+  const { narrator, cluster, clerk } = stage;
   narrator.chapter("The leader fails");
-  const old = cluster.leader();
-  if (old === null) return narrator.claim(false, "there is a leader to stop");
+  const old = await waitForLeader(stage);
   await clerk.put("before", "acknowledged by a majority");
   narrator.say(`${old.id} leads term ${old.term}. It is stopped while it is serving…`);
   const start = performance.now();
@@ -199,13 +217,11 @@ function checkMarks(narrator: Narrator, value: string, clientCount: number, appe
 }
 
 /** The network splits in two; only the side with a majority answers. */
-export async function splitNetwork({ narrator, cluster, clerk }: Stage): Promise<void> {
+export async function splitNetwork(stage: Stage): Promise<void> {
+  const { narrator, cluster, clerk } = stage;
   narrator.chapter("The network splits");
-  await timeUntil(() => cluster.leader() !== null, timeoutMs);
-  const old = cluster.leader();
-  const companion = cluster.ids.find((id) => id !== old?.id);
-  if (old === null || companion === undefined) return narrator.claim(false, "there is a leader to cut off");
-  const minority = [old.id, companion];
+  const old = await waitForLeader(stage);
+  const minority = [old.id, ...cluster.ids.filter((id) => id !== old.id).slice(0, 1)];
   const majority = cluster.ids.filter((id) => !minority.includes(id));
   await clerk.put("side", "before the split");
   cluster.isolate(minority);
