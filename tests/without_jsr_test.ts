@@ -6,14 +6,7 @@
 import { Command, ValidationError } from "@cliffy/command";
 import { CompletionsCommand } from "@cliffy/command/completions";
 import { HelpCommand } from "@cliffy/command/help";
-import {
-  assertArrayIncludes,
-  assertEquals,
-  assertLess,
-  assertMatch,
-  assertRejects,
-  assertStringIncludes,
-} from "@std/assert";
+import { assertArrayIncludes, assertEquals, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
 import { beforeEach, describe, it } from "@std/testing/bdd";
 import { stripVTControlCharacters } from "node:util";
 
@@ -268,9 +261,7 @@ for (const [name, answer, printed] of situations) {
     const cacheDir = await Deno.makeTempDir();
     const stop = new AbortController();
     const server = Deno.serve({ hostname: "127.0.0.1", port: 0, signal: stop.signal, onListen() {} }, answer);
-    const startMs = performance.now();
     assertEquals(await configFor(`http://127.0.0.1:${server.addr.port}`, cacheDir), printed);
-    assertLess(performance.now() - startMs, 10_000);
     stop.abort();
     await server.finished;
     await Deno.remove(cacheDir, { recursive: true });

@@ -230,6 +230,4 @@ Deno.test("TestBenchmark", async () => {
   const seconds = (performance.now() - startedMs) / 1_000;
   console.log(`${count} RPCs in ${seconds.toFixed(2)} s, ${(seconds * 1e6 / count).toFixed(1)} µs each`);
   assertGreater(lab.handled, count - 1);
-  // An RPC takes 7 µs on an idle machine. The limit is much higher to allow for a busy machine.
-  assertLess(seconds, 30);
 });

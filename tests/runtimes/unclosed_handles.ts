@@ -6,6 +6,7 @@
  * @module
  */
 import process from "node:process";
+import { setTimeout } from "node:timers";
 import { Clerk, connect, Lock, type Replicated } from "../../mod.ts";
 
 /** The replicated state. */
@@ -21,6 +22,12 @@ const [, , part = "", store = "", state = "", directory = ""] = process.argv;
 const files = { cert: `${directory}/client.crt`, key: `${directory}/client.key`, ca: `${directory}/ca.crt` };
 const options = directory === "" ? {} : { tls: files };
 const clerk = new Clerk([store], options);
+
+/** Ends a scenario. The timer fires only if something else keeps the program running, such as a long poll of 5 s. */
+function finish(): void {
+  console.log("done");
+  setTimeout(() => console.log("still running"), 3_000).unref();
+}
 
 const parts: Record<string, () => Promise<void>> = {
   async idle() {
@@ -39,7 +46,7 @@ const parts: Record<string, () => Promise<void>> = {
     await watch.return();
     await next;
     await (await new Lock(clerk, "lock").acquire()).release();
-    console.log("done");
+    finish();
   },
   async watch() {
     const watch = clerk.watch({ key: "step" });
@@ -47,9 +54,10 @@ const parts: Record<string, () => Promise<void>> = {
     console.log("watching");
     for await (const event of watch) {
       if (event.kind !== "put") continue;
-      console.log(event.value);
       if (event.value === "done") break;
+      console.log(event.value);
     }
+    finish();
   },
   async follow() {
     for await (const visits of connect<Replicated<Counter, Commands>>([state], options).follow((all) => all.visits)) {
@@ -61,7 +69,7 @@ const parts: Record<string, () => Promise<void>> = {
     console.log("held");
   },
   async call() {
-    void clerk.put("late", "yes", { timeoutMs: 60_000 }).then(() => console.log("done"));
+    void clerk.put("late", "yes", { timeoutMs: 60_000 }).then(finish);
     console.log("called");
     await Promise.resolve();
   },

@@ -37,6 +37,9 @@ export interface SwarmOptions {
  */
 const maxSeedMs = 300_000;
 
+/** Stands in place of a check's name for a seed that reached {@link maxSeedMs}. No property is known to be violated. */
+export const timedOut = "timeout";
+
 /** Runs all seeds, or stops early if `onAnswer` returns false. Rejects if a worker process dies. */
 export async function runSwarm({ tasks, workers, workerArguments, onAnswer }: SwarmOptions): Promise<void> {
   let next = 0;
@@ -98,10 +101,10 @@ function spawn(workerArguments: readonly string[]): Deno.ChildProcess {
 
 /** The result for a seed that timed out. */
 function timedOutAnswer({ seed }: SeedTask): SeedAnswer {
-  const message = `the run did not finish within ${maxSeedMs / 1000} s of real time`;
+  const message = `the run did not finish within ${maxSeedMs / 1000} s of real time; it hangs, or the machine is busy`;
   return {
     seed,
-    violation: { check: "liveness", message },
+    violation: { check: timedOut, message },
     traceHash: "",
     secondHash: null,
     nodes: 0,

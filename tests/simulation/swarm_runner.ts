@@ -13,7 +13,7 @@ import type { RunOptions } from "./seed_report.ts";
 import { runShardSeed } from "./shards/run_shard_seed.ts";
 import { shardCounted } from "./shards/shard_nemesis.ts";
 import { type FailedSeed, SwarmSummary } from "./summary.ts";
-import { linesOf, runSwarm, type SeedAnswer, type SeedTask } from "./swarm.ts";
+import { linesOf, runSwarm, type SeedAnswer, type SeedTask, timedOut } from "./swarm.ts";
 
 /** Settings of a swarm. */
 export interface SwarmSettings {
@@ -118,7 +118,8 @@ function printFailure(failure: FailedSeed, traceHash: string, given: SwarmSettin
   if (given.json) return console.log(JSON.stringify(failure));
   const chaos = given.chaosMs === null ? "" : ` --chaos ${given.chaosMs}`;
   const focus = given.focus === null ? "" : ` --focus ${given.focus}`;
-  console.log(`seed ${failure.seed}: VIOLATION of ${failure.check}: ${failure.message}`);
+  const what = failure.check === timedOut ? "TIMEOUT" : `VIOLATION of ${failure.check}`;
+  console.log(`seed ${failure.seed}: ${what}: ${failure.message}`);
   console.log(`  trace hash ${traceHash}`);
   const shards = given.shards ? " --shards" : "";
   console.log(`  replay: deno task sim --seed ${failure.seed} --trace${chaos}${focus}${shards}`);

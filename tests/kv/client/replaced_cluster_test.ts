@@ -4,18 +4,18 @@ import { Clerk, CompactedError, KvServer, Lock } from "../../../kv/mod.ts";
 import { restoreBackup } from "../../../raft/admin/backup.ts";
 import { scopedIdsSince } from "../../../raft/core/version.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
-import { dataDir, Machines } from "../../simulation/recoveries/machines.ts";
+import { dataDir, RecoveryHosts } from "../../simulation/recoveries/machines.ts";
 
 const leaseMs = 9_000;
 const timing = { tickMs: 50, heartbeatTicks: 4, electionTimeoutTicks: 10, clockDriftBound: 1.1 };
 
 function test(
   name: string,
-  body: (simulation: Simulation, machines: Machines, lockOf: (client: string) => Lock) => Promise<void>,
+  body: (simulation: Simulation, machines: RecoveryHosts, lockOf: (client: string) => Lock) => Promise<void>,
 ): void {
   Deno.test(`replaced cluster: ${name}`, async () => {
     using simulation = new Simulation({ seed: 1 });
-    const machines = new Machines(simulation, 1, { timing, maxRaftState: -1 });
+    const machines = new RecoveryHosts(simulation, 1, { timing, maxRaftState: -1 });
     const lockOf = (client: string): Lock =>
       new Lock(new Clerk(machines.addresses, simulation.process(client).start()), "job", { leaseMs });
     await simulation.run(() => body(simulation, machines, lockOf), { timeoutMs: 120_000 });

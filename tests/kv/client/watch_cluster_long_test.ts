@@ -132,12 +132,13 @@ Deno.test("watches: every change arrives once, in order and atomically, while se
 });
 
 /** Returns a wrapper around the real clock that tracks its pending timers in `timers`. */
-function countingClock(timers: Set<Timer>): Clock {
+function countingClock(timers: Set<Timer>, onFire: (delayMs: number) => void): Clock {
   return {
     ...realClock,
     after(delayMs, callback) {
       const running = realClock.after(delayMs, () => {
         timers.delete(timer);
+        onFire(delayMs);
         callback();
       });
       const timer: Timer = {
@@ -155,7 +156,11 @@ function countingClock(timers: Set<Timer>): Clock {
 Deno.test("watches: a watch that is waiting for changes does not delay a server's shutdown, and resumes after the restart", async () => {
   const dataDir = await Deno.makeTempDir({ prefix: "balsa-watch-" });
   const timers = new Set<Timer>();
-  const platform = { ...realPlatform, clock: countingClock(timers) };
+  let longTimersFired = 0;
+  const platform = {
+    ...realPlatform,
+    clock: countingClock(timers, (delayMs) => longTimersFired += Number(delayMs > 2_000)),
+  };
   const start = (listen: string): Promise<KvServer> =>
     KvServer.start({ id: "n1", listen, peers: { n1: "127.0.0.1:0" }, dataDir, platform });
   try {
@@ -166,9 +171,9 @@ Deno.test("watches: a watch that is waiting for changes does not delay a server'
     await watch.started;
     const next = watch.next();
     await clerk.get("other"); // After one round trip, the watch is waiting on the server.
-    const startMs = performance.now();
+    longTimersFired = 0;
     await server[Symbol.asyncDispose]();
-    assert(performance.now() - startMs < 1000);
+    assertEquals(longTimersFired, 0, "the shutdown does not wait for the poll's timeout");
     assertEquals(timers.size, 0, "no timer is left behind");
     server = await start(address);
     await clerk.put("k", "v");

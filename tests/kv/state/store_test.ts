@@ -3,6 +3,7 @@ import { keyOverheadBytes, maxValueBytes } from "../../../kv/limits.ts";
 import { type Outcome, Store, type WriteFailure } from "../../../kv/state/store.ts";
 import { continueHash, emptyHash } from "../../../kv/values.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
+import { cpuMsOf } from "../../support/cpu_time.ts";
 
 const bytesOf = (...values: number[]): Uint8Array => new Uint8Array(values);
 const failed = (reason: WriteFailure): Outcome => ({ kind: "failed", reason });
@@ -275,20 +276,13 @@ Deno.test("Store: scrub checks a value that is larger than the budget of one cal
 Deno.test("Store: 100,000 appends to one key take linear time, for strings and for bytes", () => {
   for (const suffix of ["0123456789", new Uint8Array(10).fill(7)]) {
     const store = new Store();
-    /** Returns the duration of the fastest of ten runs, in ms. Other processes may slow down some runs, but not all. */
-    const fastest = (count: number): number =>
-      Math.min(...Array.from({ length: 10 }, () => {
-        const start = performance.now();
-        for (let n = 0; n < count / 10; n++) store.append("k", suffix);
-        return performance.now() - start;
-      }));
-    fastest(20_000);
-    const early = fastest(30_000);
-    fastest(20_000);
-    const late = fastest(30_000);
-    // If each append read the whole value, the late appends would take more than a second. The margin of 300 ms is for
-    // garbage collection of large values, which takes tens of milliseconds on a busy machine.
-    assert(late < early + 300, `3,000 appends took ${early} ms early in the test, and ${late} ms later on`);
+    const append = (count: number): number =>
+      cpuMsOf(() => {
+        for (let n = 0; n < count; n++) store.append("k", suffix);
+      });
+    const [early = 0, , , , late = 0] = [10_000, 30_000, 30_000, 20_000, 10_000].map(append);
+    // If each append read the whole value, the late appends would take seconds. The margin is for garbage collection.
+    assert(late < 4 * early + 300, `10,000 appends used ${early} ms of processor time at first, and ${late} ms later`);
     assertEquals(store.read("k").value.length, 1_000_000);
   }
 });

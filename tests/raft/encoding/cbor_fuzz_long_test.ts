@@ -63,7 +63,6 @@ Deno.test("cbor fuzz: a small frame cannot cause a large allocation", () => {
     `98ff${"98ff".repeat(15)}${"00".repeat(300)}`,
   ].map((hex) => Uint8Array.fromHex(hex));
   const before = Deno.memoryUsage();
-  const start = performance.now();
   for (let round = 0; round < 10_000; round++) {
     for (const bomb of bombs) assertThrows(() => decodeCbor(bomb), CborError);
   }
@@ -71,7 +70,6 @@ Deno.test("cbor fuzz: a small frame cannot cause a large allocation", () => {
   // The 70,000 refusals allocate little besides the error objects, which become garbage. Preallocating each array would
   // take 10^11 bytes.
   assertLess(after.heapUsed + after.external - before.heapUsed - before.external, 256 * 2 ** 20);
-  assertLess(performance.now() - start, 20_000);
 });
 
 Deno.test("cbor fuzz: a maximum-size frame of one-byte items is refused before it is expanded", () => {

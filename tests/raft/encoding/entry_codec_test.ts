@@ -15,6 +15,7 @@ import {
   writeEntryId,
   writeSnapshotMeta,
 } from "../../../raft/encoding/entry_codec.ts";
+import { cpuMsOf } from "../../support/cpu_time.ts";
 
 const joint: Configuration = {
   voters: ["n1", "n2"],
@@ -195,12 +196,13 @@ Deno.test("entry codec: the empty configuration cannot be decoded", () => {
   assertThrows(() => readConfiguration(new CborReader(bytes)), CborError, "it has no voters");
 });
 
-Deno.test("entry codec: a configuration with 65,536 members is decoded quickly", () => {
-  const ids = Array.from({ length: 65_536 }, (_, at) => at.toString().padStart(5, "0"));
-  const startMs = performance.now();
-  const configuration = simpleConfiguration(ids);
-  const bytes = written((writer) => writeConfiguration(writer, configuration));
-  assertEquals(readConfiguration(new CborReader(bytes)).voters.length, ids.length);
-  // This takes 0.1 s. A quadratic comparison of the members would take many seconds.
-  assertLess(performance.now() - startMs, 2_000);
+Deno.test("entry codec: the work to decode a configuration is not quadratic in its members", () => {
+  const decode = (size: number): void => {
+    const ids = Array.from({ length: size }, (_, at) => at.toString().padStart(5, "0"));
+    const bytes = written((writer) => writeConfiguration(writer, simpleConfiguration(ids)));
+    assertEquals(readConfiguration(new CborReader(bytes)).voters.length, size);
+  };
+  const manySmall = cpuMsOf(() => Array.from({ length: 256 }, () => decode(256)));
+  // The same number of members in all. Quadratic work would take 256 times as long. The 50 ms cover a coarse clock.
+  assertLess(cpuMsOf(() => decode(65_536)), 16 * manySmall + 50);
 });

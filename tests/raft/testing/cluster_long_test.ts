@@ -8,6 +8,7 @@ import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { runCluster } from "./cluster_scenario.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
+import process from "node:process";
 
 Deno.test("a cluster neither loses nor duplicates a write under leader kills, partitions and an unreliable network", async () => {
   for (let seed = 1; seed <= 5; seed++) {
@@ -37,15 +38,15 @@ Deno.test("the same seed gives the same trace in another process", async () => {
   assertEquals(new TextDecoder().decode(output.stdout).trim(), hash, new TextDecoder().decode(output.stderr));
 });
 
-Deno.test("five idle nodes simulate much faster than real time", async () => {
+Deno.test("five idle nodes need little processor time for a simulated minute", async () => {
   const simulation = new Simulation({ seed: 1 });
   const cluster = new KvCluster(simulation, { size: 5, maxRaftState: 20_000 });
   await simulation.run(() => cluster.startAll());
   await simulation.runUntil(() => cluster.leader() !== null, 10_000);
-  const startedMs = performance.now();
+  const before = process.threadCpuUsage();
   await simulation.runFor(60_000);
-  const ratio = 60_000 / (performance.now() - startedMs);
-  // The ratio exceeds 500 on an idle machine. The asserted bound is much lower, to allow for a busy machine.
+  const ratio = 60_000 / (process.threadCpuUsage(before).user / 1000);
+  // The ratio exceeds 500. The asserted bound is much lower, to allow for a slow processor.
   assert(ratio > 20, `only ${ratio.toFixed(0)} times real time`);
   assert(cluster.leader() !== null);
 });

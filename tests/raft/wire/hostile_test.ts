@@ -2,7 +2,7 @@
  * Tests hostile clients on real sockets. The server disconnects each hostile client, and tells it the reason if that is
  * useful. Meanwhile the server continues to serve a well-behaved client.
  */
-import { assertEquals, assertLess } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import { type CborValue, encodeCbor } from "../../../raft/encoding/cbor.ts";
 import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
 import { ManualClock } from "../../support/manual_clock.ts";
@@ -189,10 +189,8 @@ Deno.test("hostile: a thousand slow connections do not starve a well-behaved cli
   const slow = await Promise.all(Array.from({ length: 1_000 }, () => server.connectRaw()));
   for (const raw of slow) await raw.write(clientHello.subarray(0, 3));
   await until(() => server.listener.connectionCount === 1_001);
-  const start = performance.now();
   for (let call = 0; call < 100; call++) await server.expectHonestService();
-  // Each of the 100 round trips takes about 50 µs. The limit leaves a wide margin for a busy machine.
-  assertLess(performance.now() - start, 5_000);
+  assertEquals(server.listener.connectionCount, 1_001, "the client was served before the slow connections timed out");
   for (const raw of slow) raw.close();
 });
 
