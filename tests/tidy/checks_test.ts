@@ -2,9 +2,12 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import {
   anyTypes,
+  bannedNames,
   brokenImports,
   computedImports,
   folderCycles,
+  forbiddenImports,
+  forbiddenPackages,
   importCycles,
   longFiles,
   longFunctions,
@@ -37,6 +40,32 @@ Deno.test("tidy: imports are found in every form, but not in comments or strings
   ].join("\n");
   assertEquals(importsOf(text).imported.sort(), [1, 2, 3, 4, 5, 6].map((n) => `./${n}.ts`));
   assertEquals(importsOf(text).named, ["./7.ts"]);
+});
+
+Deno.test("tidy: the most specific rule decides what a file may import", () => {
+  const rules = { "a/": ["b/", "!b/private/"], "a/strict.ts": [], "b/": [] };
+  const cases: [path: string, target: string, violations: number][] = [
+    ["a/x.ts", "./y.ts", 0],
+    ["a/x.ts", "../b/y.ts", 0],
+    ["a/x.ts", "../b/private/y.ts", 1],
+    ["a/strict.ts", "../b/y.ts", 1],
+    ["b/x.ts", "../a/y.ts", 1],
+    ["uncovered/x.ts", "./y.ts", 1],
+  ];
+  for (const [path, target, violations] of cases) {
+    assertEquals(forbiddenImports([fixture(path, `import "${target}";`)], rules).length, violations, path + target);
+  }
+  const packages = fixture("a/x.ts", 'import "node:fs";', 'import "npm:cbor2";');
+  assertEquals(forbiddenPackages([packages], { "a/": ["node:"] }).length, 1);
+  assertEquals(forbiddenPackages([packages], {}).length, 2);
+});
+
+Deno.test("tidy: banned names are found in code, but not in comments or strings", () => {
+  const file = fixture("a/x.ts", "// await", 'const text = "await";', "`${await x}`;");
+  assertEquals(bannedNames([file], { "a/": /\bawait\b/ }), [
+    'a/x.ts:3: Cannot use a banned name in a/: found "await".',
+  ]);
+  assertEquals(bannedNames([file], { "b/": /\bawait\b/ }), []);
 });
 
 Deno.test("tidy: computed and broken imports are found", () => {

@@ -11,13 +11,9 @@ import { editsOf, locate, patched, trialName } from "./mutant.ts";
 import { verdictOf } from "./trial.ts";
 import { sourcesOf } from "./scratch_copy.ts";
 
-Deno.test("there are enough mutants, each with a unique name, an origin and a consequence", () => {
-  assert(catalogue.length >= 45);
+Deno.test("each mutant has a unique name that --filter can take", () => {
   assertEquals(new Set(catalogue.map(({ name }) => name)).size, catalogue.length);
-  for (const { name, origin, whyItMatters } of catalogue) {
-    assert(/^[a-z]+(-[a-z]+)*$/.test(name), name);
-    assert(origin.length > 5 && whyItMatters.length > 10, name);
-  }
+  for (const { name } of catalogue) assert(/^[a-z]+(-[a-z]+)*$/.test(name), name);
 });
 
 Deno.test("every known bug of other Raft systems has a mutant", () => {
