@@ -1,5 +1,5 @@
 /**
- * The scripts that the shell runs as child processes, and their command lines. `deno task bundle` puts all of the
+ * The scripts that the shell runs as child processes, and their command lines. `deno task build:bundle` puts all of the
  * scripts into a single file. In that bundle, the URL fragment selects a script, as in `balsa.js#node_process`.
  *
  * @module

@@ -1,5 +1,5 @@
 /**
- * `deno task check-history FILE [--html OUT] [--max-steps N] [--max-seconds N]`: checks a history for linearizability.
+ * `deno task test:history FILE [--html OUT] [--max-steps N] [--max-seconds N]`: checks a history for linearizability.
  *
  * Prints the verdict. The exit status is 0 if the history is linearizable, 1 if it is not, and 2 if the check is
  * undecided, which does not count as a pass. The status is 3 if the history or the command line cannot be read.

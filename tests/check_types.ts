@@ -8,7 +8,7 @@ import manifest from "../deno.json" with { type: "json" };
 import { configFlags } from "./support/deno_config.ts";
 
 const source = ["mod.ts", "raft", "kv", "mapreduce", "shell", "tools", "examples", "without_jsr"];
-const programs = Object.values(manifest.tasks).flatMap((command) => command.match(/\btests\/[\w/]+\.ts\b/g) ?? []);
+const programs = JSON.stringify(manifest.tasks).match(/\btests\/[\w/]+\.ts\b/g) ?? [];
 const config = await configFlags();
 
 // The web pages are checked separately, because the DOM's types conflict with Deno's.

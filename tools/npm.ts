@@ -1,8 +1,8 @@
 /**
- * `deno task npm [FILE.tgz]`: builds the tarball for `npm install` on Node and Bun. It contains the type declarations,
- * the `balsa` command, and one JavaScript module for each export in `package.json`. The modules target Node 22. When
- * npm installs Balsa from a git repository, npm runs this script with a folder as the argument. The script then writes
- * the modules into that folder and builds no tarball.
+ * `deno task build:npm [FILE.tgz]`: builds the tarball for `npm install` on Node and Bun. It contains the type
+ * declarations, the `balsa` command, and one JavaScript module for each export in `package.json`. The modules target
+ * Node 22. When npm installs Balsa from a git repository, npm runs this script with a folder as the argument. The
+ * script then writes the modules into that folder and builds no tarball.
  *
  * @module
  */
@@ -111,7 +111,7 @@ if (import.meta.main) {
   const [target = "balsa.tgz", ...rest] = Deno.args;
   const isFolder = rest.length === 0 && await Deno.stat(target).then((found) => found.isDirectory, () => false);
   if (rest.length > 0 || !isFolder && !target.endsWith(".tgz")) {
-    console.error("Usage: deno task npm [FILE.tgz]");
+    console.error("Usage: deno task build:npm [FILE.tgz]");
     Deno.exit(2);
   }
   try {

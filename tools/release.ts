@@ -1,6 +1,6 @@
 /**
- * `deno task release [FOLDER]`: builds the release artifacts. Any static file server can host the folder, and each
- * module loads with a single request.
+ * `deno task build:release [FOLDER]`: builds the release artifacts. Any static file server can host the folder, and
+ * each module loads with a single request.
  *
  * | file        | for                                                                              |
  * | ----------- | -------------------------------------------------------------------------------- |
@@ -108,7 +108,7 @@ export async function buildRelease(target: string): Promise<void> {
 if (import.meta.main) {
   const [folder = "release", ...rest] = Deno.args;
   if (rest.length > 0 || folder.startsWith("-")) {
-    console.error("Usage: deno task release [FOLDER]");
+    console.error("Usage: deno task build:release [FOLDER]");
     Deno.exit(2);
   }
   await buildRelease(folder);

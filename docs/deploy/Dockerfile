@@ -3,7 +3,7 @@
 FROM denoland/deno:2.9.6 AS build
 WORKDIR /balsa
 COPY . .
-RUN deno task bundle
+RUN deno task build:bundle
 
 FROM denoland/deno:2.9.6
 COPY --from=build /balsa/balsa.js /balsa.js

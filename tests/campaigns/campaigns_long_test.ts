@@ -1,5 +1,5 @@
 /**
- * A short version of `deno task kill-campaign` that runs with the other tests.
+ * A short version of `deno task test:kill-campaign` that runs with the other tests.
  *
  * @module
  */

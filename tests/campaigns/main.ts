@@ -1,7 +1,7 @@
 /**
- * `deno task kill-campaign`: injects faults into real processes and real files, and prints statistics.
+ * `deno task test:kill-campaign`: injects faults into real processes and real files, and prints statistics.
  *
- *     deno task kill-campaign [--kills N] [--power-losses N] [--io-operations N] [--seed S]
+ *     deno task test:kill-campaign [--kills N] [--power-losses N] [--io-operations N] [--seed S]
  *
  * If none of the three counts is given, the task runs 200 kills and 20 power losses of the whole cluster. It also makes
  * each of the first 500 file operations of a workload fail, once with EIO and once with ENOSPC. The exit code is 1 if a
@@ -13,7 +13,7 @@ import { CommandLine, runProgram } from "../support/command_line.ts";
 import { type CrashCampaign, runCrashCampaign } from "./crash_campaign.ts";
 import { runIoCampaign } from "./io_campaign.ts";
 
-const usage = "Usage: deno task kill-campaign [--kills N] [--power-losses N] [--io-operations N] [--seed S]";
+const usage = "Usage: deno task test:kill-campaign [--kills N] [--power-losses N] [--io-operations N] [--seed S]";
 
 function report(title: string, startedMs: number, statistics: readonly string[], problems: readonly string[]): void {
   console.log(`${title} in ${((performance.now() - startedMs) / 1000).toFixed(1)} s: ${statistics.join(", ")}`);

@@ -16,7 +16,7 @@ async function names(directory: string): Promise<string[]> {
 }
 
 /** A cluster with a client that appends continuously. */
-class LoadedCluster implements AsyncDisposable {
+class ClusterWithWriters implements AsyncDisposable {
   readonly nodes: ProcessCluster;
   acknowledged = "";
   #isOver = false;
@@ -27,8 +27,8 @@ class LoadedCluster implements AsyncDisposable {
     this.#client = this.#append();
   }
 
-  static async start(): Promise<LoadedCluster> {
-    const cluster = new LoadedCluster(ProcessCluster.start());
+  static async start(): Promise<ClusterWithWriters> {
+    const cluster = new ClusterWithWriters(ProcessCluster.start());
     await cluster.moreAppends();
     return cluster;
   }
@@ -71,7 +71,7 @@ class LoadedCluster implements AsyncDisposable {
 }
 
 Deno.test("a node whose directory is deleted under load rejoins as a voter with a new member id", async () => {
-  await using cluster = await LoadedCluster.start();
+  await using cluster = await ClusterWithWriters.start();
   const { nodes } = cluster;
   const leader = await nodes.leader();
   const [victim = "", other = ""] = nodes.ids.filter((id) => id !== leader);
@@ -99,7 +99,7 @@ Deno.test("a node whose directory is deleted under load rejoins as a voter with 
 });
 
 Deno.test("a node whose log has a flipped bit is repaired from its peers and keeps its member id", async () => {
-  await using cluster = await LoadedCluster.start();
+  await using cluster = await ClusterWithWriters.start();
   const { nodes } = cluster;
   const victim = nodes.ids.find((id) => id !== "n1") ?? "";
   const before = await cluster.untilFollowing(victim);
@@ -116,7 +116,7 @@ Deno.test("a node whose log has a flipped bit is repaired from its peers and kee
 });
 
 Deno.test("a node whose disk loses synced writes stops, and can rejoin with an empty data directory", async () => {
-  await using cluster = await LoadedCluster.start();
+  await using cluster = await ClusterWithWriters.start();
   const { nodes } = cluster;
   const leader = await nodes.leader();
   const victim = nodes.ids.find((id) => id !== leader) ?? "";

@@ -1,6 +1,6 @@
 /**
- * Runs the test suites of MIT 6.5840 under their official names, in virtual time with a few seeds each. `deno task lab`
- * runs more seeds.
+ * Runs the test suites of MIT 6.5840 under their official names, in virtual time with a few seeds each. `deno task
+ * test:lab` runs more seeds.
  *
  * @module
  */
@@ -16,7 +16,7 @@ for (const test of labCases) {
       const { failure } = await runVirtual(test, seed);
       if (failure === null) continue;
       throw new Error(
-        `seed ${seed}: ${failure}\nreplay: deno task lab --filter ${caseName(test)} --seed ${seed} --trace F`,
+        `seed ${seed}: ${failure}\nreplay: deno task test:lab --filter ${caseName(test)} --seed ${seed} --trace F`,
       );
     }
   });

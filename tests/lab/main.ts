@@ -1,6 +1,6 @@
 /**
- * `deno task lab` runs the test suites of MIT 6.5840 ("the course") under their official names, either in virtual time
- * with many seeds or in real time.
+ * `deno task test:lab` runs the test suites of MIT 6.5840 ("the course") under their official names, either in virtual
+ * time with many seeds or in real time.
  *
  * @module
  */
@@ -14,8 +14,8 @@ import { heading, line } from "./table.ts";
 import type { WorkerResult, WorkerTask } from "./worker.ts";
 import { CommandLine, runProgram, UsageError } from "../support/command_line.ts";
 
-const usage = `Usage: deno task lab [--filter TEXT] [--seeds N] [--jobs N] [--shards N] [--real | --processes]
-       deno task lab --filter SUITE/NAME --seed S [--trace FILE]
+const usage = `Usage: deno task test:lab [--filter TEXT] [--seeds N] [--jobs N] [--shards N] [--real | --processes]
+       deno task test:lab --filter SUITE/NAME --seed S [--trace FILE]
 
   --filter TEXT  run only the tests whose SUITE/NAME contains TEXT. If TEXT has
                  a slash, SUITE/NAME must start with TEXT. May be repeated.
@@ -124,7 +124,7 @@ function reportFailures(test: LabCase, runs: readonly LabRun[], isReal: boolean)
     if (isReal) continue;
     const shards = Deno.env.get(shardsVariable);
     const more = shards === undefined ? "" : ` --shards ${shards}`;
-    console.log(`  replay: deno task lab --filter ${caseName(test)} --seed ${seed} --trace trace.txt${more}`);
+    console.log(`  replay: deno task test:lab --filter ${caseName(test)} --seed ${seed} --trace trace.txt${more}`);
   }
   if (failures.length > 3) {
     console.log(`  … also failed with seeds ${failures.slice(3).map(({ seed }) => seed).join(", ")}`);

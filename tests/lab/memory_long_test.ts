@@ -1,5 +1,5 @@
 /**
- * Runs the memory tests of MIT 6.5840, except those that need 100,000 clients. `deno task lab` runs all of them.
+ * Runs the memory tests of MIT 6.5840, except those that need 100,000 clients. `deno task test:lab` runs all of them.
  *
  * @module
  */

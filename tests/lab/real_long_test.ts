@@ -1,7 +1,7 @@
 /**
  * Runs a few tests of MIT 6.5840 in real time, with TCP and files. The servers run either in this process or in
- * separate processes, which are crashed with SIGKILL. `deno task lab --real` and `deno task lab --processes` run all
- * the tests in these two modes.
+ * separate processes, which are crashed with SIGKILL. `deno task test:lab --real` and `deno task test:lab --processes`
+ * run all the tests in these two modes.
  *
  * @module
  */

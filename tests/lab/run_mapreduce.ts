@@ -1,5 +1,6 @@
 /**
- * Runs the MapReduce suite of MIT 6.5840 for `deno task lab`: always as processes and in real time, each scenario once.
+ * Runs the MapReduce suite of MIT 6.5840 for `deno task test:lab`: always as processes and in real time, each scenario
+ * once.
  *
  * @module
  */

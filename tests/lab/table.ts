@@ -1,5 +1,5 @@
 /**
- * The table that `deno task lab` prints.
+ * The table that `deno task test:lab` prints.
  *
  * @module
  */

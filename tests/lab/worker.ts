@@ -1,5 +1,5 @@
 /**
- * A worker thread of `deno task lab`. It runs a test with each requested seed in turn.
+ * A worker thread of `deno task test:lab`. It runs a test with each requested seed in turn.
  *
  * @module
  */

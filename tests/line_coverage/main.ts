@@ -1,7 +1,7 @@
 /**
- * `deno task coverage [TEST…]` runs tests with V8's coverage, and prints the lines that never ran in the three measured
- * folders (see `folders`). The task fails if a test fails or if a folder's coverage is below 95 %. Any arguments
- * replace the default tests, and are passed to `deno test` unchanged.
+ * `deno task test:coverage [TEST…]` runs tests with V8's coverage, and prints the lines that never ran in the three
+ * measured folders (see `folders`). The task fails if a test fails or if a folder's coverage is below 95 %. Any
+ * arguments replace the default tests, and are passed to `deno test` unchanged.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Turns an LCOV file into the report of `deno task coverage`.
+ * Turns an LCOV file into the report of `deno task test:coverage`.
  *
  * @module
  */

@@ -13,7 +13,7 @@ import { Simulation } from "../../raft/testing/mod.ts";
 const leaseMs = 10_000;
 
 /** A coordinator's state machine, and the current time (`nowMs`) that is passed to it with each command. */
-class World {
+class CoordinatorFixture {
   machine = new CoordinatorMachine();
   nowMs = 1_000_000;
   #sequence = 0;
@@ -69,8 +69,8 @@ const spec: JobSpec = {
   leaseMs,
 };
 
-function started(changes: Partial<JobSpec> = {}): World {
-  const world = new World();
+function started(changes: Partial<JobSpec> = {}): CoordinatorFixture {
+  const world = new CoordinatorFixture();
   assertEquals(world.submit(changes), { kind: "submitted" });
   return world;
 }
@@ -233,7 +233,7 @@ Deno.test("coordinator: a worker restricted to one job waits until that job is s
 });
 
 Deno.test("coordinator: the number of jobs is limited, and finished jobs are evicted", () => {
-  const world = new World();
+  const world = new CoordinatorFixture();
   for (let job = 0; job < 16; job++) world.submit({ job: `j${job}` });
   assertEquals(world.submit({ job: "more" }).kind, "refused");
   world.do({ kind: "cancel", job: "j3" });
@@ -278,7 +278,7 @@ function* rechunked(chunks: Iterable<Uint8Array>, size: number): Generator<Uint8
 }
 
 /** Checks that the status and the snapshot survive encoding and decoding unchanged. */
-function assertEncodable({ machine }: World): void {
+function assertEncodable({ machine }: CoordinatorFixture): void {
   const status = machine.query({ job: null });
   assertEquals(statusFrom(decodeCbor(encodeCbor(status))), status);
   const copy = new CoordinatorMachine();

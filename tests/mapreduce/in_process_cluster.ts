@@ -19,14 +19,14 @@ export const countingJob = `
 `;
 
 /** A coordinator and its client, with a temporary directory for the job's files. */
-export class InProcessCluster implements AsyncDisposable {
+export class MapReduceCluster implements AsyncDisposable {
   private constructor(
     readonly directory: JobDirectory,
     readonly server: CoordinatorServer,
     readonly client: CoordinatorClient,
   ) {}
 
-  static async open(): Promise<InProcessCluster> {
+  static async open(): Promise<MapReduceCluster> {
     const directory = await JobDirectory.create();
     const server = await CoordinatorServer.start({
       id: "c1",
@@ -34,7 +34,7 @@ export class InProcessCluster implements AsyncDisposable {
       peers: { c1: "127.0.0.1:0" },
       dataDir: `${directory.path}/c1`,
     });
-    return new InProcessCluster(directory, server, new CoordinatorClient([server.address]));
+    return new MapReduceCluster(directory, server, new CoordinatorClient([server.address]));
   }
 
   async submit(source: string, changes: Partial<JobDescription> = {}): Promise<void> {

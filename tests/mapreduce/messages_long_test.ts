@@ -3,11 +3,11 @@
  * coordinators must keep running.
  */
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { countingJob, InProcessCluster } from "./in_process_cluster.ts";
+import { countingJob, MapReduceCluster } from "./in_process_cluster.ts";
 
 /** Runs a job whose `map` has this body until it fails; returns the job's message. */
 async function failureOf(body: string): Promise<string> {
-  await using cluster = await InProcessCluster.open();
+  await using cluster = await MapReduceCluster.open();
   await cluster.submit(
     `export function map(_name, _text, context) { ${body}; return []; } export const reduce = () => "";`,
   );
@@ -32,7 +32,7 @@ Deno.test("a counter named with half a surrogate pair fails the job", async () =
 });
 
 Deno.test("the report of a lost worker is accepted even if its message is too long and not valid Unicode", async () => {
-  await using cluster = await InProcessCluster.open();
+  await using cluster = await MapReduceCluster.open();
   await cluster.submit(countingJob);
   await cluster.client.command({ kind: "claim", worker: "w1", job: null });
   await cluster.client.command({ kind: "gone", worker: "w1", message: `\ud83d ${"😀".repeat(5_000)}` });

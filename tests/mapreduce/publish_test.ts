@@ -8,10 +8,10 @@ import type { TaskGrant } from "../../mapreduce/protocol.ts";
 import { runPublishTask } from "../../mapreduce/publish_task.ts";
 import { runReduceTask } from "../../mapreduce/reduce_task.ts";
 import { JobDirectory } from "./job_runs.ts";
-import { countingJob, InProcessCluster } from "./in_process_cluster.ts";
+import { countingJob, MapReduceCluster } from "./in_process_cluster.ts";
 
 Deno.test("publish: a missing output file fails the job, and nothing is published", async () => {
-  await using cluster = await InProcessCluster.open();
+  await using cluster = await MapReduceCluster.open();
   const { path } = cluster.directory;
   await cluster.submit(countingJob);
   await cluster.work("w1", (text) => {

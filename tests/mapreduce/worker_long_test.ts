@@ -12,10 +12,10 @@ import { realPlatform } from "../../raft/embed/open.ts";
 import { CallError } from "../../raft/service/client/call_error.ts";
 import { ServiceClient } from "../../raft/service/client/client.ts";
 import { freePorts } from "../support/free_ports.ts";
-import { countingJob, counts, InProcessCluster } from "./in_process_cluster.ts";
+import { countingJob, counts, MapReduceCluster } from "./in_process_cluster.ts";
 
 Deno.test("worker: a single worker completes a whole job", async () => {
-  await using cluster = await InProcessCluster.open();
+  await using cluster = await MapReduceCluster.open();
   await cluster.submit(countingJob);
   await cluster.work("w1");
   assertEquals(await cluster.directory.outputLines(), counts);
@@ -23,7 +23,7 @@ Deno.test("worker: a single worker completes a whole job", async () => {
 
 Deno.test("worker: a missing or damaged map output is regenerated", async () => {
   for (const harm of ["gone", "damaged"]) {
-    await using cluster = await InProcessCluster.open();
+    await using cluster = await MapReduceCluster.open();
     await cluster.submit(countingJob);
     let isHarmed = false;
     await cluster.work("w1", (text) => {
@@ -41,7 +41,7 @@ Deno.test("worker: a missing or damaged map output is regenerated", async () => 
 });
 
 Deno.test("worker: a hanging task is reassigned and its worker continues, but a slow task that makes progress is not reassigned", async () => {
-  await using cluster = await InProcessCluster.open();
+  await using cluster = await MapReduceCluster.open();
   // The first `map` call for a.txt never returns. The other calls take 5 s, more than twice the task's lease, but they
   // keep making progress.
   await cluster.submit(
@@ -68,7 +68,7 @@ Deno.test("worker: a hanging task is reassigned and its worker continues, but a 
 });
 
 Deno.test("worker: Deno.exit or an unhandled rejection in the job fails the attempt, not the worker", async () => {
-  await using cluster = await InProcessCluster.open();
+  await using cluster = await MapReduceCluster.open();
   await cluster.submit(
     `
     const first = (name) => { try { Deno.mkdirSync("${cluster.directory.path}/" + name); return true; } catch { return false; } };
@@ -91,7 +91,7 @@ Deno.test("worker: Deno.exit or an unhandled rejection in the job fails the atte
 });
 
 Deno.test("worker: if a job's code changes after submission, the job fails instead of mixing old and new code", async () => {
-  await using cluster = await InProcessCluster.open();
+  await using cluster = await MapReduceCluster.open();
   await cluster.submit(countingJob);
   await Deno.writeTextFile(`${cluster.directory.path}/job.ts`, countingJob.replace("length", "length + 1"));
   await cluster.work("w1");
@@ -119,7 +119,7 @@ Deno.test("worker: a worker that cannot reach the cluster stops with a message t
 });
 
 Deno.test("worker: an input file that cannot be read fails the job with a message that names the file", async () => {
-  await using cluster = await InProcessCluster.open();
+  await using cluster = await MapReduceCluster.open();
   await cluster.submit(countingJob, { inputs: [["a.txt", "nothing.txt"]] });
   await cluster.work("w1");
   const { jobs: [status] } = await cluster.client.status("j1");
@@ -129,7 +129,7 @@ Deno.test("worker: an input file that cannot be read fails the job with a messag
 });
 
 Deno.test("coordinator: invalid requests are refused, and a later job still completes", async () => {
-  await using cluster = await InProcessCluster.open();
+  await using cluster = await MapReduceCluster.open();
   const anything = valueShape<CborValue>((item) => item, (value) => value);
   const protocol = { command: anything, result: anything, query: anything, answer: anything };
   await using client = new ServiceClient([cluster.server.address], protocol, realPlatform);
@@ -163,7 +163,7 @@ Deno.test("coordinator: invalid requests are refused, and a later job still comp
 });
 
 Deno.test("coordinator: a job's description may have the maximum length, even in multi-byte characters", async () => {
-  await using cluster = await InProcessCluster.open();
+  await using cluster = await MapReduceCluster.open();
   const text = "\u6587".repeat(maxSpecCharacters - 1000);
   await cluster.submit(countingJob, { parameters: [["text", text]] });
   const result = await cluster.client.command({ kind: "claim", worker: "w1", job: null });

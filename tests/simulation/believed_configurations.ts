@@ -4,7 +4,7 @@
  * @module
  */
 import type { Configuration } from "../../raft/core/types.ts";
-import type { SimulatedCluster } from "./cluster.ts";
+import type { SwarmCluster } from "./cluster.ts";
 import type { Monitor } from "./monitor.ts";
 
 /**
@@ -12,7 +12,7 @@ import type { Monitor } from "./monitor.ts";
  * and any earlier one that the node would fall back to if its uncommitted entries were overwritten.
  */
 export function believedConfigurations(
-  { cluster, monitor }: { readonly cluster: SimulatedCluster; readonly monitor: Monitor },
+  { cluster, monitor }: { readonly cluster: SwarmCluster; readonly monitor: Monitor },
 ): Configuration[] {
   return cluster.ids.flatMap((name) => {
     const log = cluster.memberOf(name) === null ? undefined : monitor.viewOf(name)?.state.log;

@@ -6,7 +6,7 @@
  */
 import { segmentNumbers } from "../../raft/storage/wal.ts";
 import { SeededRandom, Simulation } from "../../raft/testing/mod.ts";
-import { SimulatedCluster } from "./cluster.ts";
+import { SwarmCluster } from "./cluster.ts";
 import { Counters } from "./counters.ts";
 import { Monitor } from "./monitor.ts";
 import { observe } from "./observation.ts";
@@ -19,7 +19,7 @@ export class CalmWorld implements Disposable {
   readonly simulation = new Simulation({ seed: 1 });
   readonly counters = new Counters();
   readonly violations: Violation[] = [];
-  readonly cluster: SimulatedCluster;
+  readonly cluster: SwarmCluster;
   readonly monitor: Monitor;
   readonly #observation: Disposable;
 
@@ -33,7 +33,7 @@ export class CalmWorld implements Disposable {
       allowsDowngrades: false,
       versionOf: () => releases.newer,
     });
-    this.cluster = new SimulatedCluster(simulation, plan, counters, this.monitor, onViolation);
+    this.cluster = new SwarmCluster(simulation, plan, counters, this.monitor, onViolation);
     this.#observation = observe(this.monitor);
   }
 

@@ -15,7 +15,7 @@ import { StorageError } from "../../raft/ports/file_system.ts";
 import { metaName } from "../../raft/storage/meta.ts";
 import type { DirectoryImage, SeededRandom, Simulation } from "../../raft/testing/mod.ts";
 import { believedConfigurations } from "./believed_configurations.ts";
-import type { SimulatedCluster } from "./cluster.ts";
+import type { SwarmCluster } from "./cluster.ts";
 import type { Counters } from "./counters.ts";
 import type { Monitor } from "./monitor.ts";
 import { OperatorConsole } from "./operator_console.ts";
@@ -42,7 +42,7 @@ const emptyDirectory: DirectoryImage = new Map();
 export interface OperatorContext {
   readonly simulation: Simulation;
   readonly plan: SwarmPlan;
-  readonly cluster: SimulatedCluster;
+  readonly cluster: SwarmCluster;
   readonly monitor: Monitor;
   readonly counters: Counters;
   readonly onViolation: (violation: Violation) => void;

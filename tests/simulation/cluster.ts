@@ -40,7 +40,7 @@ export type Crash =
   | { readonly kind: "process" }
   | { readonly kind: "power"; readonly disk: CrashPolicy };
 
-export class SimulatedCluster {
+export class SwarmCluster {
   /** Names of all nodes. */
   readonly ids: readonly NodeId[];
   /** The nodes' addresses, in the same order. An entry changes when its node moves. */

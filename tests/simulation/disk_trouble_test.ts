@@ -12,7 +12,7 @@ import { KvCluster } from "../support/simulated_cluster.ts";
 const timeoutMs = electionTimeoutMs(defaultTiming);
 
 /** Simulated servers whose disks can be filled. */
-class World extends KvCluster implements Disposable {
+class DiskTroubleCluster extends KvCluster implements Disposable {
   /** Why servers stopped. */
   readonly stopped: string[] = [];
 
@@ -65,7 +65,7 @@ async function codeOf(call: Promise<unknown>): Promise<string> {
 }
 
 Deno.test("a single node on a full disk serves reads, rejects writes with diskFull, and recovers once space is freed", async () => {
-  using world = new World(1);
+  using world = new DiskTroubleCluster(1);
   await world.simulation.run(async () => {
     await world.startAll();
     const clerk = world.clerk();
@@ -86,7 +86,7 @@ Deno.test("a single node on a full disk serves reads, rejects writes with diskFu
 });
 
 Deno.test("a leader on a full disk hands over to a follower that has free space, and catches up later", async () => {
-  using world = new World(3);
+  using world = new DiskTroubleCluster(3);
   await world.simulation.run(async () => {
     await world.startAll();
     const clerk = world.clerk();
@@ -111,7 +111,7 @@ Deno.test("a leader on a full disk hands over to a follower that has free space,
 
 for (const [full, nodesWithSpace] of [["all disks", 0], ["all disks but one", 1]] as const) {
   Deno.test(`${full} full: the leader does not change, reads continue, and writes resume once space is freed`, async () => {
-    using world = new World(3);
+    using world = new DiskTroubleCluster(3);
     await world.simulation.run(async () => {
       await world.startAll();
       const clerk = world.clerk();
@@ -135,7 +135,7 @@ Deno.test("a write cut short by a full disk is not treated as corruption: the no
   for (
     const kill of [{ kind: "process" }, { kind: "power", disk: "all" }, { kind: "power", disk: "random" }] as const
   ) {
-    using world = new World(1);
+    using world = new DiskTroubleCluster(1);
     await world.simulation.run(async () => {
       await world.startAll();
       const clerk = world.clerk();
@@ -157,7 +157,7 @@ Deno.test("a write cut short by a full disk is not treated as corruption: the no
 });
 
 Deno.test("an fsync that fails with ENOSPC is not retried: the node stops", async () => {
-  using world = new World(1);
+  using world = new DiskTroubleCluster(1);
   await world.simulation.run(async () => {
     await world.startAll();
     const clerk = world.clerk();
@@ -173,7 +173,7 @@ Deno.test("an fsync that fails with ENOSPC is not retried: the node stops", asyn
 });
 
 Deno.test("a follower's fsync that takes ten election timeouts does not delay heartbeats", async () => {
-  using world = new World(3);
+  using world = new DiskTroubleCluster(3);
   await world.simulation.run(async () => {
     await world.startAll();
     const clerk = world.clerk();
@@ -200,7 +200,7 @@ Deno.test("a follower's fsync that takes ten election timeouts does not delay he
 });
 
 Deno.test("a leader whose fsync takes ten election timeouts keeps sending heartbeats and hands over; writes resume within four election timeouts", async () => {
-  using world = new World(3);
+  using world = new DiskTroubleCluster(3);
   await world.simulation.run(async () => {
     await world.startAll();
     const clerk = world.clerk();

@@ -8,7 +8,7 @@ import type { NodeId } from "../../raft/core/types.ts";
 import { electionTimeoutMs } from "../../raft/node/timing.ts";
 import type { Simulation } from "../../raft/testing/mod.ts";
 import type { ClumsyOperator } from "./clumsy_operator.ts";
-import type { SimulatedCluster } from "./cluster.ts";
+import type { SwarmCluster } from "./cluster.ts";
 import type { Counters } from "./counters.ts";
 import type { Features } from "./features/features.ts";
 import type { Monitor } from "./monitor.ts";
@@ -29,7 +29,7 @@ const maxBootstrapMs = 3_500;
 export interface HealingContext {
   readonly simulation: Simulation;
   readonly plan: SwarmPlan;
-  readonly cluster: SimulatedCluster;
+  readonly cluster: SwarmCluster;
   readonly monitor: Monitor;
   readonly workload: Workload;
   /** Clients that exercise individual features. */

@@ -5,7 +5,7 @@
  */
 import type { BlockMode, CrashPolicy, SeededRandom, Simulation } from "../../raft/testing/mod.ts";
 import type { ClumsyOperator } from "./clumsy_operator.ts";
-import type { SimulatedCluster } from "./cluster.ts";
+import type { SwarmCluster } from "./cluster.ts";
 import type { Counters } from "./counters.ts";
 import type { Monitor } from "./monitor.ts";
 import type { Readers } from "./readers.ts";
@@ -16,7 +16,7 @@ import type { Workload } from "./workload.ts";
 export interface NemesisContext {
   readonly simulation: Simulation;
   readonly plan: SwarmPlan;
-  readonly cluster: SimulatedCluster;
+  readonly cluster: SwarmCluster;
   readonly monitor: Monitor;
   readonly workload: Workload;
   /** Clients that probe for stale reads when a leader may have been deposed. */

@@ -6,7 +6,7 @@
 import { hasQuorum, type Membership } from "../../raft/core/configuration.ts";
 import { type Configuration, nameOf, type NodeId } from "../../raft/core/types.ts";
 import { electionTimeoutMs } from "../../raft/node/timing.ts";
-import type { SimulatedCluster } from "./cluster.ts";
+import type { SwarmCluster } from "./cluster.ts";
 import type { NemesisContext } from "./nemesis_context.ts";
 import type { Recovery } from "./recovery.ts";
 
@@ -51,7 +51,7 @@ function askForMembers({ cluster, monitor, random }: NemesisContext): NodeId | u
  * addresses at which they are running.
  */
 export function membershipOf(
-  cluster: SimulatedCluster,
+  cluster: SwarmCluster,
   current: Configuration,
   voters: readonly NodeId[],
   learners: readonly NodeId[] = [],

@@ -7,17 +7,17 @@ import { type MemberChange, NodeClient } from "../../raft/members/protocol.ts";
 import type { Platform } from "../../raft/embed/platform.ts";
 import type { Simulation } from "../../raft/testing/mod.ts";
 import { anonymousHello } from "../../raft/wire/hello.ts";
-import type { SimulatedCluster } from "./cluster.ts";
+import type { SwarmCluster } from "./cluster.ts";
 
 /** Connection timeout, in milliseconds. */
 const askTimeoutMs = 1_000;
 
 export class OperatorConsole {
-  readonly #cluster: SimulatedCluster;
+  readonly #cluster: SwarmCluster;
   readonly #platform: Platform;
 
   /** Runs on a separate simulated machine. */
-  constructor({ simulation, cluster }: { readonly simulation: Simulation; readonly cluster: SimulatedCluster }) {
+  constructor({ simulation, cluster }: { readonly simulation: Simulation; readonly cluster: SwarmCluster }) {
     this.#cluster = cluster;
     this.#platform = simulation.process("operator").start();
   }

@@ -6,7 +6,7 @@
  */
 import { Clerk } from "../../kv/client/clerk.ts";
 import type { Simulation } from "../../raft/testing/mod.ts";
-import type { SimulatedCluster } from "./cluster.ts";
+import type { SwarmCluster } from "./cluster.ts";
 import type { Workload } from "./workload.ts";
 
 /** Size of one value in bytes, below the maximum value size. */
@@ -15,7 +15,7 @@ const valueBytes = 400_000;
 /** The dependencies of {@link loadPadding}. */
 export interface PaddingContext {
   readonly simulation: Simulation;
-  readonly cluster: SimulatedCluster;
+  readonly cluster: SwarmCluster;
   readonly workload: Workload;
 }
 

@@ -15,7 +15,7 @@ import type { NodeId } from "../../raft/core/types.ts";
 import { electionTimeoutMs } from "../../raft/node/timing.ts";
 import { sleep } from "../../raft/ports/clock.ts";
 import type { SeededRandom, Simulation } from "../../raft/testing/mod.ts";
-import type { SimulatedCluster } from "./cluster.ts";
+import type { SwarmCluster } from "./cluster.ts";
 import type { SwarmPlan } from "./swarm_plan.ts";
 import type { Workload } from "./workload.ts";
 
@@ -29,7 +29,7 @@ const rivalName = "rival";
 export interface ReadersContext {
   readonly simulation: Simulation;
   readonly plan: SwarmPlan;
-  readonly cluster: SimulatedCluster;
+  readonly cluster: SwarmCluster;
   /** Provides the keys and records the history. */
   readonly workload: Workload;
 }

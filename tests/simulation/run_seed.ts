@@ -8,7 +8,7 @@ import { checkLinearizability, SeededRandom, Simulation } from "../../raft/testi
 import { runRecoveries } from "./recoveries/recoveries.ts";
 import { loadPadding } from "./padding.ts";
 import { ClumsyOperator } from "./clumsy_operator.ts";
-import { SimulatedCluster } from "./cluster.ts";
+import { SwarmCluster } from "./cluster.ts";
 import { Counters } from "./counters.ts";
 import { runDistances } from "./distances/distances.ts";
 import { Features } from "./features/features.ts";
@@ -41,7 +41,7 @@ class Run {
   readonly simulation: Simulation;
   readonly plan: SwarmPlan;
   readonly monitor: Monitor;
-  readonly cluster: SimulatedCluster;
+  readonly cluster: SwarmCluster;
   readonly workload: Workload;
   readonly readers: Readers;
   readonly features: Features;
@@ -69,7 +69,7 @@ class Run {
       // admit a node of the older release, so it counts as a downgrade too.
       allowsDowngrades: plan.faults.downgrades + plan.faults.memberships + plan.faults.strandedChanges > 0,
     });
-    this.cluster = new SimulatedCluster(simulation, plan, counters, this.monitor, onViolation);
+    this.cluster = new SwarmCluster(simulation, plan, counters, this.monitor, onViolation);
     this.workload = new Workload(simulation, plan, this.cluster.addresses, counters, onViolation);
     const { monitor, cluster, workload } = this;
     this.readers = new Readers({ simulation, plan, cluster, workload });

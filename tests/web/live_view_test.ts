@@ -139,10 +139,10 @@ Deno.test("live page: the call rate sums over members, and has no spike when one
 
 Deno.test("live page: the generated file in raft/monitoring is up to date", async () => {
   const isSame = await Deno.readTextFile(livePageFile) === await livePageModule();
-  assert(isSame, "raft/monitoring/live_page.ts is out of date; run: deno task live-page");
+  assert(isSame, "raft/monitoring/live_page.ts is out of date; run: deno task build:live-page");
 });
 
 Deno.test("key browser: the generated file in kv/http is up to date", async () => {
   const isSame = await Deno.readTextFile(browserPageFile) === await browserPageModule();
-  assert(isSame, "kv/http/browser_page.ts is out of date; run: deno task live-page");
+  assert(isSame, "kv/http/browser_page.ts is out of date; run: deno task build:live-page");
 });

@@ -20,7 +20,7 @@ import { demand, type LabWorld, type WorldProfile } from "./world.ts";
  */
 const defaultAttemptTimeoutMs = 500;
 
-/** Options of a {@link KvCluster}. */
+/** Options of a {@link LabKvCluster}. */
 export interface KvClusterOptions extends WorldProfile {
   /** The number of servers. */
   readonly size: number;
@@ -44,7 +44,7 @@ export interface ClientMachine {
   readonly addresses: readonly string[];
 }
 
-export class KvCluster extends LabCluster<KvInstance> {
+export class LabKvCluster extends LabCluster<KvInstance> {
   /** The Raft state size in bytes that triggers a snapshot, or -1 for no snapshots. */
   readonly maxRaftState: number;
   /** The number of calls made. */
@@ -62,8 +62,8 @@ export class KvCluster extends LabCluster<KvInstance> {
   }
 
   /** Starts all servers. */
-  static async make(world: LabWorld, options: KvClusterOptions): Promise<KvCluster> {
-    const cluster = new KvCluster(world, options);
+  static async make(world: LabWorld, options: KvClusterOptions): Promise<LabKvCluster> {
+    const cluster = new LabKvCluster(world, options);
     await cluster.bootstrap();
     world.setReliable(options.isReliable);
     return cluster;

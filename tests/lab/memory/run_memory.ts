@@ -1,5 +1,5 @@
 /**
- * Runs the memory tests for `deno task lab` and `deno task test`: always in real time, each in its own process.
+ * Runs the memory tests for `deno task test:lab` and `deno task test`: always in real time, each in its own process.
  *
  * @module
  */

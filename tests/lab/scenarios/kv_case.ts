@@ -4,7 +4,7 @@
  * @module
  */
 import type { MsRange } from "../../../raft/testing/mod.ts";
-import { KvCluster } from "../harness/kv_cluster.ts";
+import { LabKvCluster } from "../harness/kv_cluster.ts";
 import type { LabCase, SuiteName } from "../harness/lab_test_case.ts";
 
 /** Options of a key/value test. */
@@ -31,7 +31,7 @@ export function kvCase(
   suite: Exclude<SuiteName, "raft" | "rsm">,
   name: string,
   options: KvCaseOptions,
-  scenario: (cluster: KvCluster) => Promise<void>,
+  scenario: (cluster: LabKvCluster) => Promise<void>,
 ): LabCase {
   const { peers, isReliable = true, maxRaftState = -1, seeds = 3, latency, attemptTimeoutMs } = options;
   return {
@@ -44,7 +44,7 @@ export function kvCase(
         ...(latency === undefined ? {} : { latency }),
         ...(attemptTimeoutMs === undefined ? {} : { attemptTimeoutMs }),
       };
-      const cluster = await KvCluster.make(world, { size: peers, isReliable, maxRaftState, ...profile });
+      const cluster = await LabKvCluster.make(world, { size: peers, isReliable, maxRaftState, ...profile });
       await scenario(cluster);
       await cluster.finish();
       return { operations: cluster.operations };

@@ -5,7 +5,7 @@
  * @module
  */
 import type { MsRange } from "../../../raft/testing/mod.ts";
-import type { KvCluster } from "../harness/kv_cluster.ts";
+import type { LabKvCluster } from "../harness/kv_cluster.ts";
 import { electionTimeoutMs } from "../harness/lab_cluster.ts";
 import type { KvCaseOptions } from "./kv_case.ts";
 
@@ -52,7 +52,7 @@ export interface Stop {
 }
 
 /** Repartitions the servers at random every second, until stopped. */
-async function partitioner(cluster: KvCluster, stop: Stop): Promise<void> {
+async function partitioner(cluster: LabKvCluster, stop: Stop): Promise<void> {
   const { world } = cluster;
   while (!stop.isDone) {
     const sides = cluster.everyone.map((server) => ({ server, side: world.random.integer(2) }));
@@ -75,7 +75,7 @@ export function caseOptions(options: GenericOptions): KvCaseOptions {
 
 /** Runs clients for a while, injects the faults that the options select, and returns the clients' results. */
 export async function withClients<T>(
-  cluster: KvCluster,
+  cluster: LabKvCluster,
   options: GenericOptions,
   run: (number: number, stop: Stop) => Promise<T>,
 ): Promise<T[]> {

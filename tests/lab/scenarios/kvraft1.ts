@@ -5,7 +5,7 @@
  *
  * @module
  */
-import type { KvClient, KvCluster } from "../harness/kv_cluster.ts";
+import type { KvClient, LabKvCluster } from "../harness/kv_cluster.ts";
 import { electionTimeoutMs } from "../harness/lab_cluster.ts";
 import type { LabCase } from "../harness/lab_test_case.ts";
 import { demand } from "../harness/world.ts";
@@ -114,7 +114,7 @@ const snapshotRpc = kvCase("kvraft1", "TestSnapshotRPC4C", { peers: 3, maxRaftSt
   await check(main, "1", "1", 1);
 });
 
-async function putsAndGets(cluster: KvCluster): Promise<void> {
+async function putsAndGets(cluster: LabKvCluster): Promise<void> {
   const client = cluster.client();
   for (let version = 0; version < 400; version++) {
     await put(client, "x", String(version % 2), version);

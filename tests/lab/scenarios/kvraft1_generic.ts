@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { KvClient, KvCluster } from "../harness/kv_cluster.ts";
+import type { KvClient, LabKvCluster } from "../harness/kv_cluster.ts";
 import type { LabCase } from "../harness/lab_test_case.ts";
 import { demand } from "../harness/world.ts";
 import { kvCase } from "./kv_case.ts";
@@ -30,7 +30,7 @@ function tallyOf(tallies: Tallies, key: string): Tally {
 
 /** Runs a client that repeatedly puts a key and reads it back, until stopped. */
 async function racer(
-  cluster: KvCluster,
+  cluster: LabKvCluster,
   client: KvClient,
   number: number,
   keys: readonly string[],

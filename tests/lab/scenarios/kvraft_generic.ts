@@ -4,14 +4,14 @@
  *
  * @module
  */
-import type { KvClient, KvCluster } from "../harness/kv_cluster.ts";
+import type { KvClient, LabKvCluster } from "../harness/kv_cluster.ts";
 import type { LabCase } from "../harness/lab_test_case.ts";
 import { demand } from "../harness/world.ts";
 import { kvCase } from "./kv_case.ts";
 import { caseOptions, defaultIterations, type GenericOptions, type Stop, withClients } from "./kv_clients.ts";
 
 /** Runs a client that uses its own key. Returns the number of appends that it made. */
-async function ownKeyClient(cluster: KvCluster, client: KvClient, number: number, stop: Stop): Promise<number> {
+async function ownKeyClient(cluster: LabKvCluster, client: KvClient, number: number, stop: Stop): Promise<number> {
   const { random } = cluster.world;
   const key = String(number);
   let expected = "";
@@ -30,7 +30,7 @@ async function ownKeyClient(cluster: KvCluster, client: KvClient, number: number
 }
 
 /** Runs a client that uses random shared keys. Only the linearizability check verifies its reads. */
-async function randomKeysClient(cluster: KvCluster, client: KvClient, number: number, clients: number, stop: Stop) {
+async function randomKeysClient(cluster: LabKvCluster, client: KvClient, number: number, clients: number, stop: Stop) {
   const { random } = cluster.world;
   for (let written = 0; !stop.isDone;) {
     const key = String(random.integer(clients));
@@ -54,7 +54,7 @@ function checkAppends(value: string, number: number, count: number): void {
   demand(value === expected, `the ${count} appends of client ${number} resulted in the value ${JSON.stringify(value)}`);
 }
 
-async function iterate(cluster: KvCluster, options: GenericOptions, main: KvClient): Promise<void> {
+async function iterate(cluster: LabKvCluster, options: GenericOptions, main: KvClient): Promise<void> {
   const { clients = 1, randomKeys = false } = options;
   const counts = await withClients(cluster, options, (number, stop) => {
     const client = cluster.client();

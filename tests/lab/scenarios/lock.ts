@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { KvClient, KvCluster } from "../harness/kv_cluster.ts";
+import type { KvClient, LabKvCluster } from "../harness/kv_cluster.ts";
 import type { LabCase } from "../harness/lab_test_case.ts";
 import { demand } from "../harness/world.ts";
 import { kvCase } from "./kv_case.ts";
@@ -24,7 +24,7 @@ async function interleave(client: KvClient): Promise<void> {
 }
 
 /** Acquires the lock, keeps the client's name in the guarded key for a while, and releases the lock. */
-async function holdOnce(cluster: KvCluster, client: KvClient): Promise<void> {
+async function holdOnce(cluster: LabKvCluster, client: KvClient): Promise<void> {
   const held = await client.acquire("l");
   await client.check(guarded, "");
   await client.put(guarded, client.name);

@@ -16,7 +16,7 @@ import {
   type ShardChange,
   type ShardConfiguration,
 } from "../../../kv/shards/config.ts";
-import { KvCluster } from "../harness/kv_cluster.ts";
+import { LabKvCluster } from "../harness/kv_cluster.ts";
 import type { LabCase } from "../harness/lab_test_case.ts";
 import { demand, type LabWorld } from "../harness/world.ts";
 import { changed, checkEven, shardCount2024, shardCount2025 } from "./shard_checks.ts";
@@ -51,10 +51,10 @@ function named(...groups: readonly GroupId[]): Groups {
 
 /** The servers of a controller, with helpers that make and count client calls. */
 class Controllers {
-  readonly cluster: KvCluster;
+  readonly cluster: LabKvCluster;
   operations = 0;
 
-  constructor(cluster: KvCluster) {
+  constructor(cluster: LabKvCluster) {
     this.cluster = cluster;
   }
 
@@ -114,7 +114,7 @@ function controllerCase(name: string, scenario: (controllers: Controllers) => Pr
     peers: 3,
     seedsInTest: 3,
     run: async (world: LabWorld) => {
-      const cluster = await KvCluster.make(world, { size: 3, isReliable: true, maxRaftState: -1 });
+      const cluster = await LabKvCluster.make(world, { size: 3, isReliable: true, maxRaftState: -1 });
       const controllers = new Controllers(cluster);
       await scenario(controllers);
       return { operations: controllers.operations };

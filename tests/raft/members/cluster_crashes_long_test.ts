@@ -1,5 +1,5 @@
 /**
- * A small sample of the whole-cluster power failures that `deno task crash-states` tests.
+ * A small sample of the whole-cluster power failures that `deno task sim:crash-states` tests.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
  * A node repairs damaged entries in its log by fetching them from other nodes. These tests check a sample of the damage
- * patterns that `deno task repair-patterns` covers. They also check the limits of a repair.
+ * patterns that `deno task sim:repair-patterns` covers. They also check the limits of a repair.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * `deno task repair-patterns` damages four entries on three nodes. Each of the twelve copies is either intact or
+ * `deno task sim:repair-patterns` damages four entries on three nodes. Each of the twelve copies is either intact or
  * damaged, and the task tests all 4,096 patterns. It also tests a sample of these patterns on 50 clusters with varied
  * terms, varied entries and lagging nodes. The nodes must recover every entry that has an intact copy. If a committed
  * entry has no intact copy, a majority of the nodes must refuse to start. Exits with code 1 on any violation.

@@ -9,9 +9,9 @@ interface State {
   count: number;
 }
 
-class World {
+class SlowCommandFixture {
   readonly simulation: Simulation;
-  readonly cluster: AppCluster<State, ReturnType<World["commandsOf"]>>;
+  readonly cluster: AppCluster<State, ReturnType<SlowCommandFixture["commandsOf"]>>;
   readonly events: NodeEvent[] = [];
   /** For each execution of slow code, the id of the node that executed it. */
   readonly runs: string[] = [];
@@ -72,11 +72,15 @@ class World {
   }
 }
 
-function test(name: string, body: (world: World, seed: number) => Promise<void>, { size = 3, seeds = 1 } = {}): void {
+function test(
+  name: string,
+  body: (world: SlowCommandFixture, seed: number) => Promise<void>,
+  { size = 3, seeds = 1 } = {},
+): void {
   Deno.test(`slow commands: ${name}`, async () => {
     for (let seed = 1; seed <= seeds; seed++) {
       using simulation = new Simulation({ seed });
-      await simulation.run(() => body(new World(simulation, size), seed));
+      await simulation.run(() => body(new SlowCommandFixture(simulation, size), seed));
     }
   });
 }

@@ -1,5 +1,5 @@
 /**
- * `deno task crash-states`: simulates a power failure at every I/O operation of a workload and of the following
+ * `deno task sim:crash-states`: simulates a power failure at every I/O operation of a workload and of the following
  * recovery. All, none, a prefix or a random subset of the unsynced writes and renames survive. The task covers a
  * single node's directory, and also clusters whose nodes all lose power at once. It prints the counts, and exits with
  * code 1 if acknowledged data is missing or a directory fails to open.

@@ -1,5 +1,5 @@
 /**
- * A small version of `deno task disk-damage` (bit flips, truncations and damaged sectors in a directory of a few
+ * A small version of `deno task sim:disk-damage` (bit flips, truncations and damaged sectors in a directory of a few
  * kilobytes), plus cases that the task does not cover.
  *
  * @module

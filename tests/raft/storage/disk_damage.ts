@@ -1,5 +1,5 @@
 /**
- * `deno task disk-damage`: damages a small but realistic directory (log, two snapshots, sync marker, meta) at every
+ * `deno task sim:disk-damage`: damages a small but realistic directory (log, two snapshots, sync marker, meta) at every
  * byte, bit and sector, and prints the results of opening it. Exits with code 1 if a wrong state was silently accepted,
  * or if an error does not identify the damage.
  *

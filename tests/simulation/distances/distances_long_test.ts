@@ -1,4 +1,4 @@
-/** Distant nodes elect a leader and keep it, in virtual time. `deno task elections` measures a longer series. */
+/** Distant nodes elect a leader and keep it, in virtual time. `deno task sim:elections` measures a longer series. */
 import { assertLessOrEqual } from "@std/assert";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { measureElections } from "./election_times.ts";

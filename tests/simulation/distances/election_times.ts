@@ -1,5 +1,5 @@
 /**
- * Measures elections in virtual time. `deno task elections [COUNT [SEED]]` prints a table for several distances.
+ * Measures elections in virtual time. `deno task sim:elections [COUNT [SEED]]` prints a table for several distances.
  *
  * @module
  */
@@ -62,7 +62,7 @@ export async function measureElections(
 if (import.meta.main) {
   const [count = 500, seed = 1, ...rest] = Deno.args.map(Number);
   if (rest.length > 0 || !Number.isSafeInteger(count) || count < 1 || !Number.isSafeInteger(seed)) {
-    console.error("Usage: deno task elections [COUNT [SEED]]");
+    console.error("Usage: deno task sim:elections [COUNT [SEED]]");
     Deno.exit(2);
   }
   console.log("| voters | one-way delay | more than one term | median | p99 | maximum |");

@@ -13,7 +13,7 @@ import { currentVersion } from "../../../raft/core/version.ts";
 import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { shrinkThresholds } from "../../support/thresholds.ts";
 import { Counters } from "../counters.ts";
-import { Machines } from "../recoveries/machines.ts";
+import { RecoveryHosts } from "../recoveries/machines.ts";
 import { runScenario, type Scenario } from "../scenario.ts";
 import type { RunOptions, SeedReport } from "../seed_report.ts";
 import { Violation, violationOf } from "../violation.ts";
@@ -47,7 +47,7 @@ class Locks implements Scenario, Contest {
    */
   readonly #isUpgraded: boolean;
   readonly #random: SeededRandom;
-  readonly #machines: Machines;
+  readonly #machines: RecoveryHosts;
 
   constructor(seed: number, { record = false }: RunOptions) {
     this.simulation = new Simulation({ seed: `locks ${seed}`, record });
@@ -58,7 +58,7 @@ class Locks implements Scenario, Contest {
       maxRaftState: this.#random.pick([-1, 1_000, 1_000]),
       upgradeAfterMs: 1_000,
     };
-    this.#machines = new Machines(this.simulation, 3, options);
+    this.#machines = new RecoveryHosts(this.simulation, 3, options);
   }
 
   get names(): readonly string[] {

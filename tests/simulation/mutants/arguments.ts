@@ -1,5 +1,5 @@
 /**
- * The command line of `deno task mutants`.
+ * The command line of `deno task sim:mutants`.
  *
  * @module
  */
@@ -30,7 +30,8 @@ export interface MutantsArguments {
 }
 
 /** The help text. */
-export const usage = `deno task mutants [--filter NAME,…] [--seeds N] [--seed S] [--seconds T] [--workers W] [--shards]
+export const usage =
+  `deno task sim:mutants [--filter NAME,…] [--seeds N] [--seed S] [--seconds T] [--workers W] [--shards]
                    [--list] [--no-checks] [--afresh] [--remember]
 
   --filter NAME,…   run only mutants whose name contains one of the given strings

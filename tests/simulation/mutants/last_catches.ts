@@ -3,7 +3,7 @@
  * mutant again, in seconds instead of minutes. After a change to the sources, the same seed may produce a different
  * run. If that run does not catch the mutant, other seeds are tried as usual.
  *
- * `deno task mutants --remember` writes these records to `last_catches.json`.
+ * `deno task sim:mutants --remember` writes these records to `last_catches.json`.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * `deno task mutants`: applies one mutant at a time to a copy of the sources, and runs the swarm there until a check
- * catches the mutant. Exits with code 1 if a mutant survives or if the unmodified sources fail.
+ * `deno task sim:mutants`: applies one mutant at a time to a copy of the sources, and runs the swarm there until a
+ * check catches the mutant. Exits with code 1 if a mutant survives or if the unmodified sources fail.
  *
  * @module
  */

@@ -11,7 +11,7 @@ import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import type { Counters } from "../counters.ts";
 import { Violation } from "../violation.ts";
 
-export class Cluster {
+export class OperationsCluster {
   readonly names: readonly string[];
   readonly addresses: readonly string[];
   readonly #simulation: Simulation;

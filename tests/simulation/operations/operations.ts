@@ -22,7 +22,7 @@ import { Violation, violationOf } from "../violation.ts";
 import { addToken } from "./administration.ts";
 import { prefixes } from "./arguments.ts";
 import { Client, type Generator, type World } from "./client.ts";
-import { Cluster } from "./cluster.ts";
+import { OperationsCluster } from "./cluster.ts";
 import { generators } from "./generators.ts";
 import { ImpatientClient, impatientPrefix } from "./impatient_client.ts";
 import { expectSame } from "./model.ts";
@@ -40,7 +40,7 @@ const settleMs = 120_000;
 class Operations implements Scenario {
   readonly simulation: Simulation;
   readonly counters = new Counters();
-  readonly #cluster: Cluster;
+  readonly #cluster: OperationsCluster;
   readonly #impatient: ImpatientClient;
   readonly #random: SeededRandom;
   /**
@@ -53,7 +53,7 @@ class Operations implements Scenario {
   constructor(seed: number, { record = false }: RunOptions) {
     this.simulation = new Simulation({ seed: `operations ${seed}`, record });
     this.#random = this.simulation.random.stream("plan");
-    this.#cluster = new Cluster(this.simulation, this.counters);
+    this.#cluster = new OperationsCluster(this.simulation, this.counters);
     this.#impatient = new ImpatientClient(this.simulation);
   }
 

@@ -14,7 +14,7 @@ import { restoreBackup } from "../../../raft/admin/backup.ts";
 import { currentVersion, scopedIdsSince } from "../../../raft/core/version.ts";
 import { recoverDataDirectory } from "../../../raft/admin/disk.ts";
 import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
-import { dataDir, Machines } from "../recoveries/machines.ts";
+import { dataDir, RecoveryHosts } from "../recoveries/machines.ts";
 import { Counters } from "../counters.ts";
 import { runScenario, type Scenario } from "../scenario.ts";
 import type { RunOptions, SeedReport } from "../seed_report.ts";
@@ -37,7 +37,7 @@ class Rebuilds implements Scenario {
   answered = 0;
   readonly #random: SeededRandom;
   readonly #kind: typeof kinds[number];
-  readonly #machines: Machines;
+  readonly #machines: RecoveryHosts;
   readonly #programs: Program[] = [];
   /** Fencing tokens and lease ids of all clusters so far. */
   readonly #issued = new Set<number>();
@@ -48,7 +48,7 @@ class Rebuilds implements Scenario {
     this.simulation = new Simulation({ seed: `rebuilds ${seed}`, record });
     this.#random = this.simulation.random.stream("plan");
     this.#kind = kinds[seed % kinds.length] ?? "rebuilt";
-    this.#machines = new Machines(this.simulation, this.#kind === "recovered" ? 1 : this.#random.pick([1, 3]), {
+    this.#machines = new RecoveryHosts(this.simulation, this.#kind === "recovered" ? 1 : this.#random.pick([1, 3]), {
       timing: { tickMs: 50, heartbeatTicks: 4, electionTimeoutTicks: 10, clockDriftBound: 1.1 },
       maxRaftState: this.#random.pick([-1, 2_000]),
     });

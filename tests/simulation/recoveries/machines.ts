@@ -20,7 +20,7 @@ import { Violation } from "../violation.ts";
 /** The path of the data directory on each node's disk. */
 export const dataDir = "data";
 
-export class Machines {
+export class RecoveryHosts {
   /** Names of all nodes. */
   readonly names: readonly string[];
   /**

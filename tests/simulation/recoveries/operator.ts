@@ -14,7 +14,7 @@ import type { Counters } from "../counters.ts";
 import { Violation } from "../violation.ts";
 import type { Clients } from "./clients.ts";
 import type { Clusters } from "./clusters.ts";
-import { dataDir, type Machines } from "./machines.ts";
+import { dataDir, type RecoveryHosts } from "./machines.ts";
 
 /** Time limit for all nodes to become voters of one cluster and catch up, in milliseconds. */
 const settleMs = 120_000;
@@ -25,7 +25,7 @@ const pollMs = 100;
 /** Dependencies of the operator. */
 export interface OperatorContext {
   readonly simulation: Simulation;
-  readonly machines: Machines;
+  readonly machines: RecoveryHosts;
   readonly clusters: Clusters;
   readonly clients: Clients;
   readonly counters: Counters;

@@ -15,7 +15,7 @@ import { runScenario, type Scenario } from "../scenario.ts";
 import type { RunOptions, SeedReport } from "../seed_report.ts";
 import { Clients } from "./clients.ts";
 import { Clusters } from "./clusters.ts";
-import { Machines } from "./machines.ts";
+import { RecoveryHosts } from "./machines.ts";
 import { RecoveryOperator } from "./operator.ts";
 
 /** Interval between checks for leaders, in milliseconds. */
@@ -25,7 +25,7 @@ class Recoveries implements Scenario {
   readonly simulation: Simulation;
   readonly counters = new Counters();
   readonly clusters: Clusters;
-  readonly machines: Machines;
+  readonly machines: RecoveryHosts;
   readonly clients: Clients;
   readonly operator: RecoveryOperator;
   readonly #random: SeededRandom;
@@ -36,7 +36,7 @@ class Recoveries implements Scenario {
     const random = this.#random = simulation.random.stream("plan");
     this.clusters = new Clusters(simulation);
     const timing = { tickMs: random.pick([15, 50]), heartbeatTicks: 2, electionTimeoutTicks: 10, clockDriftBound: 1.1 };
-    this.machines = new Machines(simulation, random.pick([1, 2, 3, 3, 3, 4, 5]), {
+    this.machines = new RecoveryHosts(simulation, random.pick([1, 2, 3, 3, 3, 4, 5]), {
       timing,
       maxRaftState: random.pick([-1, 2_000, 1_000_000]),
     });

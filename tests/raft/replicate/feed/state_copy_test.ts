@@ -16,7 +16,7 @@ interface State {
 }
 
 /** A node and a client's copy of its state. The state is sent in ten chunks, and each answer takes 10 ms. */
-class World {
+class StateCopyFixture {
   readonly machine: ObjectMachine<State>;
   readonly copy: StateCopy;
   readonly queries: FeedQuery[] = [];
@@ -56,11 +56,11 @@ class World {
   }
 }
 
-function test(name: string, body: (world: World) => Promise<void>): void {
+function test(name: string, body: (world: StateCopyFixture) => Promise<void>): void {
   Deno.test(`state copy: ${name}`, async () => {
     using _thresholds = setThresholds({ "transfers.chunkBytes": 100, "stateSlices.bytes": 100, "feed.answerItems": 1 });
     using simulation = new Simulation({ seed: 1 });
-    await simulation.run(() => body(new World(simulation)), { timeoutMs: 60_000 });
+    await simulation.run(() => body(new StateCopyFixture(simulation)), { timeoutMs: 60_000 });
   });
 }
 

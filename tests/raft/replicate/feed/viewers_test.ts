@@ -17,7 +17,7 @@ interface State {
   visits: number;
 }
 
-class World {
+class ViewersFixture {
   readonly clock = new ManualClock();
   catchUp = (): Promise<void> => Promise.resolve();
   readonly #state = new PlainState<State>({ seats: [], visits: 0 });
@@ -52,7 +52,7 @@ class World {
 }
 
 Deno.test("viewers: a shared selector runs once per change, and each viewer gets its own copy of the value", async () => {
-  const world = new World();
+  const world = new ViewersFixture();
   let runs = 0;
   const selector = ({ seats }: State): number[] => (runs++, seats);
   const viewers = Array.from({ length: 300 }, () => world.collect(selector));
@@ -68,7 +68,7 @@ Deno.test("viewers: a shared selector runs once per change, and each viewer gets
 });
 
 Deno.test("viewers: the evaluation of selectors pauses so that timers can run, and a change during a pause reaches every viewer", async () => {
-  const world = new World();
+  const world = new ViewersFixture();
   let runs = 0;
   const shared = ({ visits }: State): number => visits;
   const slow = () => ({ visits }: State): number => (runs++, world.clock.stall(1), visits);
@@ -90,7 +90,7 @@ Deno.test("viewers: the evaluation of selectors pauses so that timers can run, a
 Deno.test("viewers: an ended viewer is released although the state does not change", async () => {
   setFlagsFromString("--expose-gc");
   const collectGarbage = runInNewContext("gc") as () => void;
-  const world = new World();
+  const world = new ViewersFixture();
   const { signal } = new AbortController();
   const staying = world.follow(({ visits }) => visits);
   await staying.next();
@@ -113,7 +113,7 @@ Deno.test("viewers: an ended viewer is released although the state does not chan
 });
 
 Deno.test("viewers: onStale does not hide an error that waiting cannot cure", async () => {
-  const world = new World();
+  const world = new ViewersFixture();
   world.catchUp = () => Promise.reject(new CallError("notDone", "forbidden", "no token"));
   await assertRejects(() => world.follow(() => 1, { onStale() {} }).next(), CallError, "no token");
 });

@@ -2,7 +2,7 @@
  * `deno run -A tests/raft/testing/linearizability/export_histories.ts DIRECTORY [--count N] [--seed S]`: writes N
  * histories (10,000 by default), so that the verdicts of other checkers can be compared with those of Balsa's checker.
  *
- * Each history is a file of events, `00001.jsonl` and so on, in the format of `deno task check-history`.
+ * Each history is a file of events, `00001.jsonl` and so on, in the format of `deno task test:history`.
  * `verdicts.jsonl` has one line per history: `{"file", "object", "made", "verdict"}`.
  *
  * | object | its calls and results |
