@@ -32,6 +32,7 @@ import type { ServiceRequest } from "../raft/service/protocol.ts";
 import { Service, serviceKinds, type ServiceOptions } from "../raft/service/server/server.ts";
 import { OptionsCheck } from "../raft/encoding/arguments.ts";
 import { invalidNodeOption } from "../raft/embed/open.ts";
+import { replicatedMessages } from "./replicated_messages.ts";
 
 /** Encodes a coordinator's commands, results, queries and answers. */
 export const coordinatorProtocol: Protocol<Command, CommandResult, CoordinatorQuery, MapReduceStatus> = {
@@ -74,7 +75,7 @@ export class CoordinatorMachine implements ServedMachine<Command, CommandResult,
         for (const job of this.#jobs.values()) job.gone(command.worker, command.message);
         return noted(true);
       case "cancel":
-        this.#jobs.get(command.job)?.fail("the job was cancelled");
+        this.#jobs.get(command.job)?.fail(replicatedMessages.cancelled);
         return noted(true);
       case "renew":
       case "complete":
@@ -142,7 +143,7 @@ export class CoordinatorMachine implements ServedMachine<Command, CommandResult,
     if (this.#jobs.size >= maxJobs) {
       const over = [...this.#jobs.values()].find((job) => job.isOver);
       if (over === undefined) {
-        return { kind: "refused", message: `${maxJobs} jobs are running; try again when one of them has ended` };
+        return { kind: "refused", message: replicatedMessages.tooManyJobs(maxJobs) };
       }
       this.#jobs.delete(over.spec.job);
     }

@@ -12,7 +12,6 @@ import { maxCounters, maxFailures, maxLosses, maxMessageCharacters, maxNameChara
 import {
   type AttemptId,
   countersFrom,
-  failuresText,
   Fields,
   type JobSpec,
   specFrom,
@@ -26,6 +25,7 @@ import type { JobPhase, JobStatus, RunningTask } from "./status.ts";
 import { type CborValue, maxItems } from "../raft/encoding/cbor.ts";
 import { integerFrom, ShapeError } from "../raft/encoding/fields.ts";
 import { truncate } from "../raft/encoding/truncate.ts";
+import { replicatedMessages } from "./replicated_messages.ts";
 
 /**
  * One task: whether it is idle, leased or done, and its attempts.
@@ -201,7 +201,7 @@ export class JobState {
   expire(nowMs: number): void {
     this.#releaseAll(
       ({ leaseUntilMs }) => leaseUntilMs <= nowMs,
-      `its worker was silent for ${this.spec.leaseMs} ms`,
+      replicatedMessages.silent(this.spec.leaseMs),
     );
   }
 
@@ -218,7 +218,7 @@ export class JobState {
     const state = this.#tasks[id.task][id.index];
     if (state === undefined || state.isDone || this.isOver) return false;
     if (state.isHeldBy(id.worker, id.attempt)) {
-      if (isStuck) this.#releaseLost(id.task, id.index, state, `it has shown no progress for ${this.spec.leaseMs} ms`);
+      if (isStuck) this.#releaseLost(id.task, id.index, state, replicatedMessages.stuck(this.spec.leaseMs));
       else state.leaseUntilMs = this.#leaseEnd(nowMs);
     }
     // The result is wanted even if the attempt has lost its lease, because the attempt may still finish first.
@@ -247,11 +247,8 @@ export class JobState {
     state.failed.push(id.attempt);
     state.failed.sort((a, b) => a - b);
     if (state.isHeldBy(id.worker, id.attempt)) state.release();
-    this.#note(`${taskName(id)}, attempt ${id.attempt} by ${id.worker}: ${message}`);
-    if (state.failed.length >= maxFailures) {
-      // The messages passed to `fail` are replicated state, so all releases must word them alike.
-      this.fail(`${taskName(id)} has failed ${failuresText}, at last with:\n${message}`);
-    }
+    this.#note(replicatedMessages.attempt(taskName(id), id.attempt, id.worker, message));
+    if (state.failed.length >= maxFailures) this.fail(replicatedMessages.failed(taskName(id), maxFailures, message));
   }
 
   /**
@@ -366,13 +363,10 @@ export class JobState {
    */
   #releaseLost(task: TaskKind, index: number, state: TaskState, reason: string): void {
     const name = taskName({ task, index });
-    this.#note(`${name}, attempt ${state.attempts} by ${state.worker}: ${reason}`);
+    this.#note(replicatedMessages.attempt(name, state.attempts, state.worker, reason));
     state.release();
     if (++state.losses < maxLosses) return;
-    this.fail(
-      `${name} was lost ${maxLosses} times, the last time because ${reason}; see whether its workers crash, or ` +
-        "give a longer lease",
-    );
+    this.fail(replicatedMessages.lost(name, maxLosses, reason));
   }
 
   #note(problem: string): void {
@@ -386,8 +380,6 @@ export class JobState {
     if (this.#counters.size <= maxCounters) return;
     const names = [...this.#counters.keys()].slice(0, 3).join(", ");
     this.#counters.clear();
-    this.fail(
-      `its tasks have more than ${maxCounters} counters together (${names}, …); for more names, use keys and reduce`,
-    );
+    this.fail(replicatedMessages.tooManyCounters(maxCounters, names));
   }
 }

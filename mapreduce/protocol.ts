@@ -11,7 +11,6 @@
 import type { Counters } from "./context.ts";
 import {
   maxCounters,
-  maxFailures,
   maxMaps,
   maxMessageCharacters,
   maxNameCharacters,
@@ -21,6 +20,7 @@ import {
 } from "./limits.ts";
 import type { CborValue } from "../raft/encoding/cbor.ts";
 import { integerFrom, ShapeError } from "../raft/encoding/fields.ts";
+import { replicatedMessages } from "./replicated_messages.ts";
 
 /** Reads the fields of a CBOR map by name and validates their types, because external data is not trusted. */
 export class Fields {
@@ -313,8 +313,5 @@ export function resultFrom(value: CborValue): CommandResult {
 
 /** Returns a task's name for messages. */
 export function taskName({ task, index }: Pick<AttemptId, "task" | "index">): string {
-  return task === "publish" ? "the publish task" : `${task} task ${index}`;
+  return replicatedMessages.task(task, index);
 }
-
-/** {@link maxFailures} as a phrase for messages. */
-export const failuresText: string = maxFailures === 3 ? "three times" : `${maxFailures} times`;

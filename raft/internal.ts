@@ -37,7 +37,7 @@ export {
 export { decodeText, eachLine, TextError } from "./encoding/text.ts";
 export { slowLookupMs } from "./ports/resolver.ts";
 export { quote, truncate } from "./encoding/truncate.ts";
-export { isLoopback, parseAddress } from "./ports/network.ts";
+export { isLoopback, parseAddress, portInUse } from "./ports/network.ts";
 export { clusterIdOfBackup } from "./admin/backup.ts";
 export { programIn, type StoredProgram } from "./replicate/stored_program.ts";
 export { readAddress, readPeers, readServers, splitAddress } from "./settings/addresses.ts";
@@ -63,3 +63,5 @@ export {
 export { parseFile, plainNumber, type SettingValue } from "./settings/syntax.ts";
 export { UsageError } from "./settings/usage_error.ts";
 export { readSwitch, readVariable, variableOf } from "./settings/environment.ts";
+export { isUnknownKind } from "./service/client/call_error.ts";
+export { RpcConnectError } from "./wire/rpc_client.ts";

@@ -7,7 +7,7 @@ import { maxLeases, maxLocks, maxWaitingWatches } from "../limits.ts";
 import type { Outcome, WriteFailure } from "../state/store.ts";
 import { type Operation, operationText } from "../operations/mod.ts";
 import { isQuery, type KvQuery, queryText } from "../operations/queries.ts";
-import type { CallError } from "../../raft/service/client/call_error.ts";
+import { type CallError, isUnknownKind } from "../../raft/service/client/call_error.ts";
 import { replacedMessage } from "../../raft/service/client/cluster_scope.ts";
 
 /** A machine-readable reason why a call failed. */
@@ -136,11 +136,6 @@ export function operationError(failure: Exclude<Outcome, number>, operation: Ope
 }
 
 const upgradeHint = "; it probably runs an older release, so upgrade it";
-
-/** Returns whether an error message says that the server does not recognize the kind of operation or query. */
-export function isUnknownKind(message: string): boolean {
-  return /the server refused it: .*this (operation|query)[ a-z]* is unknown/.test(message);
-}
 
 /** Converts a {@link CallError} to the {@link ClerkError} that the caller receives. */
 export function callFailure({ outcome, reason, message, cause }: CallError, item: unknown): ClerkError {

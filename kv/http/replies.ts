@@ -6,6 +6,7 @@
 import { Buffer } from "node:buffer";
 import { ClerkError, type ClerkErrorCode } from "../client/errors.ts";
 import type { Value } from "../values.ts";
+import { wireMessages } from "../../raft/encoding/wire_messages.ts";
 
 /**
  * A response with a complete body. It is cheaper to create than a `Response`, and the `node:http` server in `node.ts`
@@ -136,6 +137,6 @@ export function failure(error: unknown, hasToken: boolean): Reply {
   if (!hasToken) return tokenMissing;
   // The cluster answers "forbidden" both for an unknown token (401) and for a missing right (403). Only the message
   // tells them apart.
-  const isUnknown = error.message.endsWith("does not know the client's token; it may have been removed");
+  const isUnknown = error.message.endsWith(wireMessages.unknownToken);
   return problem(isUnknown ? "unauthorized" : "forbidden", error.message);
 }

@@ -25,6 +25,7 @@ import { maxLocks, maxLockWaiters, maxWaitersPerLock } from "../limits.ts";
 import type { NumericOutcome } from "./store.ts";
 import { OrderedMap, type OrderedMapView } from "../../raft/collections/ordered_map.ts";
 import { defineThresholds } from "../../raft/ports/thresholds.ts";
+import { replicatedMessages } from "./replicated_messages.ts";
 
 const thresholds = defineThresholds("kvLocks", {
   /**
@@ -254,9 +255,9 @@ export class LockTable {
   }
 
   #exceededWaiterLimit(name: string): string | null {
-    if (this.#waiterCount >= this.#maxWaiters) return `the store already has ${this.#maxWaiters} waiters for locks`;
+    if (this.#waiterCount >= this.#maxWaiters) return replicatedMessages.tooManyWaiters(this.#maxWaiters);
     const { size = 0 } = this.#queues.get(name) ?? {};
-    return size >= maxWaitersPerLock ? `the lock already has ${maxWaitersPerLock} waiters` : null;
+    return size >= maxWaitersPerLock ? replicatedMessages.queueFull(maxWaitersPerLock) : null;
   }
 
   /** Sets the holder of a free lock, unless the table is full. */

@@ -10,7 +10,14 @@ import { stat } from "node:fs/promises";
 import { type NodeOptions, validateNodeOptions } from "./options.ts";
 import { realNetwork } from "../ports/real_network.ts";
 import { messageOf } from "../ports/file_system.ts";
-import { formatAddress, isLoopback, isUnspecified, type Listener, parseAddress } from "../ports/network.ts";
+import {
+  formatAddress,
+  isLoopback,
+  isPortInUse,
+  isUnspecified,
+  type Listener,
+  parseAddress,
+} from "../ports/network.ts";
 import { folderOf, RealFileSystem, whyNotWritable } from "../ports/real_file_system.ts";
 import { certificateExpiryOf, nameIn, TlsFiles, type TlsOptions } from "../ports/tls_files.ts";
 import { namesHosts, problemOfHost } from "../ports/tls_network.ts";
@@ -189,7 +196,7 @@ async function listenIfFree(address: string): Promise<Listener | null> {
   try {
     return await realNetwork.listen(address, (socket) => socket.close("this was only a check"));
   } catch (error) {
-    if (/the port is in use/.test(messageOf(error))) return null;
+    if (isPortInUse(error)) return null;
     throw error;
   }
 }

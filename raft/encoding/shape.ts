@@ -22,6 +22,7 @@ import {
   textProblem,
   valueProblem,
 } from "./fields.ts";
+import { wireMessages } from "./wire_messages.ts";
 
 /** The encoding of one type of item. */
 export interface Shape<Item> {
@@ -144,7 +145,7 @@ export class OneOf<Item extends { readonly kind: string }> implements Shape<Item
   read(from: CborReader): Item {
     const tag = from.tag();
     const tagged = tag >= 0 ? this.#byTag[tag] : this.#readLongHead(from);
-    if (tagged === undefined) throw new ShapeError(`this ${this.#name} is unknown, or has the wrong number of fields`);
+    if (tagged === undefined) throw new ShapeError(wireMessages.unknownKind(this.#name));
     reading.from = from;
     return tagged.definition.fields(reading, unknown as Item);
   }

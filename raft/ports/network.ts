@@ -196,11 +196,19 @@ export function describeSocketError(error: unknown): string {
   return (error instanceof Error ? error.message || String(codeOf(error) ?? error.name) : "") || String(error);
 }
 
+/** Why listening failed. A parent process, which sees only the output of its child, searches that for this string. */
+export const portInUse = "the port is in use; choose another, or stop the process that uses it";
+
+/** Whether {@link Network.listen} of the real network failed because the port is in use. */
+export function isPortInUse(error: unknown): boolean {
+  return error instanceof Error && codeOf(error.cause) === "EADDRINUSE";
+}
+
 /** Returns why listening on an address of `hostname` failed. */
 export function describeListenError(error: unknown, hostname: string): string {
   switch (codeOf(error)) {
     case "EADDRINUSE":
-      return "the port is in use; choose another, or stop the process that uses it";
+      return portInUse;
     case "EADDRNOTAVAIL":
     // Deno's `node:net` uses this code for the same error.
     case "EINVAL":

@@ -33,6 +33,7 @@ import { failingCounter, hasRecurring } from "./jobs/schedule.ts";
 import { SpeculativeObject } from "./speculative_object.ts";
 import { decodePlain, maxEntries, PlainState, StateReader } from "./state/state.ts";
 import { hasSystemWrites, splitChanges, SystemArea, SystemAreaReader, tables } from "./system_area.ts";
+import { replicatedMessages } from "./state/replicated_messages.ts";
 
 /** A state with its commands. */
 export class ObjectMachine<State extends object>
@@ -105,7 +106,7 @@ export class ObjectMachine<State extends object>
       this.waiting.publish(0, null);
       return { kind: "done", value: encodedUndefined };
     }
-    if (!this.#isInitialized) return { kind: "threw", message: "The initial state is not set yet" };
+    if (!this.#isInitialized) return { kind: "threw", message: replicatedMessages.notInitialized };
     if (command.kind !== "call") return needsUpgrade;
     const run = this.program.command(command.name);
     if (run === undefined) {

@@ -31,6 +31,7 @@ import type { Protocol } from "../service/served_machine.ts";
 import { encodePlain } from "./state/codec.ts";
 import { StateError } from "./state/copy.ts";
 import { type FeedAnswer, feedAnswers, feedQueries, type FeedQuery } from "./feed/feed_protocol.ts";
+import { replicatedMessages } from "./state/replicated_messages.ts";
 
 /** A call of one of the program's commands. */
 export interface ObjectCall {
@@ -126,7 +127,7 @@ export function failureOf(error: unknown, details?: Uint8Array): ObjectResult {
 export function encodeResult(returned: unknown): Uint8Array {
   const result = encodePlain(returned, "result") as Uint8Array;
   if (result.length <= maxResultBytes) return result;
-  throw new StateError(`The result has ${result.length} bytes: ${maxResultBytes} is the limit`);
+  throw new StateError(replicatedMessages.resultTooLarge(result.length, maxResultBytes));
 }
 
 /** The encoding of commands and results. */
@@ -217,7 +218,7 @@ function write(to: CborWriter, kind: number, ...fields: readonly (string | numbe
 
 /** Returns an error's message. A command may throw any value, and converting it to a string must not stop the node. */
 export function messageOf(error: unknown): string {
-  return truncatedMessageOf(error, maxMessageLength) ?? "The command threw a value that cannot be converted to text";
+  return truncatedMessageOf(error, maxMessageLength) ?? replicatedMessages.unprintable;
 }
 
 /** Returns an error's `code`, which programs use to distinguish errors. */

@@ -8,6 +8,7 @@ import { checksumOfText } from "../encoding/checksums.ts";
 import { CallError } from "../service/client/call_error.ts";
 import type { ClusterStatus, MemberReport } from "../service/status.ts";
 import { StateError } from "./state/copy.ts";
+import { replicatedMessages } from "./state/replicated_messages.ts";
 
 // While such a command runs, nondeterministic functions are replaced with stubs. A stub throws an error that suggests
 // an alternative. All replicas therefore reject the command on its first call, instead of diverging later.
@@ -18,9 +19,7 @@ import { StateError } from "./state/copy.ts";
 
 function refusal(name: string, instead: string): () => never {
   return () => {
-    throw new StateError(
-      `Cannot use ${name} in a command, because each replica would get another value: use ${instead}, or pass it as an argument`,
-    );
+    throw new StateError(replicatedMessages.nondeterministic(name, instead));
   };
 }
 

@@ -23,6 +23,7 @@ import { type Definition, type Fields, OneOf, record, type Shape } from "../enco
 import { ShapeError, type TextLimits } from "../encoding/fields.ts";
 import { formatAddress, isLoopback, parseAddress } from "../ports/network.ts";
 import type { TlsOptions } from "../ports/tls_files.ts";
+import { replicatedMessages } from "./replicated_messages.ts";
 
 /** A token's rights. */
 export interface TokenRights {
@@ -116,17 +117,12 @@ export const tokensResult: Shape<TokensResult> = record<TokensResult>((io, it) =
   tokens: io.list(it.tokens, tokenShape, { name: "tokens", item: "token", most: maxTokens }),
 }));
 
-/**
- * Returns a message that says why a token is invalid and what to change, or null if the token is valid.
- *
- * Never reword these messages, or those of the commands that add and remove tokens. They are results of log entries, and
- * replicas compare digests of all results. A node with other wording would diverge during a rolling upgrade.
- */
+/** Returns a message that says why a token is invalid and what to change, or null if the token is valid. */
 export function tokenProblem({ name, read, write, admin, prefix }: Token): string | null {
-  if (!/^[\w-]{1,64}$/.test(name)) return "its name must be 1 to 64 letters, digits, - and _";
-  if (!read && !write && !admin) return "it has no rights; give it read, write or admin, or several of them";
-  if (prefix === "") return "its prefix is empty; leave it out for all keys";
-  return admin && prefix !== null ? "admin is about the whole cluster; leave the prefix out, or admin" : null;
+  if (!/^[\w-]{1,64}$/.test(name)) return replicatedMessages.invalidName;
+  if (!read && !write && !admin) return replicatedMessages.noRights;
+  if (prefix === "") return replicatedMessages.emptyPrefix;
+  return admin && prefix !== null ? replicatedMessages.adminWithPrefix : null;
 }
 
 /** Returns the reason why a token must not be sent to these servers, or null if sending it is safe. */
@@ -235,25 +231,25 @@ export class TokenTable {
     const { name, hash } = token;
     const known = this.#tokens.get(name);
     if (known !== undefined) {
-      return known.hash === hash ? null : `there is a token ${name} already; remove it first, or take another name`;
+      return known.hash === hash ? null : replicatedMessages.nameTaken(name);
     }
     const problem = tokenProblem(token);
     if (problem !== null) return problem;
-    if (!/^[0-9a-f]{64}$/.test(hash)) return "its hash must be a SHA-256 in 64 hexadecimal digits";
+    if (!/^[0-9a-f]{64}$/.test(hash)) return replicatedMessages.invalidHash;
     if (this.size === 0 && !token.admin) {
-      return "the first token must have the right admin: without one, no further token could be made";
+      return replicatedMessages.firstIsNotAdmin;
     }
-    if (this.size >= maxTokens) return `there are ${maxTokens} tokens already; remove one first`;
+    if (this.size >= maxTokens) return replicatedMessages.tooManyTokens(maxTokens);
     this.#tokens.set(name, token);
     return null;
   }
 
   #remove(name: string): string | null {
     const token = this.#tokens.get(name);
-    if (token === undefined) return `there is no token ${name}`;
+    if (token === undefined) return replicatedMessages.noSuchToken(name);
     const isLastAdmin = [...this.#tokens.values()].every((other) => other === token || !other.admin);
     if (token.admin && isLastAdmin && this.size > 1) {
-      return `${name} is the last token with the right admin; remove the others first, or make another one`;
+      return replicatedMessages.lastAdmin(name);
     }
     this.#tokens.delete(name);
     return null;

@@ -27,6 +27,7 @@ import {
   type ShellCommand,
   type ShellContext,
 } from "../common/session.ts";
+import { isUnknownKind } from "../../raft/internal.ts";
 
 /** The values of `--consistency`; the first is the default. */
 const consistencies = ["linearizable", "lease", "stale"] as const satisfies readonly Consistency[];
@@ -401,7 +402,7 @@ async function printSizes(context: ShellContext, flags: Flags): Promise<void> {
     (options) => context.clerk.sizes({ prefix, ...(separators === null ? {} : { separators }), ...options }),
   )
     .catch((error) => {
-      if (!/this query is unknown/.test(String(error))) throw error;
+      if (!isUnknownKind(String(error))) throw error;
       throw new CommandFailed(
         "Cannot add up the sizes: the leader runs an older Balsa, which does not support this; upgrade it",
       );

@@ -103,6 +103,8 @@ export interface UnreachableServer {
   readonly address: string;
   /** Why the server could not be reached. */
   readonly reason: string;
+  /** Whether the server is running, but refused the connection. */
+  readonly isRefused?: boolean;
 }
 
 /** The columns of the status table, and whether each is shown on a narrow terminal. */
@@ -230,7 +232,7 @@ function renderMs(durationMs: number): string {
 /** Returns a sentence for each problem that keeps the cluster from serving normally. */
 export function clusterProblems(reports: readonly ServerReport[]): string[] {
   const up = reports.filter((report): report is ReachableServer => report.kind === "up");
-  const isRefused = reports.some((report) => report.kind === "down" && report.reason.startsWith("it refuses"));
+  const isRefused = reports.some((report) => report.kind === "down" && report.isRefused);
   if (up.length === 0 && isRefused) return ["A server is running, but refuses this client."];
   if (up.length === 0) return ["No server answers; is the cluster running?"];
   const problems = [...clustersOf(up), ...up.flatMap(problemsOf)];

@@ -17,7 +17,7 @@ import {
   type Value,
 } from "../../mod.ts";
 import { type ClientWaiting, ShardTokens } from "../../kv/internal.ts";
-import { type MembersClientOptions, slowLookupMs } from "../../raft/internal.ts";
+import { type MembersClientOptions, RpcConnectError, slowLookupMs } from "../../raft/internal.ts";
 import type { Command, Flags } from "./command.ts";
 import { CommandFailed, exitFailed, exitUnknown } from "./failure.ts";
 import type { Output } from "./output.ts";
@@ -188,15 +188,21 @@ async function askServer(
     silence = "no answer";
     return { kind: "up", address, ...await clerk.status(address, { signal }) };
   } catch (error) {
-    return { kind: "down", address, reason: signal.aborted ? silence : reasonOf(error, address) };
+    if (signal.aborted) return { kind: "down", address, reason: silence };
+    const cause = innermostCause(error);
+    const reason = withoutAddress(cause instanceof Error ? cause.message : String(cause), address);
+    const isRefused = cause instanceof RpcConnectError && cause.kind === "refused";
+    return { kind: "down", address, reason, ...isRefused && { isRefused } };
   }
 }
 
-/** Returns the message of the innermost cause. The address is removed, because the caller already shows it. */
-function reasonOf(error: unknown, address: string): string {
-  if (!(error instanceof Error)) return String(error);
-  if (error.cause instanceof Error) return reasonOf(error.cause, address);
-  return error.message.replace(`Cannot connect to ${address}: `, "").replace(`${address} refused: `, "it refuses: ");
+function innermostCause(error: unknown): unknown {
+  return error instanceof Error && error.cause instanceof Error ? innermostCause(error.cause) : error;
+}
+
+/** Shortens a message for a table that already shows the address. */
+function withoutAddress(message: string, address: string): string {
+  return message.replace(`Cannot connect to ${address}: `, "").replace(`${address} refused: `, "it refuses: ");
 }
 
 /** The user cancelled the call with Ctrl-C. */

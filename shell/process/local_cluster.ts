@@ -10,6 +10,7 @@ import { Child } from "./child.ts";
 import { CommandFailed } from "../common/failure.ts";
 import type { LocalNodes } from "../common/target.ts";
 import { defaultClusterName, nodeCommandLine, type NodeSettings, type ShardSettings } from "./node_settings.ts";
+import { portInUse } from "../../raft/internal.ts";
 
 /** The process of a node. */
 export type NodeChild = Child<NodeSettings>;
@@ -62,7 +63,7 @@ export async function retryIfPortTaken<Started>(start: () => Promise<Started>): 
     try {
       return await start();
     } catch (error) {
-      const isTaken = error instanceof Error && error.message.includes("the port is in use");
+      const isTaken = error instanceof Error && error.message.includes(portInUse);
       if (!isTaken || attempt === maxStartAttempts) throw error;
     }
   }

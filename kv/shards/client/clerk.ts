@@ -10,7 +10,7 @@
 import { checks } from "../../client/checks.ts";
 import { Clerk, StoreCalls, type StoreCallsOptions } from "../../client/clerk.ts";
 import { Election } from "../../client/election.ts";
-import { ClerkError, isUnknownKind, operationError } from "../../client/errors.ts";
+import { ClerkError, operationError } from "../../client/errors.ts";
 import { KeyCalls } from "../../client/key_calls.ts";
 import { type AcquireOptions, type HeldLock, lock, type LockOptions } from "../../client/lock.ts";
 import { expectAnswer, type ToResult } from "../../client/results.ts";
@@ -58,6 +58,7 @@ import { type Clock, type Random, realClock, realRandom } from "../../../raft/po
 import { defineThresholds } from "../../../raft/ports/thresholds.ts";
 import { networkWith } from "../../../raft/ports/tls_network.ts";
 import { notifyWaiting, type ServiceWaitOptions } from "../../../raft/service/client/options.ts";
+import { isUnknownKind } from "../../../raft/service/client/call_error.ts";
 
 const thresholds = defineThresholds("shardClerk", {
   /** Maximum number of shards that a cross-shard call queries concurrently. */

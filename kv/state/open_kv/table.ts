@@ -38,6 +38,7 @@ import { integerFrom, ShapeError } from "../../../raft/encoding/fields.ts";
 import { endFrame, frameOf, FrameReader } from "../../../raft/encoding/snapshot_frames.ts";
 import { defineThresholds } from "../../../raft/ports/thresholds.ts";
 import type { CommandContext } from "../../../raft/service/served_machine.ts";
+import { replicatedMessages } from "./replicated_messages.ts";
 
 /** A key's value. Immutable, so that snapshots may share it. */
 export interface TableEntry extends KvValue {
@@ -150,7 +151,7 @@ export class ConnectTable {
       addedMemory += memoryOf(key, entry) - memoryOf(key, before);
     }
     if ((added > 0 && this.#bytes + added > maxTableBytes) || !fits(addedMemory)) {
-      return { status: 0, version: 0, problem: "The database is full: delete keys first." };
+      return { status: 0, version: 0, problem: replicatedMessages.tableFull };
     }
     for (const [key, entry] of changes) this.set(key, entry);
     return { status: writeStatuses.success, version: sequence, problem: "" };
@@ -283,7 +284,7 @@ export type MutationProblem = string;
 export function mutate(mutation: Mutation, before: KvValue | null): KvValue | null | MutationProblem {
   const { type, value, sumMin, sumMax, sumClamp } = mutation;
   if (type === mutationTypes.delete) return null;
-  if (value === null || !isValid(value)) return "Invalid mutation kind or arguments.";
+  if (value === null || !isValid(value)) return replicatedMessages.invalidMutation;
   switch (type) {
     case mutationTypes.set:
     case mutationTypes.setVersionstampedKey:
@@ -298,7 +299,7 @@ export function mutate(mutation: Mutation, before: KvValue | null): KvValue | nu
     case mutationTypes.max:
       return calculate("max", value, before, (a, b) => a > b ? a : b);
     default:
-      return "Invalid mutation kind or arguments.";
+      return replicatedMessages.invalidMutation;
   }
 }
 
@@ -313,11 +314,11 @@ function calculate(
   result: (before: bigint, operand: bigint) => bigint,
 ): KvValue | MutationProblem {
   if (operand.encoding !== encodings.le64) {
-    return `Failed to perform '${name}' mutation on a non-U64 operand`;
+    return replicatedMessages.operandNotU64(name);
   }
   if (before === null) return operand;
   if (before.encoding !== encodings.le64) {
-    return `Failed to perform '${name}' mutation on a non-U64 value in the database`;
+    return replicatedMessages.valueNotU64(name);
   }
   return u64Value(result(u64Of(before), u64Of(operand)));
 }
@@ -335,10 +336,10 @@ function sum(operand: KvValue, before: KvValue | null, { min, max, isClamped }: 
   const lowerLimit = min.length === 0 ? undefined : decodeV8Number(min);
   const upperLimit = max.length === 0 ? undefined : decodeV8Number(max);
   if (added === null || lowerLimit === null || upperLimit === null) {
-    return "Some of the parameters are not valid V8 values";
+    return replicatedMessages.invalidSumParameters;
   }
   if ([lowerLimit, upperLimit].some((limit) => limit !== undefined && typeof limit !== typeof added)) {
-    return "Min/max parameters have different types than the operand";
+    return replicatedMessages.sumLimitTypes;
   }
   if (before === null) return v8Value(added);
   if (before.encoding === encodings.le64) {
@@ -346,16 +347,16 @@ function sum(operand: KvValue, before: KvValue | null, { min, max, isClamped }: 
     if (isU64 && lowerLimit === undefined && upperLimit === undefined && !isClamped) {
       return u64Value(BigInt.asUintN(64, u64Of(before) + added));
     }
-    return `Cannot sum KvU64 with ${nameOf(added)}`;
+    return replicatedMessages.sumTypes("KvU64", nameOf(added));
   }
   const old = before.encoding === encodings.v8 ? decodeV8Number(before.data) : null;
-  if (old === null) return "unsupported value type";
-  if (typeof old !== typeof added) return `Cannot sum ${nameOf(old)} with ${nameOf(added)}`;
+  if (old === null) return replicatedMessages.notANumber;
+  if (typeof old !== typeof added) return replicatedMessages.sumTypes(nameOf(old), nameOf(added));
   // Both are numbers, or both bigints.
   const total = (old as number) + (added as number);
   const isBelow = lowerLimit !== undefined && total < lowerLimit;
   const isAbove = upperLimit !== undefined && total > upperLimit;
-  if ((isBelow || isAbove) && !isClamped) return "The result of a Sum operation would exceed its range limit";
+  if ((isBelow || isAbove) && !isClamped) return replicatedMessages.sumOutOfRange;
   return v8Value(isBelow ? lowerLimit : isAbove ? upperLimit : total);
 }
 

@@ -5,8 +5,9 @@
  *
  * @module
  */
-import { isScalar, maxCopied, proxyKey } from "./copy.ts";
+import { isScalar, maxCopied, proxyKey, StateError } from "./copy.ts";
 import { StateHandler } from "./state_handler.ts";
+import { replicatedMessages } from "./replicated_messages.ts";
 
 type Method = (...values: never[]) => unknown;
 
@@ -60,16 +61,13 @@ export class ArrayHandler extends StateHandler<unknown[]> implements ProxyHandle
     else if (Object.hasOwn(target, key)) this.#replace(Number(key), value);
     else if (key === String(target.length)) this.#splice(target.length, 0, [value]);
     else if (this.#canHaveHoleAt(key)) this.#setSparse(Number(key), value);
-    else {throw this.cannot(
-        `set [${String(key)}]`,
-        `the array has ${target.length} items, and no holes or other properties`,
-      );}
+    else throw new StateError(replicatedMessages.setItem(this.path, String(key), target.length));
     return true;
   }
 
   deleteProperty(_target: unknown[], key: string | symbol): boolean {
     const { view, target } = this;
-    if (!this.#canHaveHoleAt(key)) throw this.cannot(`delete [${String(key)}]`, "it would leave a hole. Use splice");
+    if (!this.#canHaveHoleAt(key)) throw new StateError(replicatedMessages.deleteItem(this.path, String(key)));
     if (!Object.hasOwn(target, key)) return true;
     view.assertWritable(this.place);
     const at = Number(key);
@@ -112,9 +110,9 @@ export class ArrayHandler extends StateHandler<unknown[]> implements ProxyHandle
 
   #setLength(length: number): void {
     const more = length - this.target.length;
-    if (!(more <= 0)) throw this.cannot(`set the length to ${length}`, "it would leave holes. Use push");
+    if (!(more <= 0)) throw new StateError(replicatedMessages.lengthen(this.path, length));
     if (!this.isOld && !(Number.isInteger(length) && length >= 0)) {
-      throw this.cannot(`set the length to ${length}`, "it must be an integer of 0 or more");
+      throw new StateError(`Cannot set the length to ${length} of ${this.path}: it must be an integer of 0 or more`);
     }
     this.#splice(length, -more, []);
   }
@@ -205,7 +203,7 @@ export class ArrayHandler extends StateHandler<unknown[]> implements ProxyHandle
       isScalar(visible) ? visible : originals.get(visible)?.shift()
     );
     if (target.length !== before.length || before.some((item, at) => !Object.is(item, target[at]))) {
-      throw this.cannot("sort the items", "the comparison changed the array");
+      throw new StateError(replicatedMessages.changedWhileSorting(this.path));
     }
     this.#reorder(sorted);
   }
@@ -213,7 +211,9 @@ export class ArrayHandler extends StateHandler<unknown[]> implements ProxyHandle
   #reorder(items: readonly unknown[]): void {
     const { target, view } = this;
     view.assertWritable(this.place);
-    if (view.hasHoles(target)) throw this.cannot("reorder the items", "the array has a hole. Use splice, not delete");
+    if (view.hasHoles(target)) {
+      throw new StateError(`Cannot reorder the items of ${this.path}: the array has a hole. Use splice, not delete`);
+    }
     const before = [...target];
     view.record(target, this.place, "order", formerIndexes(before, items));
     view.onUndo(() => overwrite(target, before));

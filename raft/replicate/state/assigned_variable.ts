@@ -4,12 +4,18 @@
  * @module
  */
 
+/** String and template literals, whose text is not code. */
+const literals = /"(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*'|`(?:[^`\\]|\\[^])*`/g;
+/** The code within a template literal. */
+const substitutions = /(?<=\$\{)[^}]*/g;
+
 /**
  * Searches a command's source code for an assignment to a destructured field of the state. Returns the name of the
  * field, or null if there is none. An example is `({ visits }, by) => visits += by`. Such an assignment does not change
  * the state, whereas `({ list }) => list.push(1)` does.
  */
-export function assignedVariable(source: string): string | null {
+export function assignedVariable(command: string): string | null {
+  const source = command.replace(literals, (literal) => literal.match(substitutions)?.join(";") ?? "0");
   const [, names = ""] = /^[^(]*\(\s*\{([^{}]*)\}/.exec(source) ?? [];
   for (const part of names.split(",")) {
     const [, key = "", variable = key] = /^\s*([\w$]+)\s*(?::\s*([\w$]+))?/.exec(part) ?? [];

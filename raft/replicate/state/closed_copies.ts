@@ -6,13 +6,15 @@
  *
  * @module
  */
-import { pathOf, type Place, StateError } from "./copy.ts";
+import { pathOf, type Place, rewordedError, type StateError } from "./copy.ts";
+import { replicatedMessages } from "./replicated_messages.ts";
 
 const places = new WeakMap<object, Place>();
 
 /** Returns the error for a change to `place` after its command or read has finished. */
 export function lateChange(place: Place): StateError {
-  return new StateError(
+  return rewordedError(
+    replicatedMessages.ended,
     `Cannot change ${pathOf(place)} after its command or read has ended: schedule a command with context.after`,
   );
 }

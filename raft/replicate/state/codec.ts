@@ -24,6 +24,7 @@ import { CborReader } from "../../encoding/cbor_reader.ts";
 import { CborWriter } from "../../encoding/cbor_writer.ts";
 import { type Container, hasKey, type Properties, putKey } from "./container.ts";
 import { type CopyOptions, copyPlain, isScalar, LargeCollection, maxDepth, StateError } from "./copy.ts";
+import { replicatedMessages } from "./replicated_messages.ts";
 
 const kinds = {
   object: 0,
@@ -144,10 +145,7 @@ export class PlainWriter {
 
   #writeLarge(value: LargeCollection): void {
     if (this.#large === undefined) {
-      throw new StateError(
-        "A ReplicatedMap can only be in the state, not in an argument, a result or another ReplicatedMap: pass " +
-          "the entries that you need",
-      );
+      throw new StateError(replicatedMessages.mapOutsideState);
     }
     this.#large.push(value);
     this.#writeAs(kinds.large, []);

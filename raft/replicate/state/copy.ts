@@ -10,12 +10,16 @@
 import { Buffer } from "node:buffer";
 import { types } from "node:util";
 import { entriesOf, type Properties } from "./container.ts";
+import { replicatedMessages } from "./replicated_messages.ts";
 
 /** An invalid command, argument or result. Every replica rejects it in the same way, and the state is unchanged. */
 export class StateError extends Error {
   /** The class name, for logs. */
   override readonly name = "StateError";
 }
+
+/** The errors that reject a function as a value. */
+export const rejectedFunctions: WeakSet<StateError> = new WeakSet();
 
 /**
  * Thrown when the outcome of a command depends on the host, for example after a stack overflow. Other replicas may have
@@ -157,6 +161,14 @@ export function isOldRun(): boolean {
   return current.run?.kind === "oldCommand";
 }
 
+/**
+ * Returns an error whose wording has changed since release 88bbc65. A command of an old log entry gets the `released`
+ * wording, because it may keep the message (`replicated_messages.ts`).
+ */
+export function rewordedError(released: string, message: string): StateError {
+  return new StateError(isOldRun() ? released : message);
+}
+
 /** What a proxy returns for the property {@link proxyKey}. */
 export interface ProxyInfo {
   /** The command or read that the proxy belongs to. */
@@ -199,7 +211,8 @@ export function isScalar(value: unknown): boolean {
 /** Validates and returns a key of a Map or a member of a Set. Throws if it is an object. */
 export function scalarKey(key: unknown, place: Place): unknown {
   if (isScalar(key)) return key;
-  throw new StateError(
+  throw rewordedError(
+    replicatedMessages.objectAsKey(pathOf(place)),
     `${pathOf(place)} has an object as a key or member: the state stores copies, which no lookup would find. ` +
       "Use a string, a number or a bigint",
   );
@@ -221,7 +234,11 @@ function proxyInfoOf(value: unknown): ProxyInfo | undefined {
  * right length, and a returned large collection already has its entries. Throws if the state cannot store the type.
  */
 export function emptyLike(value: unknown, place: Place): object {
-  if (typeof value !== "object" || value === null) throw cannotStore(place, `a ${typeof value}`);
+  if (typeof value !== "object" || value === null) {
+    const error = cannotStore(place, `a ${typeof value}`);
+    if (typeof value === "function") rejectedFunctions.add(error);
+    throw error;
+  }
   const prototype = Object.getPrototypeOf(value);
   if (prototype === null || prototype === Object.prototype) return Object.create(null);
   if (prototype === Array.prototype && Array.isArray(value)) return [];
@@ -393,16 +410,16 @@ class Copier {
   #count(entries: number, place: Place): void {
     this.entries += entries;
     if (this.entries > maxCopied) {
-      throw new StateError(`${pathOf(place)} is too large to copy: ${maxCopied} entries are the limit`);
+      throw new StateError(replicatedMessages.tooLargeToCopy(pathOf(place), maxCopied));
     }
   }
 }
 
 function cannotStore(place: Place, what: string): StateError {
-  return new StateError(
-    `${
-      pathOf(place)
-    } is ${what}: only plain objects, arrays, Maps, Sets, Dates, Uint8Arrays, strings, numbers, bigints, ` +
+  const path = pathOf(place);
+  return rewordedError(
+    replicatedMessages.cannotStore(path, what),
+    `${path} is ${what}: only plain objects, arrays, Maps, Sets, Dates, Uint8Arrays, strings, numbers, bigints, ` +
       "booleans and null can be in the state, in arguments and in results. The state can also contain ReplicatedMaps",
   );
 }
@@ -416,6 +433,6 @@ function tooDeep(value: object, place: Place): StateError {
     inner.add(parent.value);
   }
   return repeated === null
-    ? new StateError(`${pathOf(place)} is nested more than ${maxDepth} deep`)
-    : new StateError(`${pathOf(repeated)} contains itself`);
+    ? new StateError(replicatedMessages.tooDeep(pathOf(place), maxDepth))
+    : new StateError(replicatedMessages.containsItself(pathOf(repeated)));
 }

@@ -19,7 +19,7 @@
  * @module
  */
 import { Buffer } from "node:buffer";
-import { StateError } from "./copy.ts";
+import { rejectedFunctions, StateError } from "./copy.ts";
 
 const members = new Map<string, unknown>(
   ["constructor", "hasOwnProperty", "isPrototypeOf", "propertyIsEnumerable", "toLocaleString", "toString", "valueOf"]
@@ -108,7 +108,7 @@ export class InheritedNames {
   }
 
   #suspectOf(error: unknown, guesses: ReadonlyMap<string, boolean>): string | null {
-    if (error instanceof StateError) return error.message.includes(" is a function") ? this.#last : null;
+    if (error instanceof StateError) return rejectedFunctions.has(error) ? this.#last : null;
     if (!(error instanceof TypeError)) return null;
     // Match only a call that is spelled out in the source, as in `x.toString()`. A name that comes from data, as in
     // `x[name]()`, must never become inherited.

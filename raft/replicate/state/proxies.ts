@@ -7,10 +7,11 @@
 import { ArrayHandler } from "./array_proxy.ts";
 import { createView, viewPrototypes } from "./collection_views.ts";
 import { type Container, hasKey, type Properties, putKey, readKey, removeKey } from "./container.ts";
-import { copyPlain, type Place, proxyKey, scalarKey, withPrototypes } from "./copy.ts";
+import { copyPlain, type Place, proxyKey, rewordedError, scalarKey, StateError, withPrototypes } from "./copy.ts";
 import { InheritedNames } from "./inherited.ts";
 import { StateHandler } from "./state_handler.ts";
 import type { Transaction } from "./transaction.ts";
+import { replicatedMessages } from "./replicated_messages.ts";
 
 /** The base of the proxy handlers for objects, Maps and Sets, which all read and write ordered keys. */
 export abstract class KeyedHandler<Target extends Container> extends StateHandler<Target> {
@@ -86,11 +87,11 @@ abstract class CollectionHandler<Target extends AnyMap | AnySet> extends KeyedHa
 
   /** Rejects the assignment, because a property set on a Map or Set would be missing from the next snapshot. */
   set(_target: Target, key: string | symbol): never {
-    throw this.cannot(`set the property ${String(key)}`, "use its methods");
+    throw new StateError(replicatedMessages.propertyOfCollection(this.path, "set", String(key)));
   }
 
   deleteProperty(_target: Target, key: string | symbol): never {
-    throw this.cannot(`delete the property ${String(key)}`, "use its methods");
+    throw new StateError(replicatedMessages.propertyOfCollection(this.path, "delete", String(key)));
   }
 
   protected clear(): void {
@@ -257,7 +258,12 @@ class ObjectHandler extends KeyedHandler<Properties> implements ProxyHandler<Pro
 
   /** A property that is set to undefined is deleted, because copies omit such properties. */
   set(_target: object, key: string | symbol, value: unknown): boolean {
-    if (typeof key === "symbol") throw this.cannot("set a symbol", "keys must be strings");
+    if (typeof key === "symbol") {
+      throw rewordedError(
+        replicatedMessages.setSymbol(this.path),
+        `Cannot set a symbol of ${this.path}: keys must be strings`,
+      );
+    }
     const { view, place } = this;
     if (this.#inherited?.has(key)) view.names?.onAssigned(key);
     if (value === undefined) {

@@ -19,9 +19,10 @@ import { describeNumber } from "../../encoding/fields.ts";
 import { closeCopy, lateChange } from "./closed_copies.ts";
 import { bytesOfText, decodeOrdinary, decodePlain, encodePlain, textOfBytes } from "./codec.ts";
 import { entriesOf } from "./container.ts";
-import { current, isOldRun, LargeCollection, type Place, StateError } from "./copy.ts";
+import { current, isOldRun, LargeCollection, type Place, rewordedError, StateError } from "./copy.ts";
 import { frozenValue, isFreezable, mutableValue } from "./map_values.ts";
 import { OptionsCheck, tolerantBoolean } from "../../encoding/arguments.ts";
+import { replicatedMessages } from "./replicated_messages.ts";
 
 // An order-preserving encoding of keys as strings. Numbers sort before strings. A number becomes the 8 bytes of its
 // float64, one per character, with bits flipped so that greater numbers have greater bytes.
@@ -42,7 +43,8 @@ export function encodeKey(key: unknown): string {
   if (typeof key === "string" && key.length <= maxKeyLength && key.isWellFormed()) return stringMark + key;
   if (typeof key === "number" && !Number.isNaN(key)) return numberMark + encodeNumber(key);
   const found = typeof key === "string" ? `a string of ${key.length} characters` : `a ${typeof key}`;
-  throw new StateError(
+  throw rewordedError(
+    replicatedMessages.invalidMapKey(key, maxKeyLength),
     `Cannot use ${found} as a key of a ReplicatedMap: keys must be numbers or well-formed strings of at most ${maxKeyLength} ` +
       "characters",
   );
@@ -436,7 +438,7 @@ function describeKey(key: string | number): string {
 function encodeValue(key: string | number, value: unknown): string {
   const bytes = encodePlain(value, "value", { observer: current.run?.valueObserver }) as Uint8Array;
   if (bytes.length <= maxValueBytes) return textOfBytes(bytes);
-  throw new StateError(`The value of ${key} has ${bytes.length} bytes: ${maxValueBytes} is the limit`);
+  throw new StateError(replicatedMessages.mapValueTooLarge(key, bytes.length, maxValueBytes));
 }
 
 function assertRecordable(entries: number): void {

@@ -61,6 +61,7 @@ import { moveFinder } from "./moved_maps.ts";
 import { createProxy } from "./proxies.ts";
 import { encodedEntries, putEncoded, ReplicatedMap } from "./replicated_map.ts";
 import { Transaction } from "./transaction.ts";
+import { replicatedMessages } from "./replicated_messages.ts";
 
 // The whole state is encoded as a sequence of byte arrays, called *slices*, which are produced lazily. Equal states
 // have equal bytes, regardless of their history. States that differ in the order of their keys are not equal.
@@ -416,9 +417,7 @@ export class PlainState<State extends object> {
   }
 
   #within<Result>(transaction: Transaction, action: () => Result): Result {
-    if (this.#isRunning) {
-      throw new StateError("Cannot run a command or read inside another one: use the state that it was given");
-    }
+    if (this.#isRunning) throw new StateError(replicatedMessages.nested);
     this.#isRunning = true;
     const outer = current.run;
     current.run = transaction;

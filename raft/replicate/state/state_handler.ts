@@ -4,8 +4,9 @@
  *
  * @module
  */
-import { pathOf, type Place, type ProxyInfo, StateError } from "./copy.ts";
+import { pathOf, type Place, type ProxyInfo, rewordedError, StateError } from "./copy.ts";
 import type { Transaction } from "./transaction.ts";
+import { replicatedMessages } from "./replicated_messages.ts";
 
 /** The base of all proxy handlers. It rejects the operations that are forbidden on all state objects. */
 export abstract class StateHandler<Target extends object> implements ProxyInfo {
@@ -30,15 +31,13 @@ export abstract class StateHandler<Target extends object> implements ProxyInfo {
    * snapshot.
    */
   defineProperty(_target: object, key: string | symbol): never {
-    throw this.cannot(`define the property ${String(key)}`, "assign it");
+    throw new StateError(replicatedMessages.defineProperty(this.path, String(key)));
   }
 
   /** Handles `Object.freeze`, `seal` and `preventExtensions`. */
   preventExtensions(): never {
-    throw this.cannot(
-      "freeze the properties",
-      "commands must be able to change the state. With immer, call setAutoFreeze(false) once",
-    );
+    const released = replicatedMessages.freeze(this.path);
+    throw rewordedError(released, `${released}. With immer, call setAutoFreeze(false) once`);
   }
 
   /** Handles `Object.getPrototypeOf` and `instanceof`. */
@@ -56,11 +55,14 @@ export abstract class StateHandler<Target extends object> implements ProxyInfo {
 
   /** Handles `Object.setPrototypeOf`. */
   setPrototypeOf(): never {
-    throw this.cannot("set the prototype", "the state holds only plain objects");
+    throw rewordedError(
+      replicatedMessages.setPrototype(this.path),
+      `Cannot set the prototype of ${this.path}: the state holds only plain objects`,
+    );
   }
 
-  /** Returns an error that names this part of the state. */
-  protected cannot(what: string, why: string): StateError {
-    return new StateError(`Cannot ${what} of ${pathOf(this.place)}: ${why}`);
+  /** The path of this part of the state, for errors. */
+  protected get path(): string {
+    return pathOf(this.place);
   }
 }

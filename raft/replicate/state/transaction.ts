@@ -36,6 +36,7 @@ import {
   pathOf,
   type Place,
   proxyKey,
+  rewordedError,
   type Run,
   StateError,
   type View,
@@ -44,6 +45,7 @@ import type { InheritedNames } from "./inherited.ts";
 import type { CommandMaps } from "./moved_maps.ts";
 import { OwnObjects } from "./own_objects.ts";
 import { closeMap, ReplicatedMap } from "./replicated_map.ts";
+import { replicatedMessages } from "./replicated_messages.ts";
 
 /** Creates the proxy for `target`. */
 export type CreateProxy = (transaction: Transaction, target: object, place: Place) => object;
@@ -155,7 +157,8 @@ export class Transaction implements View, Run {
   assertOpen(place?: Place): void {
     if (this.#isOpen) return;
     const part = place === undefined ? "a part of the state" : pathOf(place);
-    throw new StateError(
+    throw rewordedError(
+      replicatedMessages.ended,
       `Cannot use ${part} after its command or read has ended: return what you need, or schedule a command with ` +
         "context.after",
     );
@@ -165,7 +168,7 @@ export class Transaction implements View, Run {
   assertWritable(place: Place): void {
     if (!this.#isOpen) throw lateChange(place);
     if (this.kind === "read") throw new StateError("Cannot change the state in a read: use a command");
-    if (this.#isFinishing) throw new StateError("Cannot change the state in a getter: it runs after the command");
+    if (this.#isFinishing) throw new StateError(replicatedMessages.changeInGetter);
   }
 
   /**

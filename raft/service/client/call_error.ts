@@ -42,3 +42,21 @@ export class CallError extends Error {
     this.reason = reason;
   }
 }
+
+/** A client's error message has this before the server's reason for refusing a request. */
+export const refusedByServer = "the server refused it: ";
+
+function refusalIn(message: string): string {
+  const at = message.indexOf(refusedByServer);
+  return at < 0 ? "" : message.slice(at + refusedByServer.length);
+}
+
+/** Whether an error message says that the server does not know the kind of operation or query (`wire_messages.ts`). */
+export function isUnknownKind(message: string): boolean {
+  return /this (operation|query)[ a-z]* is unknown/.test(refusalIn(message));
+}
+
+/** Whether an error message says that a server of release 88bbc65 or 13b5482 could not decode the request. */
+export function isUndecodable(message: string): boolean {
+  return /^Cannot (decode|read)/.test(refusalIn(message));
+}

@@ -30,7 +30,7 @@ import { expectAddresses } from "../../ports/network.ts";
 import { BatchCodec, type BatchReply } from "./batch_codec.ts";
 import { batchesIn, BatchQueue } from "./batch_queue.ts";
 import { Batch, type BatchKind, Call } from "./calls.ts";
-import { CallError } from "./call_error.ts";
+import { CallError, refusedByServer } from "./call_error.ts";
 import { ClientSession } from "./client_session.ts";
 import { timeoutScanMs, TimeoutScanner } from "./timeout_scanner.ts";
 import {
@@ -480,7 +480,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
         return this.#retry(batch);
       case "badRequest":
         if (batch.kind !== "open") {
-          return this.#failInvalid(batch, "invalid", `the server refused it: ${refusal.message}`);
+          return this.#failInvalid(batch, "invalid", refusedByServer + refusal.message);
         }
         this.#link.setWaitReason("unavailable", address, refusal.message);
         return this.#link.leave(link, null);

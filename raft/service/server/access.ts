@@ -26,6 +26,7 @@ import type { Served } from "./requests.ts";
 import { type PresentedToken, presentedToken, type TokenRights, type TokenTable } from "../tokens.ts";
 import type { Views } from "../views.ts";
 import type { Caller } from "../../wire/rpc_server.ts";
+import { wireMessages } from "../../encoding/wire_messages.ts";
 
 type Right = Exclude<keyof TokenRights, "prefix">;
 
@@ -185,7 +186,7 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
       return `this cluster requires a token with the right ${right}, and the client has none`;
     }
     const token = tokens.find(presented);
-    if (token === null) return "this cluster does not know the client's token; it may have been removed";
+    if (token === null) return wireMessages.unknownToken;
     if (!token[right]) return `the token ${token.name} lacks the right ${right}`;
     const { prefix } = token;
     if (prefix === null || items === null) return null;

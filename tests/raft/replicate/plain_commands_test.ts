@@ -205,11 +205,14 @@ Deno.test("replicate: a command that assigns to a destructured variable instead 
   };
   for (const [name, command] of Object.entries(wrong)) assertEquals(assignedVariable(String(command)), name);
   assertEquals(assignedVariable("({ visits: count }) => { count--; }"), "visits");
+  assertEquals(assignedVariable("({ id }) => `order ${id++}`"), "id");
   const right: ((...values: never[]) => unknown)[] = [
     (state: { visits: number }, by: number) => state.visits += by,
     ({ visits, list }: State) => list[0] = visits,
     ({ visits }: State, list: { visits: number }) => list.visits = visits === 1 ? 2 : 3,
     ({ visits }: State) => [1].map((one) => visits <= one),
+    ({ visits }: State) => "/items?visits=" + visits,
+    ({ visits }: State) => `/items?visits=${visits}`,
   ];
   for (const command of right) assertEquals(assignedVariable(String(command)), null);
 });

@@ -54,7 +54,12 @@ Deno.test("renderStatus reports when no server answers", () => {
 });
 
 Deno.test("renderStatus does not ask whether the cluster is running if a server has refused the client", () => {
-  const report = { kind: "down", address: "127.0.0.1:7001", reason: "it refuses: too many connections" } as const;
+  const report = {
+    kind: "down",
+    address: "127.0.0.1:7001",
+    reason: "it refuses: too many connections",
+    isRefused: true,
+  } as const;
   assertEquals(renderStatus([report], plain).split("\n").at(-1), "A server is running, but refuses this client.");
 });
 

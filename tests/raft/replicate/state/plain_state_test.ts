@@ -177,7 +177,7 @@ Deno.test("plain state: changes that a snapshot would lose are rejected", () => 
     [(state) => Object.defineProperty(state, "x", { get: () => 1 }), "Cannot define the property x of state"],
     [({ list }) => Object.freeze(list), "Cannot freeze the properties of state.list"],
     [(state) => Object.setPrototypeOf(state, Map.prototype), "Cannot set the prototype of state"],
-    [(state) => Object.assign(state, { [Symbol("s")]: 1 }), "keys must be strings"],
+    [(state) => Object.assign(state, { [Symbol("s")]: 1 }), "Cannot set a symbol"],
     [({ bytes }) => bytes.buffer.transfer(), "Cannot transfer or resize the buffer"],
   ];
   const parts = () => ({ list: [1, 2], map: new Map<string, number>(), bytes: new Uint8Array(2) });
