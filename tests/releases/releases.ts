@@ -36,3 +36,9 @@ export const releases: readonly Release[] = [
   { name: "d314ab5", clusterVersion: 6, namesHash: "73bf470959bd29004a4f998c37d528f87fdf46bd02eeb8789026548a838e0d5c" },
   { name: "38b9880", clusterVersion: 7, namesHash: "8a3d3a3d0fd3d4df4b9c77799ca640848f6ca790a2c8695ffefd0e7f2bd27377" },
 ];
+
+/** The releases that this code is compared with, oldest first. Their recordings are in `NAME_replay.json`. */
+export const comparedReleases: readonly Pick<Release, "name" | "clusterVersion">[] = [
+  { name: "13b5482", clusterVersion: 6 },
+  { name: "bc2362f2", clusterVersion: 7 },
+];

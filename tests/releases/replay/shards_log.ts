@@ -1,0 +1,153 @@
+/**
+ * The seeded logs of the groups of a sharded store. Configurations change, shards move in chunks, and groups are given
+ * up, while clients write. Steps also come late, twice or with corrupt data.
+ *
+ * @module
+ */
+import type { CopyChunk, GroupCommand } from "../../../kv/shards/commands.ts";
+import type { ShardChange, ShardConfiguration } from "../../../kv/shards/config.ts";
+import type { GroupResult, ShardGroupMachine } from "../../../kv/shards/machine/machine.ts";
+import type { FrozenCopy } from "../../../kv/shards/machine/state.ts";
+import { Replica, type Run } from "./replica.ts";
+import { smallLimits, StoreCommands, tokenCommand } from "./store_commands.ts";
+
+type Group = Replica<GroupCommand, GroupResult, ShardGroupMachine>;
+
+const shardCount = 4;
+const groupIds = [1, 2, 3, 4];
+
+function install(chunk: CopyChunk): GroupCommand {
+  // Release 13b5482 calls the chunk `piece`.
+  return { kind: "install", chunk, ...{ piece: chunk } };
+}
+
+class ShardedStore {
+  readonly #run: Run;
+  readonly #configurations: ShardConfiguration[];
+  readonly #groups: readonly Group[];
+  readonly #clients: readonly StoreCommands[];
+
+  constructor(run: Run, isBootstrapped: boolean) {
+    const { machines, clusterVersion } = run;
+    this.#run = run;
+    this.#configurations = [machines.firstConfiguration(shardCount, "store", isBootstrapped && clusterVersion >= 7)];
+    this.#groups = groupIds.map((id) =>
+      new Replica(run, () => new machines.ShardGroupMachine(id, () => {}, smallLimits))
+    );
+    this.#clients = Array.from({ length: shardCount }, () => new StoreCommands(run));
+    if (isBootstrapped) this.#groups.forEach((group) => group.bootstrap());
+  }
+
+  async step(isLate: boolean): Promise<void> {
+    const { random } = this.#run;
+    const group = random.pick(this.#groups);
+    if (random.chance(0.15)) this.#reconfigure(isLate);
+    if (!group.machine.isOpenIn(group.term) || random.chance(0.05)) await this.#administer(group, isLate);
+    await this.#configure(group);
+    await this.#fetch(group);
+    await this.#drop(group);
+    for (const [shard, client] of this.#clients.entries()) {
+      if (!group.machine.state.serving.has(shard) && random.chance(0.95)) continue;
+      const command = client.next(group.nowMs);
+      const result = await group.apply({ kind: "shard", shard, command });
+      if (result.kind === "opened" || result.kind === "results") client.observe(command, result);
+    }
+    group.advanceTime();
+  }
+
+  /** Changes the configuration, as the controller does. */
+  #reconfigure(mayGiveUp: boolean): void {
+    const { machines, random, transcript } = this.#run;
+    const [latest, id] = [random.pick(this.#configurations.slice(-1)), random.pick(groupIds)];
+    const join = () => machines.join(latest, { [id]: random.chance(0.9) ? [`g${id}:1`] : [] }, { [id]: `c${id}` });
+    const change: ShardChange = random.pick([
+      join,
+      join,
+      () => machines.leave(latest, [id]),
+      () => machines.move(latest, random.integer(shardCount + 1), id),
+      () => machines.rebalance(latest),
+      () => machines.changeTokens(latest, tokenCommand(random)),
+      ...mayGiveUp && id > 2 ? [() => machines.giveUp(latest, id)] : [],
+    ])();
+    transcript.write("configuration", change.kind);
+    if (change.kind === "changed") this.#configurations.push(change.configuration);
+  }
+
+  async #administer(group: Group, mayUpgrade: boolean): Promise<void> {
+    const { random, clusterVersion } = this.#run;
+    if (random.chance(0.2)) return void await group.apply({ kind: "close" });
+    if (mayUpgrade) await group.apply({ kind: "versions", above: random.integer(50) });
+    if (mayUpgrade && clusterVersion >= 7) await group.apply({ kind: "countMemory" });
+    const term = ++group.term - (random.chance(0.2) ? 1 : 0);
+    await group.apply({ kind: "open", term, quotaBytes: random.pick([4_000, 2 ** 30]) });
+  }
+
+  async #configure(group: Group): Promise<void> {
+    const { random, clusterVersion } = this.#run;
+    const current = group.machine.state.configuration;
+    const next = this.#configurations[current === null ? 0 : current.number + 1];
+    if (next === undefined) return;
+    const configure = (configuration: ShardConfiguration) =>
+      group.apply({ kind: "configure", configuration, isScoped: clusterVersion >= 7 });
+    if (current !== null && random.chance(0.2)) await configure(random.pick([current, { ...next, store: "other" }]));
+    await configure(next);
+  }
+
+  /** Installs a chunk of each shard that the group waits for, or replaces the source. */
+  async #fetch(group: Group): Promise<void> {
+    const { random } = this.#run;
+    for (const [shard, { source, bytes: offset }] of [...group.machine.state.gaining]) {
+      const name = { shard, frozenAt: source.frozenAt };
+      const copy = this.#groups[source.group - 1]?.machine.copyFor(name, source.since, group.machine.group);
+      if (typeof copy !== "object" || random.chance(0.2)) {
+        await group.apply({ kind: "replace", ...name, source: null });
+        continue;
+      }
+      const chunk = { ...name, offset, ...await this.#read(copy, offset) };
+      if (random.chance(0.1)) await group.apply(install({ ...chunk, bytes: new Uint8Array(9), isLast: true }));
+      await group.apply(install(chunk));
+    }
+  }
+
+  async #read({ hosted }: FrozenCopy, offset: number): Promise<Pick<CopyChunk, "bytes" | "isLast">> {
+    const bytes = await new Blob(Array.from(hosted.slices(), (slice) => slice.slice())).bytes();
+    const end = offset + 1 + this.#run.random.integer(2 * bytes.length);
+    return { bytes: bytes.slice(offset, end), isLast: end >= bytes.length };
+  }
+
+  /** Drops the copies of the shards that have arrived. Other attempts to drop a copy must be refused. */
+  async #drop(group: Group): Promise<void> {
+    const { random } = this.#run;
+    for (const { shard, frozenAt, since, group: source } of [...group.machine.state.obligations.values()]) {
+      const early = random.chance(0.2) ? 1_000 : 0;
+      const result = await this.#groups[source - 1]?.apply({ kind: "drop", shard, frozenAt, since: since + early });
+      if (result?.kind === "accepted") await group.apply({ kind: "confirmed", shard, frozenAt, group: source });
+    }
+  }
+
+  /** Gives up a group that has not fetched a shard yet. Its late request to drop the copy must be refused. */
+  async dropAfterGivingUp(): Promise<void> {
+    const { machines } = this.#run;
+    const [first] = this.#groups;
+    const changes = [
+      (last: ShardConfiguration) => machines.join(last, { 1: ["g1:1"] }),
+      (last: ShardConfiguration) => machines.join(last, { 2: ["g2:1"] }),
+      (last: ShardConfiguration) => machines.giveUp(last, 2),
+    ];
+    for (const change of changes) {
+      const changed = change(this.#run.random.pick(this.#configurations.slice(-1)));
+      if (changed.kind === "changed") this.#configurations.push(changed.configuration);
+    }
+    for (const configuration of this.#configurations) await first?.apply({ kind: "configure", configuration });
+    await first?.apply({ kind: "drop", shard: shardCount - 1, frozenAt: 2, since: 2 });
+    await first?.snapshot();
+  }
+}
+
+export async function shardsLog(run: Run): Promise<void> {
+  for (const isBootstrapped of [false, true]) {
+    const store = new ShardedStore(run, isBootstrapped);
+    for (let step = 0; step < 300; step++) await store.step(step >= 120);
+  }
+  await new ShardedStore(run, false).dropAfterGivingUp();
+}

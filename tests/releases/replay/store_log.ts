@@ -1,0 +1,76 @@
+/**
+ * The seeded log of a store.
+ *
+ * @module
+ */
+import type { Operation } from "../../../kv/operations/mod.ts";
+import { encodeV8Number } from "../../../kv/state/open_kv/table.ts";
+import type { Outcome } from "../../../kv/state/store.ts";
+import type { SessionResult } from "../../../raft/service/protocol.ts";
+import { Replica, type Run } from "./replica.ts";
+import { smallLimits, type StoreCommand, StoreCommands } from "./store_commands.ts";
+
+const none = new Uint8Array();
+
+/** One value of `Deno.openKv` of each type: Number, BigInt, KvU64, another V8 value, and bytes. */
+const openKvValues = [
+  { data: encodeV8Number(2.5), encoding: 1 },
+  { data: encodeV8Number(7n), encoding: 1 },
+  { data: new Uint8Array(8).fill(1), encoding: 2 },
+  { data: Uint8Array.of(1, 2), encoding: 1 },
+  { data: Uint8Array.of(1, 2), encoding: 3 },
+];
+
+/** Applies sum, max and min to each type of stored value, with each type of operand and bound. */
+const openKvArithmetic: readonly Operation[] = openKvValues.flatMap((stored) =>
+  openKvValues.flatMap((value) =>
+    [3, 4, 5].flatMap((type) =>
+      [none, encodeV8Number(1), encodeV8Number(1n)].map((sumMax): Operation => {
+        const set = { key: "n", value: stored, type: 1, expireAtMs: 0, sumMin: none, sumMax: none, sumClamp: false };
+        return { kind: "connectWrite", checks: [], mutations: [set, { ...set, value, type, sumMax }] };
+      })
+    )
+  )
+);
+
+/** Commands that reach the limits and refusals that random commands do not. */
+const beyondLimits: readonly StoreCommand[] = [
+  {
+    kind: "plain",
+    commands: [
+      { kind: "setQuota", bytes: 2 ** 31 },
+      { kind: "put", key: "large", value: "x".repeat(2 ** 20) },
+      { kind: "append", key: "large", value: "x" },
+      { kind: "delete", key: "large" },
+      ...openKvArithmetic,
+    ],
+  },
+  {
+    kind: "tokens",
+    commands: Array.from({ length: 260 }, (_, at) => {
+      const hash = String(at).padStart(64, "d");
+      return { kind: "add", name: `m${at}`, hash, read: true, write: true, admin: true, prefix: null };
+    }),
+  },
+];
+
+export async function storeLog(run: Run): Promise<void> {
+  const { machines: { Sessions, KvMachine }, random, clusterVersion } = run;
+  const create = () => new Sessions(new KvMachine(smallLimits), { maxSessions: 4 });
+  for (const isBootstrapped of [false, true]) {
+    const replica = new Replica<StoreCommand, SessionResult<Outcome>, ReturnType<typeof create>>(run, create);
+    const set = (setting: Operation) => replica.apply({ kind: "plain", commands: [setting] });
+    const commands = new StoreCommands(run);
+    if (isBootstrapped) replica.bootstrap();
+    for (let step = 0; step < 600; step++) {
+      if (step === 200) await set({ kind: "keepVersions", above: random.integer(50) });
+      if (step === 400 && clusterVersion >= 7) await set({ kind: "countMemory" });
+      if (step % 50 === 49) await set({ kind: "setQuota", bytes: random.pick([1, 3_000, 9_000, 2 ** 31, 2 ** 31]) });
+      const command = commands.next(replica.nowMs);
+      commands.observe(command, await replica.apply(command));
+      replica.advanceTime();
+    }
+    for (const command of beyondLimits) await replica.apply(command);
+    await replica.snapshot();
+  }
+}
