@@ -62,7 +62,7 @@ export function quotaWithin(heapLimitBytes: number, processLimitBytes: number): 
   return Math.floor(Math.max(mebibyte, Math.min(maxStoreBytes, inHeap, inProcess)));
 }
 
-interface LeaderRuleOptions {
+interface RepeatedProposalOptions {
   /** Whether this node leads, and the replicated state still needs the change. */
   readonly isDue: () => boolean;
   readonly propose: () => void;
@@ -70,13 +70,13 @@ interface LeaderRuleOptions {
 }
 
 /** Repeats a proposal until it has taken effect. */
-export class LeaderRule {
-  readonly #options: LeaderRuleOptions;
+export class RepeatedProposal {
+  readonly #options: RepeatedProposalOptions;
   #timer: Timer | null = null;
   #isClosed = false;
 
   /** Does nothing until {@link check} is called. */
-  constructor(options: LeaderRuleOptions) {
+  constructor(options: RepeatedProposalOptions) {
     this.#options = options;
   }
 

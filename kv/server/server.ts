@@ -12,7 +12,7 @@ import { type Operation, rejectInternalOperation } from "../operations/mod.ts";
 import type { KvQuery } from "../operations/queries.ts";
 import type { Outcome, Store } from "../state/store.ts";
 import { LeaseExpirer, proposeAll } from "./leader_tasks.ts";
-import { LeaderRule, mayCountMemory, quotaFor } from "./quota.ts";
+import { mayCountMemory, quotaFor, RepeatedProposal } from "./quota.ts";
 import { type BackupSchedule, BackupScheduler, validateSchedule } from "../../raft/admin/scheduled_backups.ts";
 import { VersionUpgrader } from "./version_upgrader.ts";
 
@@ -103,15 +103,17 @@ export async function startKvService(
     raiseVersion: (version, forMs) => service.raiseVersion(version, forMs),
     propose: (above, onSettled) => propose({ kind: "keepVersions", above }, onSettled),
   });
-  const quota = new LeaderRule({
+  const quota = new RepeatedProposal({
     clock,
     isDue: () => isLeader() && machine.state.store.quotaBytes !== fitBytes,
     propose: () => propose({ kind: "setQuota", bytes: fitBytes }, () => {}),
   });
-  const accounting = new LeaderRule({
+  const accounting = new RepeatedProposal({
     clock,
     isDue: () => isLeader() && !machine.state.store.countsMemory,
-    propose: () => mayCountMemory(service) && propose({ kind: "countMemory" }, () => {}),
+    propose: () => {
+      if (mayCountMemory(service)) propose({ kind: "countMemory" }, () => {});
+    },
   });
   onLeader = () => {
     versions.check();

@@ -27,26 +27,29 @@ import type { Operation } from "../operations/mod.ts";
 import { kvProtocol } from "../protocol.ts";
 import { countMemorySince, hashTagsSince, keepVersionsSince, scopedShardsSince } from "../version.ts";
 import {
-  configurationFromCbor,
-  configurationToCbor,
-  groupFrom,
+  configurationLayout,
   type GroupId,
+  groupLayout,
   maxShardCount,
   type ShardConfiguration,
   type ShardCopy,
 } from "./config.ts";
-import { type CborValue, decodeCbor } from "../../raft/encoding/cbor.ts";
+import { decodeCbor } from "../../raft/encoding/cbor.ts";
 import { CborReader } from "../../raft/encoding/cbor_reader.ts";
 import { CborWriter } from "../../raft/encoding/cbor_writer.ts";
+import { integerFrom } from "../../raft/encoding/fields.ts";
 import {
-  arrayFrom,
-  arrayOf,
-  booleanFrom,
-  counterFrom,
-  formatValue,
-  integerFrom,
-  ShapeError,
-} from "../../raft/encoding/fields.ts";
+  boolean,
+  bytes,
+  type FieldLayouts,
+  fromValue,
+  inline,
+  integer,
+  type Layout,
+  nullable,
+  struct,
+  union,
+} from "../../raft/encoding/layout.ts";
 import type { CommandCodec } from "../../raft/node/state_machine.ts";
 import { commandPool, ServiceProtocol, type SessionCommand } from "../../raft/service/protocol.ts";
 
@@ -131,16 +134,6 @@ export const shardProtocol = new ServiceProtocol(kvProtocol);
 
 /** The code of a command for a shard, and of a client's request for a shard. */
 export const shardCode = 16;
-const configureCode = 17;
-const installCode = 18;
-const dropCode = 19;
-const confirmedCode = 20;
-const replaceCode = 21;
-const openCode = 22;
-const versionsCode = 23;
-const closeCode = 24;
-const scopedConfigureCode = 25;
-const countMemoryCode = 26;
 
 /** The first bytes of `[16, shard, …]`. */
 const shardHead = [0x83, shardCode] as const;
@@ -159,119 +152,52 @@ export function isForShardAt(bytes: Uint8Array, offset: number): boolean {
  */
 export function shardAt(bytes: Uint8Array, offset: number): { readonly shard: number; readonly begin: number } {
   const reader = new CborReader(bytes, offset + shardHead.length);
-  return { shard: shardFrom(reader.unsigned()), begin: reader.offset };
+  return { shard: integerFrom(reader.unsigned(), 0, maxShardCount - 1, "a shard's number"), begin: reader.offset };
 }
 
-/** Decodes the number of a shard. */
-export function shardFrom(cbor: CborValue | undefined): number {
-  return integerFrom(cbor, 0, maxShardCount - 1, "a shard's number");
+/** The number of a shard. */
+export const shardLayout: Layout<number> = integer("a shard's number", 0, maxShardCount - 1);
+/** The number of the configuration that reassigned a shard. */
+export const frozenAtLayout: Layout<number> = integer("frozenAt", 1);
+const since = integer("since", 1);
+const copyName = { shard: shardLayout, frozenAt: frozenAtLayout };
+
+/** The format of a {@link CopySource}. */
+export const sourceLayout: Layout<CopySource> = struct({ group: groupLayout, frozenAt: frozenAtLayout, since });
+
+/** The fields of a chunk that follow the number of its shard. */
+export const chunkFields: FieldLayouts<Omit<CopyChunk, "shard">> = {
+  frozenAt: frozenAtLayout,
+  offset: integer("offset"),
+  bytes,
+  isLast: boolean,
+};
+
+/** The commands for the group as a whole, as they are stored: `isScoped` selects one of two codes. */
+type StoredCommand =
+  | Exclude<GroupCommand, { readonly kind: "shard" | "configure" }>
+  | { readonly kind: "unscoped" | "scoped"; readonly configuration: ShardConfiguration };
+
+const storedCommands = union<StoredCommand>("group command", "kind", {
+  unscoped: [17, { configuration: configurationLayout }],
+  install: [18, { chunk: inline<CopyChunk>({ shard: shardLayout, ...chunkFields }) }],
+  drop: [19, { ...copyName, since }],
+  confirmed: [20, { ...copyName, group: groupLayout }],
+  replace: [21, { ...copyName, source: nullable(sourceLayout) }],
+  open: [22, { term: integer("term"), quotaBytes: integer("quotaBytes") }],
+  versions: [23, { above: integer("above") }],
+  close: [24, {}],
+  scoped: [25, { configuration: configurationLayout }],
+  countMemory: [26, {}],
+});
+
+function toStored(command: Exclude<GroupCommand, ShardCommand>): StoredCommand {
+  return command.kind === "configure" ? { ...command, kind: command.isScoped ? "scoped" : "unscoped" } : command;
 }
 
-/** Decodes the name of a copy. */
-export function copyNameFrom(shard: CborValue | undefined, frozenAt: CborValue | undefined): CopyName {
-  return { shard: shardFrom(shard), frozenAt: counterFrom(frozenAt, 1, "frozenAt") };
-}
-
-/** Encodes a source. */
-export function sourceToCbor(source: CopySource | null): CborValue {
-  return source === null ? null : [source.group, source.frozenAt, source.since];
-}
-
-/** Decodes a source, which may be null; throws a ShapeError if it is invalid. */
-export function sourceFrom(cbor: CborValue | undefined): CopySource | null {
-  return cbor === null ? null : someSourceFrom(cbor);
-}
-
-/** Decodes a source that must not be null. */
-export function someSourceFrom(cbor: CborValue | undefined): CopySource {
-  const [group, frozenAt, since] = arrayOf(cbor, 3, "a source");
-  return {
-    group: groupFrom(group),
-    frozenAt: counterFrom(frozenAt, 1, "frozenAt"),
-    since: counterFrom(since, 1, "since"),
-  };
-}
-
-/** Decodes a chunk of a copy. Does not copy its bytes. */
-export function chunkFrom(name: CopyName, fields: readonly CborValue[]): CopyChunk {
-  const [offset, bytes, isLast] = fields;
-  if (!(bytes instanceof Uint8Array)) throw new ShapeError("a chunk of a shard must be bytes");
-  return {
-    ...name,
-    offset: counterFrom(offset, 0, "offset"),
-    bytes,
-    isLast: booleanFrom(isLast, "isLast"),
-  };
-}
-
-/** Encodes the chunk fields that come after the copy's name: `offset`, `bytes` and `isLast`. */
-export function chunkToCbor({ offset, bytes, isLast }: CopyChunk): readonly CborValue[] {
-  return [offset, bytes, isLast];
-}
-
-function adminToCbor(command: Exclude<GroupCommand, ShardCommand>): CborValue {
-  switch (command.kind) {
-    case "configure":
-      return [command.isScoped ? scopedConfigureCode : configureCode, configurationToCbor(command.configuration)];
-    case "install":
-      return [installCode, command.chunk.shard, command.chunk.frozenAt, ...chunkToCbor(command.chunk)];
-    case "drop":
-      return [dropCode, command.shard, command.frozenAt, command.since];
-    case "confirmed":
-      return [confirmedCode, command.shard, command.frozenAt, command.group];
-    case "replace":
-      return [replaceCode, command.shard, command.frozenAt, sourceToCbor(command.source)];
-    case "open":
-      return [openCode, command.term, command.quotaBytes];
-    case "versions":
-      return [versionsCode, command.above];
-    case "close":
-      return [closeCode];
-    case "countMemory":
-      return [countMemoryCode];
-  }
-}
-
-function adminFromCbor(items: readonly CborValue[]): GroupCommand {
-  switch (items[0]) {
-    case configureCode:
-    case scopedConfigureCode: {
-      const configuration = configurationFromCbor(arrayOf(items, 2, "configure")[1]);
-      return { kind: "configure", configuration, isScoped: items[0] === scopedConfigureCode };
-    }
-    case installCode: {
-      const [, shard, frozenAt, ...fields] = arrayOf(items, 6, "install");
-      return { kind: "install", chunk: chunkFrom(copyNameFrom(shard, frozenAt), fields) };
-    }
-    case dropCode: {
-      const [, shard, frozenAt, since] = arrayOf(items, 4, "drop");
-      return { kind: "drop", ...copyNameFrom(shard, frozenAt), since: counterFrom(since, 1, "since") };
-    }
-    case confirmedCode: {
-      const [, shard, frozenAt, group] = arrayOf(items, 4, "confirmed");
-      return { kind: "confirmed", ...copyNameFrom(shard, frozenAt), group: groupFrom(group) };
-    }
-    case replaceCode: {
-      const [, shard, frozenAt, source] = arrayOf(items, 4, "replace");
-      return { kind: "replace", ...copyNameFrom(shard, frozenAt), source: sourceFrom(source) };
-    }
-    case openCode: {
-      const [, term, quotaBytes] = arrayOf(items, 3, "open");
-      return { kind: "open", term: counterFrom(term, 0, "term"), quotaBytes: counterFrom(quotaBytes, 0, "quotaBytes") };
-    }
-    case versionsCode:
-      return { kind: "versions", above: counterFrom(arrayOf(items, 2, "versions")[1], 0, "above") };
-    case closeCode:
-      arrayOf(items, 1, "close");
-      return { kind: "close" };
-    case countMemoryCode:
-      arrayOf(items, 1, "countMemory");
-      return { kind: "countMemory" };
-    default:
-      throw new ShapeError(
-        `group command ${formatValue(items[0])} is unknown; it may come from a later version of Balsa`,
-      );
-  }
+function fromStored(stored: StoredCommand): GroupCommand {
+  if (!("configuration" in stored)) return stored;
+  return { kind: "configure", configuration: stored.configuration, isScoped: stored.kind === "scoped" };
 }
 
 /** Encodes a command for a shard from its encoded inner command. */
@@ -289,12 +215,12 @@ export const groupCommandCodec: CommandCodec<GroupCommand> = {
   encode(command) {
     if (command.kind === "shard") return encodeForShard(command.shard, shardProtocol.encode(command.command));
     sharedWriter.reset();
-    sharedWriter.value(adminToCbor(command));
+    storedCommands.write(sharedWriter, toStored(command));
     return sharedWriter.finishIn(commandPool);
   },
 
   decode(bytes) {
-    if (!isForShardAt(bytes, 0)) return adminFromCbor(arrayFrom(decodeCbor(bytes), "a group's command"));
+    if (!isForShardAt(bytes, 0)) return fromStored(fromValue(storedCommands, decodeCbor(bytes)));
     const { shard, begin } = shardAt(bytes, 0);
     return { kind: "shard", shard, command: shardProtocol.decode(bytes.subarray(begin)) };
   },

@@ -26,15 +26,22 @@
 import { continueHash, emptyHash } from "../values.ts";
 import { tagOf } from "./hash_tags.ts";
 import type { CborValue } from "../../raft/encoding/cbor.ts";
+import { ShapeError } from "../../raft/encoding/fields.ts";
 import {
-  arrayFrom,
-  arrayOf,
-  booleanFrom,
-  counterFrom,
-  integerFrom,
-  ShapeError,
-  textFrom,
-} from "../../raft/encoding/fields.ts";
+  anyValue,
+  boolean,
+  checked,
+  converted,
+  fromValue,
+  integer,
+  type Layout,
+  list,
+  nullable,
+  optional,
+  struct,
+  text,
+  toValue,
+} from "../../raft/encoding/layout.ts";
 import { type KeptToken, type TokenCommand, TokenTable } from "../../raft/service/tokens.ts";
 import { quote } from "../../raft/encoding/truncate.ts";
 
@@ -439,68 +446,72 @@ function balanced(shards: readonly GroupId[], groups: Groups): readonly GroupId[
 // In a store with hash tags, `true` is appended.
 // ```
 
+/** The number of a group. */
+export const groupLayout: Layout<GroupId> = integer("a group's number", 1, maxGroupId);
+/** The number of a group, or {@link noGroup}. */
+export const ownerLayout: Layout<GroupId> = integer("a group's number", noGroup, maxGroupId);
+
+const owners = checked(list(ownerLayout), ({ length }) => {
+  const isValid = length > 0 && length <= maxShardCount;
+  return !isValid && `a configuration must have 1 to ${maxShardCount} shards; it has ${length}`;
+});
+
+const storedConfiguration = struct({
+  number: integer("a configuration's number"),
+  store: text,
+  shards: owners,
+  rows: list(
+    struct({
+      group: groupLayout,
+      servers: list(text),
+      clusterId: text,
+      isActive: boolean,
+      givenUpAt: integer("givenUpAt"),
+    }),
+  ),
+  tokens: converted(
+    anyValue,
+    (tokens: readonly KeptToken[]) => new TokenTable(tokens).toCbor(),
+    (cbor) => TokenTable.fromCbor(cbor).tokens,
+  ),
+  abandoned: nullable(owners),
+  hashTags: optional(checked(boolean, (flag) => !flag && "the flag for hash tags must be true or omitted"), false),
+});
+
 /** Encodes a configuration. */
 export function configurationToCbor(configuration: ShardConfiguration): CborValue {
-  const { number, store, shards, groups, known, tokens, abandoned } = configuration;
-  const rows = Object.entries(known).map((
-    [group, { servers, clusterId, givenUpAt }],
-  ): CborValue => [Number(group), servers, clusterId, Object.hasOwn(groups, group), givenUpAt]);
-  return [
-    number,
-    store,
-    shards,
-    rows,
-    new TokenTable(tokens).toCbor(),
-    abandoned,
-    ...configuration.hashTags ? [true] : [],
-  ];
+  const { groups, known, hashTags = false } = configuration;
+  const rows = Object.entries(known).map(([id, row]) => ({
+    ...row,
+    group: Number(id),
+    isActive: Object.hasOwn(groups, id),
+  }));
+  return toValue(storedConfiguration, { ...configuration, rows, hashTags });
 }
 
-/** Decodes a configuration; throws {@link ShapeError} if it is invalid. */
+/** Decodes a configuration; throws a `ShapeError` if it is invalid. */
 export function configurationFromCbor(cbor: CborValue | undefined): ShardConfiguration {
-  const hashTags = arrayFrom(cbor, "a configuration")[6] === true;
-  const [number, store, shards, rows, tokens, abandoned] = arrayOf(cbor, hashTags ? 7 : 6, "a configuration");
+  const { number, store, shards, rows, tokens, abandoned, hashTags } = fromValue(storedConfiguration, cbor);
   const groups: Record<GroupId, readonly string[]> = {};
   const known: Record<GroupId, KnownGroup> = {};
-  for (const row of arrayFrom(rows, "the groups")) {
-    const [group, addresses, clusterId, isActive, givenUpAt] = arrayOf(row, 5, "a group");
-    const [id, servers] = [groupFrom(group), serversFrom(addresses)];
-    if (booleanFrom(isActive, "isActive")) groups[id] = servers;
-    known[id] = {
-      servers,
-      clusterId: textFrom(clusterId, "a group's cluster id"),
-      givenUpAt: counterFrom(givenUpAt, 0, "givenUpAt"),
-    };
+  for (const { group, isActive, ...row } of rows) {
+    if (isActive) groups[group] = row.servers;
+    known[group] = row;
   }
-  return {
-    number: counterFrom(number, 0, "a configuration's number"),
-    store: textFrom(store, "the store"),
-    shards: ownersFrom(shards, groups),
-    groups,
-    known,
-    tokens: TokenTable.fromCbor(tokens).tokens,
-    abandoned: abandoned === null ? null : ownersFrom(abandoned, known),
-    ...hashTags && { hashTags },
-  };
+  checkOwners(shards, groups);
+  checkOwners(abandoned ?? [], known);
+  return { number, store, shards, groups, known, tokens, abandoned, ...hashTags && { hashTags } };
 }
 
-/** Decodes the number of a group. */
-export function groupFrom(cbor: CborValue | undefined, min: GroupId = 1): GroupId {
-  return integerFrom(cbor, min, maxGroupId, "a group's number");
-}
+/** A configuration inside another format. It is read as one value, so the limit on a value's items applies to it. */
+export const configurationLayout: Layout<ShardConfiguration> = converted(
+  anyValue,
+  configurationToCbor,
+  configurationFromCbor,
+);
 
-/** Decodes the addresses of servers. */
-function serversFrom(cbor: CborValue | undefined): readonly string[] {
-  return arrayFrom(cbor, "a group's servers").map((server) => textFrom(server, "an address"));
-}
-
-/** Decodes the owner of each shard. Every owner must be a key of `among`. */
-function ownersFrom(cbor: CborValue | undefined, among: Readonly<Record<GroupId, unknown>>): readonly GroupId[] {
-  const shards = arrayFrom(cbor, "the shards").map((group) => groupFrom(group, noGroup));
-  if (shards.length === 0 || shards.length > maxShardCount) {
-    throw new ShapeError(`a configuration must have 1 to ${maxShardCount} shards; it has ${shards.length}`);
-  }
+/** Throws unless every owner is a key of `among`. */
+function checkOwners(shards: readonly GroupId[], among: Readonly<Record<GroupId, unknown>>): void {
   const stray = shards.find((group) => group !== noGroup && !Object.hasOwn(among, group));
   if (stray !== undefined) throw new ShapeError(`group ${stray} owns a shard, but is not in the configuration`);
-  return shards;
 }

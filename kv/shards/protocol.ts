@@ -86,30 +86,30 @@ import type { Operation } from "../operations/mod.ts";
 import type { KvQuery } from "../operations/queries.ts";
 import { fetchRequesterSince } from "../version.ts";
 import {
-  chunkFrom,
-  chunkToCbor,
+  chunkFields,
   type CopyChunk,
-  copyNameFrom,
   type CopySource,
   isForShardAt,
   shardAt,
   shardCode,
-  shardFrom,
+  shardLayout,
   shardProtocol,
-  someSourceFrom,
-  sourceToCbor,
+  sourceLayout,
 } from "./commands.ts";
-import { groupFrom, type GroupId } from "./config.ts";
+import { type GroupId, groupLayout, ownerLayout } from "./config.ts";
 import { type CborValue, maxItems } from "../../raft/encoding/cbor.ts";
+import { arrayFrom, arrayOf, formatValue, ShapeError } from "../../raft/encoding/fields.ts";
 import {
-  arrayFrom,
-  arrayOf,
-  booleanFrom,
-  counterFrom,
-  formatValue,
-  ShapeError,
-  textFrom,
-} from "../../raft/encoding/fields.ts";
+  boolean,
+  fromValue,
+  integer,
+  list,
+  optional,
+  struct,
+  text,
+  toValue,
+  union,
+} from "../../raft/encoding/layout.ts";
 import { type ServiceRequest, statusCode } from "../../raft/service/protocol.ts";
 import { type BodyReading, type BodyWriter, readAnyBody } from "../../raft/wire/rpc.ts";
 
@@ -208,10 +208,40 @@ export interface GroupStatus {
   readonly shards: readonly ShardStatus[];
 }
 
-const dropCode = 19;
-const fetchCode = 21;
-const groupStatusCode = 22;
-const viewCode = 23;
+const requests = union<Exclude<GroupRequest, { readonly kind: "shard" | "badRequest" }>>("method", "kind", {
+  status: [statusCode, {}],
+  drop: [19, { shard: shardLayout, source: sourceLayout }],
+  fetch: [21, { shard: shardLayout, source: sourceLayout, offset: integer("offset"), by: optional(groupLayout, null) }],
+  groupStatus: [22, {}],
+  view: [23, { view: integer("view") }],
+});
+
+const chunkReplies = union<{ readonly kind: "done" } & Omit<CopyChunk, "shard">>("reply", "kind", {
+  done: [0, chunkFields],
+});
+
+const statusLayout = struct<GroupStatus>({
+  group: groupLayout,
+  id: text,
+  clusterId: text,
+  store: text,
+  role: text,
+  isServing: boolean,
+  problem: text,
+  number: integer("number"),
+  obligations: integer("obligations"),
+  logBytes: integer("logBytes"),
+  snapshotBytes: integer("snapshotBytes"),
+  shards: list(struct({
+    shard: shardLayout,
+    state: text,
+    keys: integer("keys"),
+    bytes: integer("bytes"),
+    peer: ownerLayout,
+    frozenAt: integer("frozenAt"),
+  })),
+});
+
 /** The code of a view request in the protocol of an unsharded cluster. */
 const clusterViewCode = 5;
 
@@ -241,36 +271,13 @@ function requestOrProblem(body: CborValue): GroupRequest {
 }
 
 function requestFromCbor(items: readonly CborValue[]): GroupRequest {
-  switch (items[0]) {
-    case statusCode:
-      arrayOf(items, 1, "status");
-      return { kind: "status" };
-    case clusterViewCode:
-      throw new ShapeError(
-        "a group has only some of the shards; save all of them with: balsa shards snapshot save FILE",
-      );
-    case viewCode:
-      return { kind: "view", view: counterFrom(arrayOf(items, 2, "view")[1], 0, "view") };
-    case fetchCode: {
-      const [, shard, source, offset, by] = arrayOf(items, items.length === 4 ? 4 : 5, "fetch");
-      return {
-        kind: "fetch",
-        shard: shardFrom(shard),
-        source: someSourceFrom(source),
-        offset: counterFrom(offset, 0, "offset"),
-        by: by === undefined ? null : groupFrom(by),
-      };
-    }
-    case dropCode: {
-      const [, shard, source] = arrayOf(items, 3, "drop");
-      return { kind: "drop", shard: shardFrom(shard), source: someSourceFrom(source) };
-    }
-    case groupStatusCode:
-      arrayOf(items, 1, "groupStatus");
-      return { kind: "groupStatus" };
-    default:
-      throw new ShapeError(`method ${formatValue(items[0])} is unknown to a server of a shard group`);
-  }
+  const [code] = items;
+  if (typeof code === "number" && requests.has(code)) return fromValue(requests, items);
+  throw new ShapeError(
+    code === clusterViewCode
+      ? "a group has only some of the shards; save all of them with: balsa shards snapshot save FILE"
+      : `method ${formatValue(code)} is unknown to a server of a shard group`,
+  );
 }
 
 /** Returns a writer for a request to a shard. */
@@ -286,29 +293,28 @@ export function forShard(shard: number, request: CborValue | BodyWriter): BodyWr
 
 /** Encodes the fetch request of group `by` for a server of the given version. */
 export function fetchToCbor(
-  { shard, source, offset, by }: Omit<Extract<GroupRequest, { readonly kind: "fetch" }>, "kind">,
+  fetch: Omit<Extract<GroupRequest, { readonly kind: "fetch" }>, "kind">,
   version: number,
 ): CborValue {
-  const request = [fetchCode, shard, sourceToCbor(source), offset];
-  return by === null || version < fetchRequesterSince ? request : [...request, by];
+  return toValue(requests, { ...fetch, kind: "fetch", by: version < fetchRequesterSince ? null : fetch.by });
 }
 
 /** Encodes the request to drop a copy. */
 export function dropToCbor(shard: number, source: CopySource): CborValue {
-  return [dropCode, shard, sourceToCbor(source)];
+  return toValue(requests, { kind: "drop", shard, source });
 }
 
 /** The request for a group's status. */
-export const groupStatusRequest: CborValue = [groupStatusCode];
+export const groupStatusRequest: CborValue = toValue(requests, { kind: "groupStatus" });
 
 /** Returns the request for the next chunk of a view of the group. Pass 0 to start a new view. */
 export function groupViewRequest(view: number): CborValue {
-  return [viewCode, view];
+  return toValue(requests, { kind: "view", view });
 }
 
 /** Returns the reply to a fetch. */
 export function chunkReply(chunk: CopyChunk): CborValue {
-  return [0, chunk.frozenAt, ...chunkToCbor(chunk)];
+  return toValue(chunkReplies, { ...chunk, kind: "done" });
 }
 
 /** Returns the reply that refuses a fetch. */
@@ -324,8 +330,8 @@ export function chunkFromReply(shard: number, reply: CborValue): CopyChunk | Cop
   const items = arrayFrom(reply, "a reply");
   if (items[0] === notGivenCode) return copyFailures.find((reason) => reason === items[1]) ?? null;
   if (items[0] !== 0) return null;
-  const [, frozenAt, ...fields] = arrayOf(items, 5, "a chunk");
-  return chunkFrom(copyNameFrom(shard, frozenAt), fields);
+  const { kind: _, ...chunk } = fromValue(chunkReplies, items);
+  return { shard, ...chunk };
 }
 
 /** Returns whether a reply means success. */
@@ -352,44 +358,12 @@ function fittingRows(shards: readonly ShardStatus[]): readonly ShardStatus[] {
 
 /** Returns the reply to a request for the group's status. */
 export function groupStatusReply(status: GroupStatus): CborValue {
-  const { group, id, clusterId, store, role, isServing, problem, number, obligations } = status;
-  const { logBytes, snapshotBytes, shards } = status;
-  const rows = fittingRows(shards).map((
-    { shard, state, keys, bytes, peer, frozenAt },
-  ): CborValue => [shard, state, keys, bytes, peer, frozenAt]);
-  const first = [group, id, clusterId, store, role, isServing, problem];
-  return [0, [...first, number, obligations, logBytes, snapshotBytes, rows]];
+  return [0, toValue(statusLayout, { ...status, shards: fittingRows(status.shards) })];
 }
 
 /** Decodes a group's status; throws {@link ShapeError} if the reply is invalid. */
 export function groupStatusFromReply(reply: CborValue): GroupStatus {
   const [code, status] = arrayOf(reply, 2, "a reply");
   if (code !== 0) throw new ShapeError(`the server answered ${formatValue(code)}`);
-  const items = arrayOf(status, 12, "a group's status");
-  const [group, id, clusterId, store, role, isServing, problem, ...numbers] = items;
-  const [number, obligations, logBytes, snapshotBytes, shards] = numbers;
-  return {
-    group: groupFrom(group),
-    id: textFrom(id, "id"),
-    clusterId: textFrom(clusterId, "clusterId"),
-    store: textFrom(store, "store"),
-    role: textFrom(role, "role"),
-    isServing: booleanFrom(isServing, "isServing"),
-    problem: textFrom(problem, "problem"),
-    number: counterFrom(number, 0, "number"),
-    obligations: counterFrom(obligations, 0, "obligations"),
-    logBytes: counterFrom(logBytes, 0, "logBytes"),
-    snapshotBytes: counterFrom(snapshotBytes, 0, "snapshotBytes"),
-    shards: arrayFrom(shards, "shards").map((row) => {
-      const [shard, state, keys, bytes, peer, frozenAt] = arrayOf(row, 6, "a shard");
-      return {
-        shard: shardFrom(shard),
-        state: textFrom(state, "state"),
-        keys: counterFrom(keys, 0, "keys"),
-        bytes: counterFrom(bytes, 0, "bytes"),
-        peer: groupFrom(peer, 0),
-        frozenAt: counterFrom(frozenAt, 0, "frozenAt"),
-      };
-    }),
-  };
+  return fromValue(statusLayout, status);
 }

@@ -24,8 +24,8 @@
 import { systemAreaSince } from "../core/version.ts";
 import { CborError } from "../encoding/cbor.ts";
 import type { CborReader } from "../encoding/cbor_reader.ts";
-import type { CborWriter } from "../encoding/cbor_writer.ts";
 import { ShapeError } from "../encoding/fields.ts";
+import { bytes, converted, inline, type Layout, nullable, optional, text, writeVariant } from "../encoding/layout.ts";
 import { truncate, truncatedMessageOf } from "../encoding/truncate.ts";
 import type { Protocol } from "../service/served_machine.ts";
 import { encodePlain } from "./state/codec.ts";
@@ -75,8 +75,8 @@ export function initialProblem(state: Uint8Array): string | null {
   return state.length <= maxInitialBytes ? null : tooLarge(state.length);
 }
 
-function tooLarge(bytes: number): string {
-  return `The initial state has ${bytes} bytes: ${maxInitialBytes} is the limit. Start with less, and add the rest with ` +
+function tooLarge(size: number): string {
+  return `The initial state has ${size} bytes: ${maxInitialBytes} is the limit. Start with less, and add the rest with ` +
     "commands";
 }
 
@@ -130,15 +130,31 @@ export function encodeResult(returned: unknown): Uint8Array {
   throw new StateError(replicatedMessages.resultTooLarge(result.length, maxResultBytes));
 }
 
+const initializeFields = inline({ state: bytes });
+const callFields = inline({ name: text, argument: bytes });
+const keyedCallFields = inline<Omit<ObjectCall, "kind">>({ argument: bytes, name: text, key: text });
+const prepareFields = inline({});
+
+const errorCode: Layout<string | number> = {
+  write: (to, code) => to.value(code),
+  read: (from) => from.isAtText() ? from.text() : from.float(),
+};
+const doneFields = inline({ value: bytes });
+const failureFields = inline({
+  message: text,
+  code: optional(nullable(errorCode)),
+  details: optional(converted(bytes, (details: Uint8Array) => details, (details) => details.slice())),
+});
+
 /** The encoding of commands and results. */
 export const objectProtocol: Protocol<ObjectCommand, ObjectResult, FeedQuery, FeedAnswer> = {
   command: {
     write(to, command) {
-      if (command.kind === "initialize") write(to, 0, command.state);
-      else if (command.kind === "prepare") write(to, 3);
+      if (command.kind === "initialize") writeVariant(to, 0, initializeFields, command);
+      else if (command.kind === "prepare") writeVariant(to, 3, prepareFields, command);
       else if (command.kind !== "call") throw new ShapeError(`a command of kind ${command.kind} cannot be sent`);
-      else if (command.key === undefined) write(to, 1, command.name, command.argument);
-      else write(to, 2, command.argument, command.name, command.key);
+      else if (command.key === undefined) writeVariant(to, 1, callFields, command);
+      else writeVariant(to, 2, keyedCallFields, command);
     },
     read(from) {
       const command = readOwn(readCommand, from);
@@ -149,19 +165,16 @@ export const objectProtocol: Protocol<ObjectCommand, ObjectResult, FeedQuery, Fe
   },
   result: {
     write(to, result) {
-      if (result.kind === "done") return write(to, 0, result.value);
-      const { message, code, details } = result;
-      const rest = details !== undefined ? [code ?? null, details] : code !== undefined ? [code] : [];
-      write(to, result.kind === "threw" ? 1 : 2, message, ...rest);
+      if (result.kind === "done") return writeVariant(to, 0, doneFields, result);
+      const { message, details, code = details && null } = result;
+      writeVariant(to, result.kind === "threw" ? 1 : 2, failureFields, { message, code, details });
     },
     read(from) {
       const fields = from.array();
       const kind = from.unsigned();
-      if (kind === 0) return { kind: "done", value: from.bytes() };
-      const refusal = { kind: kind === 1 ? "threw" : "wrong", message: from.text() } as const;
-      if (fields < 3) return refusal;
-      const coded = from.skipNull() ? refusal : { ...refusal, code: from.isAtText() ? from.text() : from.float() };
-      return fields < 4 ? coded : { ...coded, details: from.bytes().slice() };
+      if (kind === 0) return { kind: "done", ...doneFields.read(from) };
+      const { message, code = null, details } = failureFields.read(from, fields - 1);
+      return { kind: kind === 1 ? "threw" : "wrong", message, ...code !== null && { code }, ...details && { details } };
     },
     // A UTF-16 code unit takes at most three bytes.
     bytesOf: (result) =>
@@ -181,14 +194,13 @@ export const objectProtocol: Protocol<ObjectCommand, ObjectResult, FeedQuery, Fe
   answer: feedAnswers,
 };
 
+/** Not a `union`, which would reject the unknown kinds that earlier releases accept as calls. */
 function readCommand(from: CborReader): ObjectCommand {
   const fields = from.array();
   const kind = from.unsigned();
-  if (kind === 0) return { kind: "initialize", state: from.bytes() };
+  if (kind === 0) return { kind: "initialize", ...initializeFields.read(from) };
   if (kind === 3 && fields === 1) return { kind: "prepare" };
-  if (kind !== 2 || fields !== 4) return { kind: "call", name: from.text(), argument: from.bytes() };
-  const [argument, name, key] = [from.bytes(), from.text(), from.text()];
-  return { kind: "call", name, argument, key };
+  return { kind: "call", ...(kind === 2 && fields === 4 ? keyedCallFields : callFields).read(from) };
 }
 
 /**
@@ -202,17 +214,6 @@ function readOwn<Item>(read: (from: CborReader) => Item, from: CborReader): Item
     if (!(cause instanceof ShapeError || cause instanceof CborError)) throw cause;
     const advice = "this cluster runs a program, not the key/value store; use balsa state, balsa call or connect()";
     throw new ShapeError(`${advice} (${cause.message})`, { cause });
-  }
-}
-
-function write(to: CborWriter, kind: number, ...fields: readonly (string | number | Uint8Array | null)[]): void {
-  to.array(1 + fields.length);
-  to.integer(kind);
-  for (const field of fields) {
-    if (typeof field === "string") to.text(field);
-    else if (typeof field === "number") to.float(field);
-    else if (field === null) to.null();
-    else to.bytes(field);
   }
 }
 

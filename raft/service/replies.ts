@@ -9,6 +9,7 @@ import { CborError, type CborValue } from "../encoding/cbor.ts";
 import { CborReader } from "../encoding/cbor_reader.ts";
 import type { Shape } from "../encoding/shape.ts";
 import { ShapeError } from "../encoding/fields.ts";
+import { nullable, text, toValue, union, unsigned } from "../encoding/layout.ts";
 import type { NotDoneReason } from "../node/errors.ts";
 import { defineThresholds } from "../ports/thresholds.ts";
 import type { BodyReader, BodyWriter } from "../wire/rpc.ts";
@@ -27,48 +28,37 @@ export type Refusal =
   /** If the kind is `unknown` or `failed`, the command may have been executed. Otherwise it was not executed. */
   | { readonly kind: MessageKind; readonly message: string };
 
-/** Codes of the replies with a message. */
-const messageCodes = {
-  unknown: 2,
-  unavailable: 3,
-  badRequest: 4,
-  overloaded: 6,
-  diskFull: 7,
-  tooManyWaiting: 8,
-  forbidden: 10,
-  failed: 11,
-} as const;
-type MessageKind = keyof typeof messageCodes;
-const messageKinds = new Map<number, MessageKind>([
-  [2, "unknown"],
-  [3, "unavailable"],
-  [4, "badRequest"],
-  [6, "overloaded"],
-  [7, "diskFull"],
-  [8, "tooManyWaiting"],
-  [10, "forbidden"],
-  [11, "failed"],
-]);
+type MessageKind =
+  | "unknown"
+  | "unavailable"
+  | "badRequest"
+  | "overloaded"
+  | "diskFull"
+  | "tooManyWaiting"
+  | "forbidden"
+  | "failed";
+
 const doneCode = 0;
-const notLeaderCode = 1;
-const expiredCode = 5;
-const elsewhereCode = 9;
+const refusals = union<Refusal>("reply", "kind", {
+  notLeader: [1, { leader: nullable(text), address: nullable(text) }],
+  unknown: [2, { message: text }],
+  unavailable: [3, { message: text }],
+  badRequest: [4, { message: text }],
+  expired: [5, {}],
+  overloaded: [6, { message: text }],
+  diskFull: [7, { message: text }],
+  tooManyWaiting: [8, { message: text }],
+  elsewhere: [9, { number: unsigned }],
+  forbidden: [10, { message: text }],
+  failed: [11, { message: text }],
+});
 
 /** A node's reply. */
 export type Reply<Done> = { readonly kind: "done"; readonly done: Done } | Refusal;
 
-/** Encodes a refusal. */
-export function refusalToCbor(refusal: Refusal): CborValue {
-  switch (refusal.kind) {
-    case "notLeader":
-      return [notLeaderCode, refusal.leader, refusal.address];
-    case "expired":
-      return [expiredCode];
-    case "elsewhere":
-      return [elsewhereCode, refusal.number];
-    default:
-      return [messageCodes[refusal.kind], refusal.message];
-  }
+/** Returns a writer of a refusal. */
+export function refusalReply(refusal: Refusal): BodyWriter {
+  return (writer) => refusals.write(writer, refusal);
 }
 
 /** Encodes a reply with one value. */
@@ -96,9 +86,9 @@ export const replyThresholds: { readonly bytes: number } = defineThresholds("rep
 
 /** Returns the reply to a request that failed with an unexpected error. Clients do not retry such a request. */
 export function failureReply({ message, clientVersion }: RequestFailure<unknown>, isCommand: boolean): CborValue {
-  if (!isCommand) return refusalToCbor({ kind: "badRequest", message });
+  if (!isCommand) return toValue(refusals, { kind: "badRequest", message });
   // To older clients, a result of null means that the command may have been executed and its result is lost.
-  return clientVersion >= failedReplySince ? refusalToCbor({ kind: "failed", message }) : doneToCbor([null]);
+  return clientVersion >= failedReplySince ? toValue(refusals, { kind: "failed", message }) : doneToCbor([null]);
 }
 
 /** Returns a writer of a reply that contains as many of the results or answers as fit. */
@@ -134,7 +124,7 @@ export function replyReader<Done>(readDone: (reader: CborReader) => Done): BodyR
     try {
       return { body: readReply(reader, readDone), end: reader.offset };
     } catch (error) {
-      if (!(error instanceof ShapeError)) throw error;
+      if (!(error instanceof ShapeError || error instanceof CborError)) throw error;
       throw new CborError(`Cannot read the reply: ${error.message}`);
     }
   };
@@ -177,18 +167,10 @@ function readItem<Item>(reader: CborReader, shape: Shape<Item>): Item | ShapeErr
 }
 
 function readReply<Done>(reader: CborReader, readDone: (reader: CborReader) => Done): Reply<Done> {
-  const fields = reader.array();
-  const code = reader.unsigned();
-  if (code === doneCode && fields === 2) return { kind: "done", done: readDone(reader) };
-  if (code === notLeaderCode && fields === 3) {
-    const text = (): string => reader.text();
-    return { kind: "notLeader", leader: reader.nullable(text), address: reader.nullable(text) };
-  }
-  if (code === expiredCode && fields === 1) return { kind: "expired" };
-  if (code === elsewhereCode && fields === 2) return { kind: "elsewhere", number: reader.unsigned() };
-  const kind = messageKinds.get(code);
-  if (kind === undefined || fields !== 2) throw new ShapeError(`no reply of kind ${code} has ${fields} fields`);
-  return { kind, message: reader.text() };
+  const begin = reader.offset;
+  if (reader.array() === 2 && reader.unsigned() === doneCode) return { kind: "done", done: readDone(reader) };
+  reader.rewind(begin);
+  return refusals.read(reader);
 }
 
 /** A node's view of the membership. */

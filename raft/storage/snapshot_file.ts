@@ -18,11 +18,10 @@
  * @module
  */
 import type { EntryId, SnapshotMeta } from "../core/types.ts";
-import { CborReader } from "../encoding/cbor_reader.ts";
 import { CborError } from "../encoding/cbor_value.ts";
-import { CborWriter } from "../encoding/cbor_writer.ts";
 import { checksumOfText, crc32 } from "../encoding/checksums.ts";
-import { readSnapshotMeta, writeSnapshotMeta } from "../encoding/entry_codec.ts";
+import { snapshotMeta } from "../encoding/entry_codec.ts";
+import { decode, encode, struct, text, unsigned } from "../encoding/layout.ts";
 import { corruptError, type FileSystem, type StorageError, type StorageFile } from "../ports/file_system.ts";
 import { createFile, writeFailure } from "./disk_space.ts";
 import {
@@ -48,6 +47,8 @@ const footerPayloadBytes = 16;
 const footerBytes = recordHeaderBytes + footerPayloadBytes;
 /** Maximum size of the header, in bytes. */
 const maxHeaderBytes = 1024 * 1024;
+
+const headerLayout = struct({ directoryId: text, snapshot: snapshotMeta, blockBytes: unsigned });
 
 /** Returns the file id of a snapshot's file. */
 function snapshotFileId(directoryId: string, last: EntryId): Uint8Array {
@@ -96,13 +97,8 @@ export class SnapshotFileWriter {
     const { directory } = fileSystem;
     return await createFile(fileSystem, name, async (file) => {
       const writer = new SnapshotFileWriter(file, directory, snapshotFileId(directoryId, snapshot.last));
-      const cbor = new CborWriter();
-      cbor.array(3);
-      cbor.text(directoryId);
-      writeSnapshotMeta(cbor, snapshot);
-      cbor.integer(blockBytes);
       await writer.#write(encodePreamble(magics.snapshot));
-      await writer.#append(recordTypes.snapshotHeader, 0, cbor.view());
+      await writer.#append(recordTypes.snapshotHeader, 0, encode(headerLayout, { directoryId, snapshot, blockBytes }));
       return writer;
     });
   }
@@ -357,13 +353,8 @@ async function readGeometry(
 function readHeader(record: StoredRecord, directoryId: string, last: EntryId): SnapshotMeta | null {
   if (record.type !== recordTypes.snapshotHeader) return null;
   try {
-    const reader = new CborReader(record.payload);
-    reader.expectArray(3);
-    const writtenFor = reader.text();
-    const snapshot = readSnapshotMeta(reader);
-    const writtenBlockBytes = reader.unsigned();
-    reader.end();
-    const fits = writtenFor === directoryId && writtenBlockBytes === blockBytes &&
+    const { snapshot, ...written } = decode(headerLayout, record.payload);
+    const fits = written.directoryId === directoryId && written.blockBytes === blockBytes &&
       snapshot.last.index === last.index && snapshot.last.term === last.term;
     return fits ? snapshot : null;
   } catch (error) {

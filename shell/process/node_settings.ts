@@ -122,7 +122,8 @@ export function toArguments(settings: NodeSettings): string[] {
     backupEvery: withUnit(backups?.everyMs, "ms"),
     backupKeep: backups?.keep,
     upgradeAfter: withUnit(settings.upgradeAfterMs, "ms"),
-    ...shards,
+    group: shards?.group,
+    controllers: shards?.controllers,
   };
   const given = Object.entries(flags).filter(([, value]) => value !== undefined);
   return [...given.map(([name, value]) => `--${dashed(name)}${value === true ? "" : `=${value}`}`), untilInputEndsFlag];

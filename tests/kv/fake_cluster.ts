@@ -15,7 +15,7 @@ import { setImmediate } from "node:timers";
 import { currentVersion } from "../../raft/core/version.ts";
 import type { CborValue } from "../../raft/encoding/cbor.ts";
 import type { ServiceRequest } from "../../raft/service/protocol.ts";
-import { itemReply, type Refusal, refusalToCbor } from "../../raft/service/replies.ts";
+import { itemReply, type Refusal, refusalReply } from "../../raft/service/replies.ts";
 import { answerRequest, type Served } from "../../raft/service/server/requests.ts";
 import { Sessions } from "../../raft/service/server/sessions.ts";
 import { ManualClock } from "../support/manual_clock.ts";
@@ -193,7 +193,7 @@ export class FakeCluster implements AsyncDisposable {
 
   #act(action: Action, request: Request, respond: Respond, hangUp: () => void): void {
     const serve = (answer: Respond): void => {
-      if (request.kind === "status") answer(refusalToCbor({ kind: "unavailable", message: "no status here" }));
+      if (request.kind === "status") answer(refusalReply({ kind: "unavailable", message: "no status here" }));
       else answerRequest(this.#served, request, answer, { isOpen: true });
     };
     switch (action.kind) {
@@ -209,9 +209,9 @@ export class FakeCluster implements AsyncDisposable {
         return;
       case "serveAndRefuse":
         serve(() => {});
-        return respond(refusalToCbor(action.reply));
+        return respond(refusalReply(action.reply));
       case "refuse":
-        return respond(refusalToCbor(action.reply));
+        return respond(refusalReply(action.reply));
       case "answer":
         return respond(itemReply(action.answer, answerShape));
       case "replyRaw":

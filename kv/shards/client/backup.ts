@@ -79,7 +79,8 @@ import { sleep } from "../../../raft/ports/clock.ts";
 import { isLoopback, isUnspecified, parseAddress } from "../../../raft/ports/network.ts";
 import { defineThresholds } from "../../../raft/ports/thresholds.ts";
 import { networkWith } from "../../../raft/ports/tls_network.ts";
-import { refusalToCbor } from "../../../raft/service/replies.ts";
+import { refusalReply } from "../../../raft/service/replies.ts";
+import type { BodyWriter } from "../../../raft/wire/rpc.ts";
 import { FetchError, fetchView } from "../../../raft/service/views.ts";
 import type { Caller } from "../../../raft/wire/rpc_server.ts";
 
@@ -422,12 +423,12 @@ class BackupSource {
       readRequest: readGroupRequest,
       onRequest: (request, respond, { caller }) =>
         void this.#answer(request, caller).then(respond, (error) => {
-          respond(refusalToCbor({ kind: "unavailable", message: `cannot read the backup: ${error.message}` }));
+          respond(refusalReply({ kind: "unavailable", message: `cannot read the backup: ${error.message}` }));
         }),
     });
   }
 
-  async #answer(request: GroupRequest, caller: Caller): Promise<CborValue> {
+  async #answer(request: GroupRequest, caller: Caller): Promise<CborValue | BodyWriter> {
     switch (request.kind) {
       case "groupStatus":
         return this.#status();
@@ -436,11 +437,11 @@ class BackupSource {
       case "fetch":
         // As with a real group, only nodes may fetch the data.
         if (this.#backup.configuration.tokens.length === 0 || caller.isNode) return await this.#fetch(request);
-        return refusalToCbor({ kind: "forbidden", message: "only the nodes of a group may fetch shards" });
+        return refusalReply({ kind: "forbidden", message: "only the nodes of a group may fetch shards" });
       case "shard":
-        return refusalToCbor({ kind: "elsewhere", number: this.number });
+        return refusalReply({ kind: "elsewhere", number: this.number });
       default:
-        return refusalToCbor({
+        return refusalReply({
           kind: "unavailable",
           message: "this address only serves the shards of a backup that is being restored",
         });

@@ -23,21 +23,20 @@ import {
   type Transaction,
 } from "../../client/options.ts";
 import { type SharedDeadline, sharedDeadline } from "../../client/shared_time.ts";
-import { isReplacement, shardFrom } from "../commands.ts";
+import { frozenAtLayout, isReplacement, shardLayout } from "../commands.ts";
 import {
   configurationFromCbor,
+  configurationLayout,
   configurationToCbor,
   controllerClusterName,
-  groupFrom,
   type GroupId,
-  noGroup,
+  groupLayout,
+  ownerLayout,
   type ShardConfiguration,
 } from "../config.ts";
 import type { GroupState } from "../machine/state.ts";
 import { decodeCbor, encodeCbor } from "../../../raft/encoding/cbor.ts";
-import { CborReader } from "../../../raft/encoding/cbor_reader.ts";
-import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
-import { arrayOf, counterFrom } from "../../../raft/encoding/fields.ts";
+import { decode, encode, list, nullable, struct, text } from "../../../raft/encoding/layout.ts";
 
 export const prefix = "shards/";
 
@@ -95,7 +94,7 @@ export interface UnfinishedMove {
   /** The number of the configuration that took the shard from `from`. */
   readonly at: number;
   readonly from: GroupId;
-  /** The next owner; {@link noGroup} if it is not known. */
+  /** The next owner; 0 if it is not known. */
   readonly to: GroupId;
 }
 
@@ -126,16 +125,15 @@ export function unfinishedMovesOf(group: GroupId, { gaining, frozen }: Readonly<
   return moves;
 }
 
+const answerLayout = struct<GroupAnswer>({
+  clusterId: text,
+  configuration: nullable(configurationLayout),
+  moves: list(struct({ shard: shardLayout, at: frozenAtLayout, from: groupLayout, to: ownerLayout })),
+});
+
 /** Returns the write that stores a group's answer under the key `shards/answer/GROUP`. */
-export function answerOf(group: GroupId, { clusterId, configuration, moves }: GroupAnswer): AnswerWrite {
-  // Encode the moves one by one, because together they may exceed the item limit of a single CBOR value.
-  const writer = new CborWriter();
-  writer.array(3);
-  writer.text(clusterId);
-  writer.value(configuration && configurationToCbor(configuration));
-  writer.array(moves.length);
-  for (const { shard, at, from, to } of moves) writer.value([shard, at, from, to]);
-  return { kind: "put", key: `${answerPrefix}${group}`, value: writer.finish() };
+export function answerOf(group: GroupId, answer: GroupAnswer): AnswerWrite {
+  return { kind: "put", key: `${answerPrefix}${group}`, value: encode(answerLayout, answer) };
 }
 
 export interface AnswerWrite {
@@ -146,24 +144,7 @@ export interface AnswerWrite {
 
 /** Decodes an answer; throws a CborError or a {@link ShapeError}. */
 export function answerFrom(value: Uint8Array): GroupAnswer {
-  const reader = new CborReader(value);
-  reader.expectArray(3);
-  const [clusterId, configuration] = [reader.text(), reader.value()];
-  const rows = Array.from({ length: reader.array() }, () => reader.value());
-  reader.end();
-  return {
-    clusterId,
-    configuration: configuration === null ? null : configurationFromCbor(configuration),
-    moves: rows.map((row) => {
-      const [shard, at, from, to] = arrayOf(row, 4, "an unfinished move");
-      return {
-        shard: shardFrom(shard),
-        at: counterFrom(at, 1, "a configuration's number"),
-        from: groupFrom(from),
-        to: groupFrom(to, noGroup),
-      };
-    }),
-  };
+  return decode(answerLayout, value);
 }
 
 /** Reads configurations, without a session at the controller. */

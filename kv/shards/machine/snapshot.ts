@@ -23,19 +23,19 @@
  * @module
  */
 import type { KvMachineOptions } from "../../machine/machine.ts";
-import { type CopyName, copyNameFrom, shardFrom, someSourceFrom, sourceFrom, sourceToCbor } from "../commands.ts";
+import { type CopyName, frozenAtLayout, shardLayout, sourceLayout } from "../commands.ts";
 import {
   configurationFromCbor,
   configurationToCbor,
-  groupFrom,
   type GroupId,
-  noGroup,
+  ownerLayout,
   type ShardConfiguration,
 } from "../config.ts";
 import { copyKey, emptyGroupState, GainingShard, type GroupState, HostedShard, type OwnerChange } from "./state.ts";
 import type { CborValue } from "../../../raft/encoding/cbor.ts";
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
 import { arrayFrom, arrayOf, counterFrom, formatValue, ShapeError } from "../../../raft/encoding/fields.ts";
+import { fromValue, nullable, toValue } from "../../../raft/encoding/layout.ts";
 import { endFrame, frameOf, FrameReader } from "../../../raft/encoding/snapshot_frames.ts";
 
 const magic = "balsa-shards";
@@ -83,11 +83,11 @@ function partsOf({ serving, frozen, gaining, obligations, countsMemory }: Readon
       content: contentOf(hosted),
     })),
     ...[...gaining].sort(byShard).map(([shard, copy]): Part => ({
-      item: [gainingFrame, shard, sourceToCbor(copy.source), copy.later.map(changeToCbor)],
+      item: [gainingFrame, shard, toValue(sourceLayout, copy.source), copy.later.map(changeToCbor)],
       content: copy.chunks,
     })),
     ...[...obligations.values()].sort(byName).map((obligation): Part => ({
-      item: [obligationFrame, obligation.shard, sourceToCbor(obligation)],
+      item: [obligationFrame, obligation.shard, toValue(sourceLayout, obligation)],
       content: [],
     })),
   ];
@@ -118,14 +118,14 @@ function* slicesOf(header: CborValue, parts: readonly Part[]): IterableIterator<
 }
 
 function changeToCbor(change: OwnerChange): CborValue {
-  return change.kind === "gained" ? [sourceToCbor(change.source)] : [change.frozenAt, change.to];
+  return change.kind === "gained" ? [toValue(nullable(sourceLayout), change.source)] : [change.frozenAt, change.to];
 }
 
 function changeFromCbor(cbor: CborValue): OwnerChange {
   const items = arrayFrom(cbor, "a change of a shard's owner");
-  if (items.length === 1) return { kind: "gained", source: sourceFrom(items[0]) };
+  if (items.length === 1) return { kind: "gained", source: fromValue(nullable(sourceLayout), items[0]) };
   const [frozenAt, to] = arrayOf(items, 2, "the reassignment of a shard");
-  return { kind: "reassigned", frozenAt: counterFrom(frozenAt, 1, "frozenAt"), to: groupFrom(to, noGroup) };
+  return { kind: "reassigned", frozenAt: fromValue(frozenAtLayout, frozenAt), to: fromValue(ownerLayout, to) };
 }
 
 function headerFrom(items: readonly CborValue[]): {
@@ -209,13 +209,13 @@ export class GroupSnapshotReader {
   #part(items: readonly CborValue[]): void {
     switch (items[0]) {
       case servingFrame: {
-        const shard = shardFrom(arrayOf(items, 2, "a shard")[1]);
+        const shard = fromValue(shardLayout, arrayOf(items, 2, "a shard")[1]);
         return this.#hosted((hosted) => this.#state.serving.set(shard, hosted));
       }
       case lostFrame: {
         const [, shard, frozenAt, to] = arrayOf(items, 4, "a reassigned shard");
-        const name = copyNameFrom(shard, frozenAt);
-        const owner = groupFrom(to, noGroup);
+        const name = { shard: fromValue(shardLayout, shard), frozenAt: fromValue(frozenAtLayout, frozenAt) };
+        const owner = fromValue(ownerLayout, to);
         return this.#hosted((hosted) => {
           this.#state.frozen.set(copyKey(name), { ...name, to: owner, hosted });
         });
@@ -223,14 +223,14 @@ export class GroupSnapshotReader {
       case gainingFrame: {
         const [, shard, source, later] = arrayOf(items, 4, "a gained shard");
         const changes = arrayFrom(later, "later changes").map(changeFromCbor);
-        const copy = new GainingShard(someSourceFrom(source), changes, this.#options);
-        this.#state.gaining.set(shardFrom(shard), copy);
+        const copy = new GainingShard(fromValue(sourceLayout, source), changes, this.#options);
+        this.#state.gaining.set(fromValue(shardLayout, shard), copy);
         this.#content = (bytes) => copy.load(bytes.slice());
         return;
       }
       case obligationFrame: {
         const [, shard, source] = arrayOf(items, 3, "a copy to be dropped");
-        const obligation = { shard: shardFrom(shard), ...someSourceFrom(source) };
+        const obligation = { shard: fromValue(shardLayout, shard), ...fromValue(sourceLayout, source) };
         this.#state.obligations.set(copyKey(obligation), obligation);
         return;
       }
@@ -301,7 +301,7 @@ export class MergedSnapshot {
       if (isFirst) headerFrom(items);
       isFirst = false;
       if (items[0] === servingFrame) {
-        const shard = shardFrom(items[1]);
+        const shard = fromValue(shardLayout, items[1]);
         isWanted = !this.shards.has(shard);
         this.shards.add(shard);
       } else if (items[0] !== contentFrame) isWanted = false;
@@ -341,7 +341,7 @@ export async function indexOfSnapshot(chunks: AsyncIterable<Uint8Array>): Promis
   const frames = new FrameReader((item) => {
     const items = arrayFrom(item, "a snapshot frame");
     if (count === 0) ({ configuration } = headerFrom(items));
-    else if (items[0] === servingFrame) offsets.set(shardFrom(items[1]), frames.end);
+    else if (items[0] === servingFrame) offsets.set(fromValue(shardLayout, items[1]), frames.end);
     else if (items[0] === lastFrame) expected = counterFrom(items[1], 0, "the number of frames");
     else if (items[0] !== contentFrame) {
       throw new ShapeError(`a frame of kind ${formatValue(items[0])} is not expected here`);

@@ -7,7 +7,7 @@
 import { ExpiryBudget } from "../../machine/machine.ts";
 import { type KvStatus, kvStatusOf } from "../../protocol.ts";
 import { LeaseExpirer, proposeAll } from "../../server/leader_tasks.ts";
-import { LeaderRule, mayCountMemory, quotaFor } from "../../server/quota.ts";
+import { mayCountMemory, quotaFor, RepeatedProposal } from "../../server/quota.ts";
 import { VersionUpgrader } from "../../server/version_upgrader.ts";
 import { historiesPerGroup } from "../../state/watches.ts";
 import { Connections } from "../connections.ts";
@@ -113,7 +113,7 @@ export class ShardServer implements AsyncDisposable {
   readonly #mover: Mover;
   readonly #leaseExpirer: LeaseExpirer;
   readonly #versions: VersionUpgrader;
-  readonly #accounting: LeaderRule;
+  readonly #accounting: RepeatedProposal;
   readonly #running: Promise<void>;
 
   private constructor(
@@ -163,10 +163,12 @@ export class ShardServer implements AsyncDisposable {
         replica.submitDecoded(command, machine.commandCodec.encode(command), onEnded);
       },
     });
-    this.#accounting = new LeaderRule({
+    this.#accounting = new RepeatedProposal({
       clock: opened.clock,
       isDue: () => leader.leads && !machine.state.countsMemory,
-      propose: () => mayCountMemory(replica) && void leader.submit({ kind: "countMemory" }).catch(onFailed),
+      propose: () => {
+        if (mayCountMemory(replica)) leader.submit({ kind: "countMemory" }).catch(onFailed);
+      },
     });
     this.#service = new GroupService({
       machine,

@@ -28,7 +28,7 @@ import type { OperatorRefusal } from "../../../raft/embed/open.ts";
 import { Access } from "../../../raft/service/server/access.ts";
 import type { ServiceRequest } from "../../../raft/service/protocol.ts";
 import type { Waiting } from "../../../raft/service/served_machine.ts";
-import { doneToCbor, itemReply, refusalToCbor } from "../../../raft/service/replies.ts";
+import { doneToCbor, itemReply, refusalReply } from "../../../raft/service/replies.ts";
 import { answerRequest, refusalOfInvalid, type Served } from "../../../raft/service/server/requests.ts";
 import type { ServingNode } from "../../../raft/service/server/server.ts";
 import { type ServiceStatus, statusToCbor } from "../../../raft/service/status.ts";
@@ -79,11 +79,11 @@ export class GroupService {
       // These requests read or delete a whole shard. So only the nodes of other groups, and clients with permission to
       // take snapshots, may send them.
       const refusal = this.#access(client.caller).authorize("admin", null);
-      if (refusal !== null) return respond(refusalToCbor(refusal));
+      if (refusal !== null) return respond(refusalReply(refusal));
     }
     switch (request.kind) {
       case "badRequest":
-        return respond(refusalToCbor(refusalOfInvalid(request.problem, this.#served(0, undefined))));
+        return respond(refusalReply(refusalOfInvalid(request.problem, this.#served(0, undefined))));
       case "shard":
         return this.#forShard(request, respond, client, hold);
       case "fetch":
@@ -145,13 +145,13 @@ export class GroupService {
   ): void {
     const { machine } = this.#options;
     const problem = rejectInternalOperation(request) ?? misplacedIn(shard, request, machine.state.configuration);
-    if (problem !== null) return respond(refusalToCbor({ kind: "badRequest", message: problem }));
+    if (problem !== null) return respond(refusalReply({ kind: "badRequest", message: problem }));
     const hosted = machine.state.serving.get(shard);
     if (request.kind === "wait" && hosted === undefined) {
       const refusal = this.#access(client.caller).authorize("read", [request.query]);
-      if (refusal !== null) return respond(refusalToCbor(refusal));
+      if (refusal !== null) return respond(refusalReply(refusal));
       const rest = this.#remainingChanges(shard, request.query);
-      return respond(rest === null ? refusalToCbor(this.#elsewhere) : itemReply(rest, kvProtocol.answer));
+      return respond(rest === null ? refusalReply(this.#elsewhere) : itemReply(rest, kvProtocol.answer));
     }
     answerRequest(this.#access(client.caller, this.#served(shard, hosted)), request, respond, client, hold);
   }
@@ -250,18 +250,18 @@ export class GroupService {
     if (group !== machine.group) return respond(this.#notThisGroup(group));
     const command = { kind: "drop", shard, frozenAt, since } as const;
     node.replica.submitDecoded(command, machine.commandCodec.encode(command), (outcome) => {
-      if (outcome.kind === "notDone") return respond(refusalToCbor(node.refusal(outcome.reason, outcome.leader)));
+      if (outcome.kind === "notDone") return respond(refusalReply(node.refusal(outcome.reason, outcome.leader)));
       if (outcome.kind === "done" && outcome.result.kind === "accepted") return respond(stepDoneReply);
       const why = outcome.kind === "unknown"
         ? outcome.reason
         : `the group refused to drop its copy: ${JSON.stringify(outcome.result)}`;
-      respond(refusalToCbor({ kind: "unavailable", message: why }));
+      respond(refusalReply({ kind: "unavailable", message: why }));
     });
   }
 
-  #notThisGroup(group: number): CborValue {
+  #notThisGroup(group: number): BodyWriter {
     const message = `this is group ${this.#options.machine.group}, not ${group}`;
-    return refusalToCbor({ kind: "unavailable", message });
+    return refusalReply({ kind: "unavailable", message });
   }
 
   #fetch({ shard, source, offset, by }: Extract<GroupRequest, { readonly kind: "fetch" }>, respond: Respond): void {
@@ -272,7 +272,7 @@ export class GroupService {
     if (typeof copy === "string") return respond(notGivenReply(copy));
     const chunk = this.#copies.read(copy, offset);
     if (chunk !== null) return respond(chunkReply(chunk));
-    respond(refusalToCbor({ kind: "unavailable", message: `shard ${shard} has no data at offset ${offset}` }));
+    respond(refusalReply({ kind: "unavailable", message: `shard ${shard} has no data at offset ${offset}` }));
   }
 }
 

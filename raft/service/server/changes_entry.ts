@@ -36,6 +36,16 @@
 import { deduplicationSince, speculativeEntriesSince } from "../../core/version.ts";
 import { CborReader } from "../../encoding/cbor_reader.ts";
 import { CborWriter } from "../../encoding/cbor_writer.ts";
+import {
+  bytes,
+  type Inline,
+  inline,
+  type Layout,
+  list,
+  nullable,
+  unsigned,
+  writeVariant,
+} from "../../encoding/layout.ts";
 import type { Shape } from "../../encoding/shape.ts";
 import type { CommandCodec } from "../../node/state_machine.ts";
 import { commandPool, type SessionCommand } from "../protocol.ts";
@@ -90,6 +100,24 @@ export type SpeculativeEntry<Result> = ChangesEntry<Result> | BeginEntry;
 /** Any command in the log. */
 export type LogCommand<Command, Result> = SessionCommand<Command> | SpeculativeEntry<Result>;
 
+const beginFields = inline({ id: unsigned });
+const serialFields = inline({ session: unsigned, firstSerial: unsigned, lowestSerial: unsigned, endSerial: unsigned });
+
+/** The results follow the serial numbers in the same array. */
+function batchLayout<Result>(result: Layout<Result | null>): Layout<ExecutedBatch<Result>> {
+  return {
+    write(to, batch) {
+      to.array(serialFields.width + batch.results.length);
+      serialFields.write(to, batch);
+      for (const item of batch.results) result.write(to, item);
+    },
+    read(from) {
+      const length = from.array() - serialFields.width;
+      return Object.assign(serialFields.read(from), { results: Array.from({ length }, () => result.read(from)) });
+    },
+  };
+}
+
 /** A shared scratch buffer. Sharing is safe because every use is synchronous. */
 const writer = new CborWriter(4096);
 
@@ -99,54 +127,32 @@ const writer = new CborWriter(4096);
  */
 export class LogCodec<Command, Result> implements CommandCodec<LogCommand<Command, Result>> {
   readonly #protocol: CommandCodec<SessionCommand<Command>>;
-  readonly #result: Shape<Result>;
+  readonly #changesFields: Inline<Omit<ChangesEntry<Result>, "kind" | "rejectsDuplicates">>;
 
   /** `protocol` encodes the commands of clients. */
   constructor(protocol: CommandCodec<SessionCommand<Command>>, result: Shape<Result>) {
     this.#protocol = protocol;
-    this.#result = result;
+    const batches = list(batchLayout(nullable(result)));
+    this.#changesFields = inline({ id: unsigned, after: unsigned, changes: bytes, batches });
   }
 
   /** See {@link CommandCodec}. */
   encode(command: LogCommand<Command, Result>): Uint8Array {
     if (command.kind !== "changes" && command.kind !== "begin") return this.#protocol.encode(command);
     writer.reset();
-    if (command.kind === "begin") {
-      writer.array(2);
-      for (const field of [beginCode, command.id]) writer.integer(field);
-      return writer.finishIn(commandPool);
-    }
-    const { id, after, changes, batches, rejectsDuplicates } = command;
-    writer.array(5);
-    for (const field of [rejectsDuplicates ? deduplicatedCode : changesCode, id, after]) writer.integer(field);
-    writer.bytes(changes);
-    writer.array(batches.length);
-    for (const { session, firstSerial, lowestSerial, endSerial, results } of batches) {
-      writer.array(4 + results.length);
-      for (const field of [session, firstSerial, lowestSerial, endSerial]) writer.integer(field);
-      for (const result of results) {
-        if (result === null) writer.null();
-        else this.#result.write(writer, result);
-      }
-    }
+    if (command.kind === "begin") writeVariant(writer, beginCode, beginFields, command);
+    else writeVariant(writer, command.rejectsDuplicates ? deduplicatedCode : changesCode, this.#changesFields, command);
     return writer.finishIn(commandPool);
   }
 
   /** See {@link CommandCodec}. */
-  decode(bytes: Uint8Array): LogCommand<Command, Result> {
-    const reader = new CborReader(bytes);
+  decode(input: Uint8Array): LogCommand<Command, Result> {
+    const reader = new CborReader(input);
     const [fields, code] = [reader.array(), reader.unsigned()];
-    if (code === beginCode && fields === 2) return { kind: "begin", id: reader.unsigned() };
+    if (code === beginCode && fields === 2) return { kind: "begin", ...beginFields.read(reader) };
     const rejectsDuplicates = code === deduplicatedCode;
-    if ((code !== changesCode && !rejectsDuplicates) || fields !== 5) return this.#protocol.decode(bytes);
-    const [id, after, changes] = [reader.unsigned(), reader.unsigned(), reader.bytes()];
-    const batches = Array.from({ length: reader.array() }, () => {
-      const count = reader.array() - 4;
-      const [session, firstSerial] = [reader.unsigned(), reader.unsigned()];
-      const [lowestSerial, endSerial] = [reader.unsigned(), reader.unsigned()];
-      const results = Array.from({ length: count }, () => reader.skipNull() ? null : this.#result.read(reader));
-      return { session, firstSerial, lowestSerial, endSerial, results };
-    });
+    if ((code !== changesCode && !rejectsDuplicates) || fields !== 5) return this.#protocol.decode(input);
+    const { id, after, changes, batches } = this.#changesFields.read(reader);
     reader.end();
     return { kind: "changes", id, after, changes, batches, rejectsDuplicates };
   }

@@ -16,7 +16,7 @@ import { currentVersion } from "../../node/state_machine.ts";
 import type { Consistency } from "../../embed/replicated_state_machine.ts";
 import type { ServedMachine } from "../served_machine.ts";
 import type { ServiceRequest, SessionCommand, SessionResult } from "../protocol.ts";
-import { doneToCbor, itemReply, listReply, type Refusal, refusalToCbor } from "../replies.ts";
+import { doneToCbor, itemReply, listReply, type Refusal, refusalReply } from "../replies.ts";
 import { type ServiceStatus, statusToCbor } from "../status.ts";
 import { tokensResult } from "../tokens.ts";
 import { chunkReply, type ViewChunk, type Views } from "../views.ts";
@@ -69,7 +69,7 @@ export function answerRequest<Command, Result, Query, Answer>(
 ): void {
   switch (request.kind) {
     case "badRequest":
-      return respond(refusalToCbor(refusalOfInvalid(request.problem, served)));
+      return respond(refusalReply(refusalOfInvalid(request.problem, served)));
     case "status":
       return respond(doneToCbor(statusToCbor(served.status())));
     case "execute":
@@ -106,10 +106,10 @@ function view<Command, Result, Query, Answer>(
 ): void {
   const { views } = served;
   if (views === undefined) {
-    return respond(refusalToCbor({ kind: "badRequest", message: "this server has no state that can be backed up" }));
+    return respond(refusalReply({ kind: "badRequest", message: "this server has no state that can be backed up" }));
   }
   const reply = (chunk: ViewChunk | Refusal): void =>
-    respond("kind" in chunk ? refusalToCbor(chunk) : chunkReply(chunk));
+    respond("kind" in chunk ? refusalReply(chunk) : chunkReply(chunk));
   const fail = (error: unknown): void => respond(failWith(error));
   if (id !== 0) return void views.next(id, query).then(reply, fail);
   // Do a linearizable read first, so that the view includes every write that was acknowledged before the request.
@@ -123,12 +123,12 @@ function execute<Command, Result, Query, Answer>(
   clientVersion: number,
 ): void {
   const problem = prematureIn(command, served);
-  if (problem !== null) return respond(refusalToCbor(refusalOfInvalid(problem, served)));
+  if (problem !== null) return respond(refusalReply(refusalOfInvalid(problem, served)));
   served.submit(command, entry, (outcome) => {
-    if (outcome.kind === "notDone") return respond(refusalToCbor(served.refusal(outcome.reason, outcome.leader)));
+    if (outcome.kind === "notDone") return respond(refusalReply(served.refusal(outcome.reason, outcome.leader)));
     if (outcome.kind === "unknown") {
       return respond(
-        refusalToCbor({ kind: "unknown", message: `this server does not know the outcome: ${outcome.reason}` }),
+        refusalReply({ kind: "unknown", message: `this server does not know the outcome: ${outcome.reason}` }),
       );
     }
     const { result } = outcome;
@@ -141,7 +141,7 @@ function execute<Command, Result, Query, Answer>(
       respond(listReply(results, shape));
     } else if (result.kind === "tokens") respond(listReply(result.results, tokensResult));
     else if (result.kind === "opened") respond(doneToCbor(result.session));
-    else if (result.kind !== "changes") respond(refusalToCbor(result));
+    else if (result.kind !== "changes") respond(refusalReply(result));
   });
 }
 
@@ -170,9 +170,9 @@ function read<Command, Result, Query, Answer>(
   answered: (answers: readonly Answer[]) => void,
 ): void {
   served.read(queries, consistency, (outcome) => {
-    if (outcome.kind === "notDone") return respond(refusalToCbor(served.refusal(outcome.reason, outcome.leader)));
+    if (outcome.kind === "notDone") return respond(refusalReply(served.refusal(outcome.reason, outcome.leader)));
     if (outcome.kind === "failed") return respond(failWith(outcome.error));
-    if ("kind" in outcome.answer) return respond(refusalToCbor(outcome.answer));
+    if ("kind" in outcome.answer) return respond(refusalReply(outcome.answer));
     // The node calls this callback while it processes its events, so an uncaught exception would stop the node.
     try {
       answered(outcome.answer);
@@ -191,22 +191,22 @@ function wait<Command, Result, Query, Answer>(
 ): void {
   const { waiting, protocol: { answer: shape, waitsAtLeader } } = served.machine;
   if (waiting === undefined) {
-    return respond(refusalToCbor({ kind: "badRequest", message: "this machine does not support long-poll queries" }));
+    return respond(refusalReply({ kind: "badRequest", message: "this machine does not support long-poll queries" }));
   }
   const known = waitMs === 0 ? null : waiting.look(query);
   if (known !== null) return respond(itemReply(known, shape));
   const { id, leader } = served.node;
-  if (leader !== id && waitsAtLeader?.(query)) return respond(refusalToCbor(served.refusal("notLeader", leader)));
+  if (leader !== id && waitsAtLeader?.(query)) return respond(refusalReply(served.refusal("notLeader", leader)));
   read(served, [query], "linearizable", respond, ([current]) => {
     const available = waitMs === 0 ? current : waiting.look(query);
     if (available !== null && available !== undefined) return respond(itemReply(available, shape));
     const answer = (found: Answer | null): void =>
       respond(
         found === null
-          ? refusalToCbor({ kind: "unavailable", message: "this server no longer serves this query" })
+          ? refusalReply({ kind: "unavailable", message: "this server no longer serves this query" })
           : itemReply(found, shape),
       );
     if (waiting.wait(query, { waitMs, answer, isWanted: () => client.isOpen })) return hold();
-    respond(refusalToCbor({ kind: "tooManyWaiting", message: "too many queries are waiting at this server" }));
+    respond(refusalReply({ kind: "tooManyWaiting", message: "too many queries are waiting at this server" }));
   });
 }

@@ -30,7 +30,7 @@ import type { ServedMachine } from "../served_machine.ts";
 import type { ServiceRequest, SessionResult } from "../protocol.ts";
 import { maxSurveyMs, Overruns } from "./overruns.ts";
 import { SpeculativeExecutor } from "./speculation.ts";
-import { failureReply, type Refusal, refusalOf, refusalToCbor } from "../replies.ts";
+import { failureReply, type Refusal, refusalOf, refusalReply } from "../replies.ts";
 import { answerRequest, type Served } from "./requests.ts";
 import { SpeculativeSessions } from "./speculative_sessions.ts";
 import { Sessions } from "./sessions.ts";
@@ -181,8 +181,8 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
       service: this,
       handle: (request, respond, client, hold) => {
         const refusal = this.#rules.objection?.(request, client.version) ?? null;
-        if (typeof refusal === "string") respond(refusalToCbor({ kind: "badRequest", message: refusal }));
-        else if (refusal !== null) respond(refusalToCbor(refusal));
+        if (typeof refusal === "string") respond(refusalReply({ kind: "badRequest", message: refusal }));
+        else if (refusal !== null) respond(refusalReply(refusal));
         else answerRequest(this.#accessOf(client.caller), request, respond, client, hold);
       },
       authorizeOperator: (caller) => this.#accessOf(caller).authorizeOperator(),
@@ -487,7 +487,7 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
       readRequest,
       onRequest: (request, respond, client, hold) => {
         if (handler !== null) handler.handle(request, respond, client, hold);
-        else respond(refusalToCbor({ kind: "unavailable", message: "this node is starting" }));
+        else respond(refusalReply({ kind: "unavailable", message: "this node is starting" }));
       },
       failureReply: (failure) => failureReply(failure, isCommand(failure.request)),
       authorizeOperator: (caller) =>

@@ -36,7 +36,11 @@ Deno.test("configuration: the number of shards is limited, and each owner must b
 
 Deno.test("group protocol: an unknown command, a chunk of text and a refusal in place of a status are rejected", () => {
   assertThrows(() => groupCommandCodec.decode(encodeCbor([99])), ShapeError, "group command 99 is unknown");
-  assertThrows(() => groupCommandCodec.decode(encodeCbor([18, 0, 1, 0, "text", true])), ShapeError, "must be bytes");
+  assertThrows(
+    () => groupCommandCodec.decode(encodeCbor([18, 0, 1, 0, "text", true])),
+    ShapeError,
+    "a byte string expected",
+  );
   assertThrows(() => groupStatusFromReply([3, "starting"]), ShapeError, "the server answered 3");
 });
 

@@ -13,7 +13,6 @@ import { ShardServer } from "../../../kv/shards/server/server.ts";
 import { BackupError } from "../../../raft/admin/backup.ts";
 import { NodeOptionsError } from "../../../raft/embed/options.ts";
 import type { CborValue } from "../../../raft/encoding/cbor.ts";
-import { refusalToCbor } from "../../../raft/service/replies.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { until } from "../../support/until.ts";
 import { assertCode } from "../assert_code.ts";
@@ -117,7 +116,7 @@ Deno.test("group: refuses requests for another group's copy, or for bytes past t
     const connections = new Connections({ ...simulation.process("operator").start(), connectTimeoutMs: 1_000 });
     const destination = { address: world.groups(1)[1]?.[0] ?? "", clusterName: clusterNameOf(1) };
     const assertRefused = async (request: CborValue, message: string): Promise<void> =>
-      assertEquals(await connections.ask(destination, request, 1_000), refusalToCbor({ kind: "unavailable", message }));
+      assertEquals(await connections.ask(destination, request, 1_000), [3, message]);
     const source = (group: number) => ({ group, frozenAt, since: frozenAt });
     const fetch = (group: number, offset: number) =>
       fetchToCbor({ shard: 0, source: source(group), offset, by: null }, 0);

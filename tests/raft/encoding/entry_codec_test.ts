@@ -6,14 +6,12 @@ import { CborError, type CborValue, encodeCbor } from "../../../raft/encoding/cb
 import { CborReader } from "../../../raft/encoding/cbor_reader.ts";
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
 import {
+  entryId,
   readConfiguration,
   readEntry,
-  readEntryId,
-  readSnapshotMeta,
+  snapshotMeta,
   writeConfiguration,
   writeEntry,
-  writeEntryId,
-  writeSnapshotMeta,
 } from "../../../raft/encoding/entry_codec.ts";
 import { cpuMsOf } from "../../support/cpu_time.ts";
 
@@ -84,10 +82,10 @@ Deno.test("entry codec: the bytes match the documented format", () => {
 
 Deno.test("entry codec: entry ids, configurations and snapshot metadata round-trip", () => {
   const id = { index: 9, term: 4 };
-  assertEquals(readEntryId(new CborReader(written((writer) => writeEntryId(writer, id)))), id);
+  assertEquals(entryId.read(new CborReader(written((writer) => entryId.write(writer, id)))), id);
   assertEquals(readConfiguration(new CborReader(written((writer) => writeConfiguration(writer, joint)))), joint);
   const snapshot = { last: id, configuration: joint };
-  assertEquals(readSnapshotMeta(new CborReader(written((writer) => writeSnapshotMeta(writer, snapshot)))), snapshot);
+  assertEquals(snapshotMeta.read(new CborReader(written((writer) => snapshotMeta.write(writer, snapshot)))), snapshot);
 });
 
 Deno.test("entry codec: entries that no leader could have written are refused", () => {

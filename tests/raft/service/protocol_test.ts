@@ -21,7 +21,7 @@ import {
   itemsReader,
   listReply,
   type Refusal,
-  refusalToCbor,
+  refusalReply,
   type Reply,
   replyReader,
 } from "../../../raft/service/replies.ts";
@@ -208,8 +208,10 @@ const readItems = itemsReader(protocol.result);
 
 Deno.test("service protocol: replies are decoded as they were sent, and have the documented bytes", () => {
   for (const [refusal, body] of refusals) {
-    assertEquals(refusalToCbor(refusal), body);
     const bytes = encodeCbor(body);
+    const writer = new CborWriter();
+    refusalReply(refusal)(writer);
+    assertEquals(writer.finish(), bytes);
     assertEquals<unknown>(readNumber(bytes, 0, false), { body: refusal, end: bytes.length });
   }
   assertEquals(readNumber(encodeCbor(doneToCbor(7)), 0, false).body, { kind: "done", done: 7 });
@@ -230,7 +232,7 @@ Deno.test("service protocol: an invalid reply closes the connection", () => {
   assertThrows(
     () => readNumber(encodeCbor([12]), 0, false),
     CborError,
-    "Cannot read the reply: no reply of kind 12 has 1",
+    "Cannot read the reply: reply 12 is unknown",
   );
 });
 

@@ -232,7 +232,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     name: "key-of-another-shard-taken",
     origin: "a third-party client may map a key to the wrong shard",
     file: service,
-    find: '    if (problem !== null) return respond(refusalToCbor({ kind: "badRequest", message: problem }));\n',
+    find: '    if (problem !== null) return respond(refusalReply({ kind: "badRequest", message: problem }));\n',
     replace: "",
     whyItMatters: "a write is acknowledged, but no other client will ever find it",
   },
