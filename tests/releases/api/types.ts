@@ -1,0 +1,100 @@
+/**
+ * A model of the public API at the level of types, which can be stored and compared between releases.
+ *
+ * @module
+ */
+
+/** A property, method or parameter. */
+export interface Slot {
+  readonly type: Type;
+  readonly isOptional: boolean;
+}
+
+export interface Signature {
+  /** The constraints of the type parameters. */
+  readonly constraints: readonly Type[];
+  readonly parameters: readonly Slot[];
+  readonly returns: Type;
+}
+
+export type Type =
+  | { readonly kind: "keyword" | "variable"; readonly name: string }
+  /** `base` is the keyword that includes the literal. */
+  | { readonly kind: "literal"; readonly name: string; readonly base: string }
+  /** A type of {@link Api.definitions}, or a built-in one. */
+  | { readonly kind: "named"; readonly name: string; readonly parts: readonly Type[] }
+  /** Any other syntax, such as an array or a conditional type. It is compared part by part. */
+  | { readonly kind: "form"; readonly name: string; readonly parts: readonly Type[] }
+  | { readonly kind: "union" | "intersection"; readonly parts: readonly Type[] }
+  | { readonly kind: "object"; readonly members: Readonly<Record<string, Slot>> }
+  | { readonly kind: "function"; readonly overloads: readonly Signature[] };
+
+export interface Definition {
+  readonly variables: readonly { readonly name: string; readonly constraint: Type; readonly default?: Type }[];
+  readonly type: Type;
+  /** Programs receive the instances of a class, and never build them from their members. */
+  readonly isClass: boolean;
+}
+
+export interface Api {
+  /** The name of the definition of each export, by `ENTRY_POINT NAME`. A value `x` is defined as `typeof x`. */
+  readonly exports: Readonly<Record<string, string>>;
+  readonly definitions: Readonly<Record<string, Definition>>;
+}
+
+export const keyword = (name: string): Type => ({ kind: "keyword", name });
+
+function substitute(type: Type, values: ReadonlyMap<string, Type>): Type {
+  if (values.size === 0) return type;
+  return JSON.parse(JSON.stringify(type), (_, part) => part?.kind === "variable" && values.get(part.name) || part);
+}
+
+/** Returns the alternatives of a type, with aliases, inheritance and utility types such as `Pick` resolved. */
+export function alternativesOf(type: Type, api: Api): Type[] {
+  const resolve = (part: Type): Type[] => alternativesOf(part, api);
+  switch (type.kind) {
+    case "union":
+      return type.parts.flatMap(resolve);
+    case "intersection":
+      return type.parts.map(resolve).reduce((all, next) => all.flatMap((left) => next.map((one) => merge(left, one))));
+    case "named": {
+      const definition = api.definitions[type.name];
+      if (definition === undefined) return applyUtility(type.name, type.parts, api) ?? [type];
+      const values = definition.variables.map((one, at) =>
+        [one.name, type.parts[at] ?? one.default ?? one.constraint] as const
+      );
+      return resolve(substitute(definition.type, new Map(values)));
+    }
+    case "keyword":
+      if (type.name === "boolean") return ["true", "false"].map((name) => ({ kind: "literal", name, base: "boolean" }));
+      return [type];
+    default:
+      return [type];
+  }
+}
+
+/** Intersects two types. The members of `right` override those of `left`, and a built-in base becomes a member. */
+function merge(left: Type, right: Type): Type {
+  const membersOf = (type: Type): Readonly<Record<string, Slot>> =>
+    type.kind === "object"
+      ? type.members
+      : { [`(${"name" in type ? type.name : type.kind})`]: { type, isOptional: false } };
+  return { kind: "object", members: { ...membersOf(left), ...membersOf(right) } };
+}
+
+function applyUtility(name: string, [subject, keys]: readonly Type[], api: Api): Type[] | null {
+  if (subject === undefined || !["Pick", "Omit", "Partial", "Required", "Readonly"].includes(name)) return null;
+  const objects = alternativesOf(subject, api);
+  if (!objects.every((one) => one.kind === "object")) return null;
+  const listed = (keys ? alternativesOf(keys, api) : []).map((key) => key.kind === "literal" && JSON.parse(key.name));
+  return objects.map(({ members }) => ({
+    kind: "object",
+    members: Object.fromEntries(
+      Object.entries(members)
+        .filter(([key]) => listed.includes(key) === (name === "Pick"))
+        .map((
+          [key, slot],
+        ) => [key, { ...slot, isOptional: name === "Partial" || (slot.isOptional && name !== "Required") }]),
+    ),
+  }));
+}
