@@ -5,16 +5,13 @@
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { KvServer, ShardController, ShardServer } from "../../mod.ts";
 import { runProgram } from "../../shell/program.ts";
+import { type Bundle, unpackBundle } from "../releases/bundle.ts";
 import { RecordedOutput } from "../shell/fakes.ts";
 
 Deno.test("a store with hash tags runs a transaction from the command line, and tells earlier releases to upgrade", async () => {
   await using cleanup = new AsyncDisposableStack();
   const directory = cleanup.adopt(await Deno.makeTempDir(), (path) => Deno.remove(path, { recursive: true }));
-  const packed = await Deno.open(new URL("../releases/13b5482.js.gz", import.meta.url));
-  await Deno.writeFile(`${directory}/earlier.js`, packed.readable.pipeThrough(new DecompressionStream("gzip")));
-  const earlier: Pick<typeof import("../../mod.ts"), "Clerk" | "KvServer"> = await import(
-    `file://${directory}/earlier.js`
-  );
+  const earlier: Bundle = await import(await unpackBundle("13b5482", directory));
   const listen = "127.0.0.1:0";
   const node = (id: string) => ({ id, listen, peers: { [id]: listen }, dataDir: `${directory}/${id}`, onEvent() {} });
   const clusterName = "shard-controller";

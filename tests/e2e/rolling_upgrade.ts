@@ -7,6 +7,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { lockQueuesSince } from "../../kv/version.ts";
 import { Clerk } from "../../mod.ts";
+import { unpackBundle } from "../releases/bundle.ts";
 import { until } from "../support/until.ts";
 import { ProcessCluster } from "../support/process_cluster.ts";
 
@@ -150,9 +151,7 @@ class ClientProcess {
 
 /** Unpacks the module of an earlier release, and writes the node and client programs for both releases. */
 async function writePrograms(directory: string, earlier: string): Promise<void> {
-  const packed = await Deno.open(new URL(`../releases/${earlier}.js.gz`, import.meta.url));
-  await Deno.writeFile(`${directory}/earlier.js`, packed.readable.pipeThrough(new DecompressionStream("gzip")));
-  for (const [name, release] of [["first", `file://${directory}/earlier.js`], ["now", now]] as const) {
+  for (const [name, release] of [["first", await unpackBundle(earlier, directory)], ["now", now]] as const) {
     await Deno.writeTextFile(`${directory}/${name}_node.ts`, nodeProgram(release));
     await Deno.writeTextFile(`${directory}/${name}_clients.ts`, clientProgram(release));
   }

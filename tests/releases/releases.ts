@@ -1,21 +1,29 @@
 /**
- * The releases that later releases must stay compatible with. For a release with a new storage format or new names, add
- * a row below and create two files:
+ * The releases that later releases must stay compatible with. For a new release, make a checkout of it, add a row to
+ * each of the two tables below, and create its files. Tests use only these files, so they need no history.
  *
  * ```sh
+ * mkdir CHECKOUT && git archive RELEASE | tar -x -C CHECKOUT
+ *
+ * # Stored data and names, if the release has new ones: RELEASE.tgz and RELEASE.txt
  * deno run -A tests/releases/write.ts CHECKOUT DIRECTORY
  * tar czf tests/releases/RELEASE.tgz --owner=0 --group=0 --numeric-owner -C DIRECTORY .
  * deno run -A tests/releases/names.ts --write
  * git mv tests/releases/next.txt tests/releases/RELEASE.txt
+ *
+ * # Results, digests and snapshots of the seeded logs: RELEASE_replay.json
+ * deno run -A tests/releases/replay/main.ts record RELEASE CHECKOUT
+ *
+ * # The types of the public API: RELEASE_api.json.gz
+ * deno run -A tests/releases/api/main.ts RELEASE CHECKOUT
+ *
+ * # Nodes and clients, for `tests/e2e/rolling_upgrade.ts` and `tests/e2e/mixed_cluster_long_test.ts`: RELEASE.js.gz
+ * echo 'export * from "CHECKOUT/mod.ts";' > RELEASE.ts
+ * deno bundle --minify --no-config --output RELEASE.js RELEASE.ts && gzip -9n RELEASE.js
  * ```
  *
- * The nodes and clients of a release must interoperate with those of later releases. For a test of a rolling upgrade
- * (`tests/e2e/rolling_upgrade.ts`), bundle them as `RELEASE.js.gz`, so that it needs no checkout of that release:
- *
- * ```sh
- * echo 'export { Clerk, KvServer, Lock } from "CHECKOUT/mod.ts";' > RELEASE.ts
- * deno bundle --minify --no-config --output RELEASE.js RELEASE.ts && gzip -9 RELEASE.js
- * ```
+ * Before a release with a new cluster version, add its commands to the logs in `replay/`. If you change the log of an
+ * existing version, record all releases again. Always record from a release's checkout, never from the working tree.
  *
  * @module
  */
@@ -37,8 +45,14 @@ export const releases: readonly Release[] = [
   { name: "38b9880", clusterVersion: 7, namesHash: "8a3d3a3d0fd3d4df4b9c77799ca640848f6ca790a2c8695ffefd0e7f2bd27377" },
 ];
 
-/** The releases that this code is compared with, oldest first. Their recordings are in `NAME_replay.json`. */
-export const comparedReleases: readonly Pick<Release, "name" | "clusterVersion">[] = [
-  { name: "13b5482", clusterVersion: 6 },
-  { name: "bc2362f2", clusterVersion: 7 },
+/** A release that this code is compared with. It has the files `NAME_replay.json` and `NAME.js.gz`. */
+export interface ComparedRelease extends Pick<Release, "name" | "clusterVersion"> {
+  /** Whether `NAME_api.json.gz` holds its types. */
+  readonly hasApi: boolean;
+}
+
+/** The compared releases, oldest first. */
+export const comparedReleases: readonly ComparedRelease[] = [
+  { name: "13b5482", clusterVersion: 6, hasApi: false },
+  { name: "bc2362f2", clusterVersion: 7, hasApi: true },
 ];
