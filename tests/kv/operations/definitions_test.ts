@@ -45,7 +45,7 @@ function limitsOf({ fields }: Definition): { readonly strings: TextLimits[]; rea
 }
 
 Deno.test("operations: a new operation has a new code and an unreleased, documented cluster version", async () => {
-  const page = await Deno.readTextFile(new URL("../../../docs/upgrades.md", import.meta.url));
+  const page = await Deno.readTextFile(new URL("../../../kv/protocol.ts", import.meta.url));
   for (const { kind, code, since } of operationDefinitions) {
     assert(!isQuery({ kind }), `a query is also called ${kind}; choose another kind`);
     assert(code !== 0 && code !== 6, `code ${code} is reserved; give ${kind} one more than the highest code`);
@@ -59,8 +59,11 @@ Deno.test("operations: a new operation has a new code and an unreleased, documen
       since > releasedVersion && since <= currentVersion,
       `set the \`since\` of ${kind} to currentVersion (raft/core/version.ts), which must be above ${releasedVersion}`,
     );
-    const row = page.split("\n").find((line) => line.startsWith(`| ${since} `));
-    assert(row?.includes(kind), `mention ${kind} in the table row for version ${since} in docs/upgrades.md`);
+    const row = page.split("\n").find((line) => line.startsWith(` * | ${kind} `));
+    assert(
+      row?.includes(`since cluster version ${since}`),
+      `give ${kind} and its cluster version a row in kv/protocol.ts`,
+    );
   }
 });
 
