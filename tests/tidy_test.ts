@@ -172,6 +172,7 @@ const mayImport: ImportRules = {
     "raft/encoding/",
     "raft/ports/clock.ts",
     "raft/ports/thresholds.ts",
+    "raft/ports/work.ts",
   ],
   "kv/state/open_kv/": [
     "kv/limits.ts",
@@ -182,6 +183,7 @@ const mayImport: ImportRules = {
   ],
   "kv/operations/": [
     "raft/ports/thresholds.ts",
+    "raft/ports/work.ts",
     "kv/state/",
     "kv/limits.ts",
     "kv/values.ts",

@@ -14,6 +14,7 @@ import {
   type SnapshotMeta,
   zeroEntryId,
 } from "../core/types.ts";
+import { countWork } from "../ports/work.ts";
 import type { NodeContext } from "./context.ts";
 
 /** Maximum number of entries applied between two clock reads. Slices are smaller when the state machine is slow. */
@@ -160,6 +161,7 @@ export class ApplyQueue {
     }
     // Copy the id, because a reference to the entry would keep its command in memory.
     this.#last = { index, term };
+    countWork(entries.length);
     this.#node.applier.apply(entries);
   }
 

@@ -38,6 +38,7 @@ import { SnapshotExchange } from "./snapshots.ts";
 import { Ticker } from "./ticker.ts";
 import { Timestamps } from "./timestamps.ts";
 import type { Timer } from "../ports/clock.ts";
+import { countWork } from "../ports/work.ts";
 import type { StorageStatus } from "../storage/storage.ts";
 
 /** Time, in milliseconds, for which the state machine may run before the node yields to the event loop. */
@@ -555,7 +556,10 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
         `${leader} knows that entry ${matchIndex} was acknowledged, but the log ends at ${last}`,
       );
     }
-    for (const message of ready.messages) transport.send(message);
+    for (const message of ready.messages) {
+      countWork(message.type === "AppendEntries" ? 1 + message.entries.length : 1);
+      transport.send(message);
+    }
     if (ready.persist !== null) this.#writer.write(ready.persist);
     if (ready.restoreSnapshot !== null) this.#replicaCheck.restored();
     this.#applyQueue.add(ready.restoreSnapshot, ready.committedEntries);

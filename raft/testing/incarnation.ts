@@ -5,6 +5,7 @@
  *
  * @module
  */
+import { type CostModel, Processor } from "./processor.ts";
 import type { Scheduler } from "./scheduler.ts";
 
 /** The state of a process. */
@@ -17,13 +18,16 @@ export class Incarnation {
   /** The process id; unique within a simulation. */
   readonly processId: number;
   readonly #scheduler: Scheduler;
+  /** Null if work takes no time. */
+  readonly #processor: Processor | null;
   #state: LifeState = "running";
   #held: (() => void)[] = [];
   readonly #onKill: ((reason: KillReason) => void)[] = [];
 
-  /** Starts a run. */
-  constructor(scheduler: Scheduler, label: string, processId: number) {
+  /** Starts a run. Without `cost`, work takes no time. */
+  constructor(scheduler: Scheduler, label: string, processId: number, cost?: CostModel) {
     this.#scheduler = scheduler;
+    this.#processor = cost === undefined ? null : new Processor(scheduler, label, cost);
     this.label = label;
     this.processId = processId;
   }
@@ -41,8 +45,23 @@ export class Incarnation {
     return this.#state !== "dead";
   }
 
-  /** Runs `callback` now, defers it while the process is paused, or drops it if the process is dead. */
+  /** The units of work done so far; 0 without a cost model. */
+  get workUnits(): number {
+    return this.#processor?.units ?? 0;
+  }
+
+  /** How far the work of its current turn has taken the process ahead of virtual time, in milliseconds. */
+  get aheadMs(): number {
+    return this.#processor?.aheadMs ?? 0;
+  }
+
+  /** Runs `callback` now, defers it while the process is busy or paused, or drops it if the process is dead. */
   deliver(callback: () => void): void {
+    if (this.#processor === null) this.#dispatch(callback);
+    else this.#processor.run(() => this.#dispatch(callback));
+  }
+
+  #dispatch(callback: () => void): void {
     if (this.#state === "running") callback();
     else if (this.#state === "paused") this.#held.push(callback);
   }

@@ -97,6 +97,7 @@ export type { DirectoryLock, FileOptions, FileSystem, StorageFile } from "../por
 export type { WalLimits } from "../storage/wal.ts";
 
 export { type RunOutcome, Scheduler, SchedulerError } from "./scheduler.ts";
+export { type CostModel, TurnBudgetError } from "./processor.ts";
 export { SeededRandom } from "./seeded_random.ts";
 export { Trace } from "./trace.ts";
 export { Incarnation, type KillReason, type LifeState } from "./incarnation.ts";

@@ -116,6 +116,8 @@ export class NetworkLink {
    * share its bandwidth.
    */
   busyUntilMs = 0;
+  /** Bytes sent, including lost ones. */
+  sentBytes = 0;
 
   /** Created by {@link NetworkLinks}. */
   constructor(from: NetworkMachine, to: NetworkMachine) {

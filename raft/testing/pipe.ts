@@ -154,6 +154,7 @@ export class Pipe implements OpenPipe {
     if (this.#isCut) return this.#lose(unit);
     const core = this.#core;
     core.counters.bytes += unit.length;
+    this.link.sentBytes += unit.length;
     if (!isFrame) return this.#sendInOrder(unit);
     const isHandshake = this.#frames++ === 0;
     if (isHandshake) {
@@ -251,7 +252,7 @@ export class Pipe implements OpenPipe {
     this.#batchTurn = scheduler.eventsRun;
     this.#lastArrivalMs = Math.max(
       this.#lastArrivalMs,
-      scheduler.nowMs + departureMs + this.#core.latencyMs(this.link),
+      scheduler.nowMs + this.#sender.incarnation.aheadMs + departureMs + this.#core.latencyMs(this.link),
     );
     scheduler.at(this.#lastArrivalMs, () => {
       if (this.#batch === batch) this.#batch = [];

@@ -57,6 +57,7 @@ export class Scheduler {
   /** Number of queued immediates that have not run yet. It is at most `batchSize`. */
   #queuedImmediates = 0;
   #failure: { readonly error: unknown } | null = null;
+  readonly #afterTurn: (() => void)[] = [];
 
   /** Creates a scheduler. The scheduler adds the time of every event to the hash of `trace`. */
   constructor(trace: Trace | null = null) {
@@ -87,6 +88,11 @@ export class Scheduler {
   at(timeMs: number, callback: () => void): Timer {
     if (Number.isNaN(timeMs)) throw new SchedulerError("Cannot schedule an event: its time is NaN");
     return this.#queue.push(timeMs < this.#nowMs ? this.#nowMs : timeMs, callback);
+  }
+
+  /** Calls `callback` once the current event and its microtasks have run, before time advances. */
+  afterTurn(callback: () => void): void {
+    this.#afterTurn.push(callback);
   }
 
   /** Fails the current or next run, which then rejects with `error`. Only the first failure counts. */
@@ -132,6 +138,7 @@ export class Scheduler {
   };
 
   #step(run: ActiveRun): RunOutcome | null {
+    while (this.#afterTurn.length > 0) this.#afterTurn.shift()?.();
     if (this.#failure !== null) {
       const { error } = this.#failure;
       this.#failure = null;

@@ -41,14 +41,14 @@ export class SimulatedTime {
     return this.#rate;
   }
 
-  /** Monotonic local time in milliseconds. */
-  monotonicMs(): number {
-    return this.#anchorLocalMs + (this.#scheduler.nowMs - this.#anchorVirtualMs) * this.#rate;
+  /** Monotonic local time in milliseconds, `aheadMs` of virtual time from now. */
+  monotonicMs(aheadMs = 0): number {
+    return this.#anchorLocalMs + (this.#scheduler.nowMs + aheadMs - this.#anchorVirtualMs) * this.#rate;
   }
 
-  /** Local wall-clock time in whole milliseconds since the Unix epoch. */
-  wallMs(): number {
-    return Math.floor(simulationEpochMs + this.#wallOffsetMs + this.monotonicMs());
+  /** Local wall-clock time in whole milliseconds since the Unix epoch, `aheadMs` of virtual time from now. */
+  wallMs(aheadMs = 0): number {
+    return Math.floor(simulationEpochMs + this.#wallOffsetMs + this.monotonicMs(aheadMs));
   }
 
   /**
@@ -85,17 +85,18 @@ export class SimulatedClock implements Clock {
 
   /** Returns the monotonic time of the machine, in milliseconds. */
   monotonicMs(): number {
-    return this.#time.monotonicMs();
+    return this.#time.monotonicMs(this.#incarnation.aheadMs);
   }
 
   /** Returns the wall-clock time of the machine, in whole milliseconds since the Unix epoch. */
   wallMs(): number {
-    return this.#time.wallMs();
+    return this.#time.wallMs(this.#incarnation.aheadMs);
   }
 
   /** Calls `callback` once after `delayMs` of the machine's local time, unless the process has died by then. */
   after(delayMs: number, callback: () => void): Timer {
-    return new ClockTimer(this.#scheduler, this.#time, this.#incarnation, Math.max(0, delayMs), callback);
+    const fromNowMs = this.#incarnation.aheadMs * this.#time.rate + Math.max(0, delayMs);
+    return new ClockTimer(this.#scheduler, this.#time, this.#incarnation, fromNowMs, callback);
   }
 }
 

@@ -50,6 +50,11 @@ export class SimulatedNetwork implements PortDirectory {
     return this.#core.links.machine(name).requestsTo;
   }
 
+  /** Returns the number of bytes that one machine has sent to another, including lost ones. */
+  bytesSent(from: string, to: string): number {
+    return this.#core.links.link(from, to).sentBytes;
+  }
+
   /** Returns the network for a process on the machine `name`. When the process dies, its ports and connections close. */
   endpoint(name: string, incarnation: Incarnation): Network {
     const machine = this.#core.links.machine(name);

@@ -14,6 +14,7 @@ import { type Clock, sleep } from "../ports/clock.ts";
 import type { CrashPolicy } from "./disk_directory.ts";
 import { Incarnation, type LifeState } from "./incarnation.ts";
 import type { NetworkProfile } from "./network_links.ts";
+import type { CostModel } from "./processor.ts";
 import { Scheduler } from "./scheduler.ts";
 import { SeededRandom } from "./seeded_random.ts";
 import { SimulatedClock, SimulatedTime } from "./simulated_clock.ts";
@@ -30,6 +31,8 @@ export interface SimulationOptions {
   readonly network?: Partial<NetworkProfile>;
   /** Default properties of all disks. {@link MachineProfile.disk} overrides them for one machine. */
   readonly disk?: Partial<DiskProfile>;
+  /** Makes work take virtual time, and limits the work in one turn of an event loop. By default work is free. */
+  readonly cost?: CostModel;
   /** Whether the trace also records the events as human-readable lines. */
   readonly record?: boolean;
   /**
@@ -59,6 +62,8 @@ export class Simulation implements SimulatedWorld, Disposable {
   readonly network: SimulatedNetwork;
   /** The clock for the code that drives the simulation. It does not drift, and killing a process does not affect it. */
   readonly clock: Clock;
+  /** What work costs, or undefined if it is free. */
+  readonly cost: CostModel | undefined;
   readonly #processes = new Map<string, SimulatedProcess>();
   readonly #disk: Partial<DiskProfile>;
   readonly #guard: boolean;
@@ -66,6 +71,7 @@ export class Simulation implements SimulatedWorld, Disposable {
   /** Starts at time 0, without machines. */
   constructor(options: SimulationOptions) {
     this.seed = options.seed;
+    this.cost = options.cost;
     this.trace = new Trace({ record: options.record === true });
     this.scheduler = new Scheduler(this.trace);
     this.random = new SeededRandom(options.seed);
@@ -197,6 +203,8 @@ export interface SimulatedWorld {
   readonly random: SeededRandom;
   /** The network between the machines. */
   readonly network: SimulatedNetwork;
+  /** What work costs, or undefined if it is free. */
+  readonly cost?: CostModel | undefined;
 }
 
 /** A machine and its process. */
@@ -237,15 +245,20 @@ export class SimulatedProcess {
     return this.#lives;
   }
 
+  /** The units of work that the process has done since it last started; 0 without {@link SimulationOptions.cost}. */
+  get workUnits(): number {
+    return this.#incarnation?.workUnits ?? 0;
+  }
+
   /**
    * Starts the process. Pass the returned platform to the node or client that runs in the process. Throws if the
    * process is already alive.
    */
   start(): Platform {
     if (this.isAlive) throw new Error(`Cannot start process ${this.name}: it is ${this.state}; kill it first`);
-    const { scheduler, random, network } = this.#world;
+    const { scheduler, random, network, cost } = this.#world;
     const life = ++this.#lives;
-    const incarnation = new Incarnation(scheduler, `${this.name}#${life}`, this.#number * 1_000 + life);
+    const incarnation = new Incarnation(scheduler, `${this.name}#${life}`, this.#number * 1_000 + life, cost);
     this.#incarnation = incarnation;
     this.#note("start");
     return {

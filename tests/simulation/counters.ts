@@ -126,6 +126,7 @@ export const rareNames = [
   "restart of the whole cluster",
   "cluster replaced under its clients",
   "write after healing with a minority down",
+  "backlogs drained under load",
   "run between distant nodes",
   "state loaded in several chunks",
   "command call failed as notDone",

@@ -72,6 +72,7 @@ export const scenarioNames = [
   "rebuilds",
   "replicate",
   "deploys",
+  "steady",
 ] as const;
 
 /** The name of a scenario. */

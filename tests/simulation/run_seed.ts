@@ -25,6 +25,7 @@ import { runDeploys } from "./replicate/deploys.ts";
 import { runReplicate } from "./replicate/replicate.ts";
 import type { RunOptions, SeedReport } from "./seed_report.ts";
 import { isShardFocus } from "./shards/shard_focuses.ts";
+import { runSteady } from "./steady/steady.ts";
 import type { SwarmPlan } from "./swarm_plan.ts";
 import { NewestCalls, releases, withNewestOperations } from "./upgrades.ts";
 import { Violation, violationOf } from "./violation.ts";
@@ -144,6 +145,7 @@ const scenarios: Readonly<Record<ScenarioName, (seed: number, options: RunOption
   rebuilds: runRebuilds,
   replicate: runReplicate,
   deploys: runDeploys,
+  steady: runSteady,
 };
 
 function isScenario(focus: FocusName): focus is ScenarioName {

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { SimulationError } from "../../raft/testing/mod.ts";
+import { SimulationError, TurnBudgetError } from "../../raft/testing/mod.ts";
 
 /** Names of the checks. The invariants that are checked after each Raft step are not listed; see `invariants/`. */
 export type EndCheckName =
@@ -23,6 +23,9 @@ export type EndCheckName =
   | "clusters"
   | "liveness"
   | "convergence"
+  | "backlog"
+  | "cost"
+  | "turn-budget"
   | "divergence"
   | "determinism"
   | "harness";
@@ -45,6 +48,7 @@ export class Violation extends Error {
  */
 export function violationOf(error: unknown): Violation {
   if (error instanceof Violation) return error;
+  if (error instanceof TurnBudgetError) return new Violation("turn-budget", error.message, { cause: error });
   const text = error instanceof Error ? error.stack ?? error.message : String(error);
   return new Violation(error instanceof SimulationError ? "liveness" : "node-failure", text, { cause: error });
 }
