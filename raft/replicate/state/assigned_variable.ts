@@ -4,10 +4,17 @@
  * @module
  */
 
-/** String and template literals, whose text is not code. */
-const literals = /"(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*'|`(?:[^`\\]|\\[^])*`/g;
+/** Comments, strings and template literals, whose text is not code. */
+const literals = /\/\/.*|\/\*[^]*?\*\/|"(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*'|`(?:[^`\\]|\\[^])*`/g;
 /** The code within a template literal. */
 const substitutions = /(?<=\$\{)[^}]*/g;
+
+function withoutLiterals(code: string): string {
+  return code.replace(literals, (literal) => {
+    const inner = literal.startsWith("`") ? literal.match(substitutions) : null;
+    return inner?.map(withoutLiterals).join(";") ?? " ";
+  });
+}
 
 /**
  * Searches a command's source code for an assignment to a destructured field of the state. Returns the name of the
@@ -15,7 +22,7 @@ const substitutions = /(?<=\$\{)[^}]*/g;
  * the state, whereas `({ list }) => list.push(1)` does.
  */
 export function assignedVariable(command: string): string | null {
-  const source = command.replace(literals, (literal) => literal.match(substitutions)?.join(";") ?? "0");
+  const source = withoutLiterals(command);
   const [, names = ""] = /^[^(]*\(\s*\{([^{}]*)\}/.exec(source) ?? [];
   for (const part of names.split(",")) {
     const [, key = "", variable = key] = /^\s*([\w$]+)\s*(?::\s*([\w$]+))?/.exec(part) ?? [];

@@ -206,6 +206,11 @@ Deno.test("replicate: a command that assigns to a destructured variable instead 
   for (const [name, command] of Object.entries(wrong)) assertEquals(assignedVariable(String(command)), name);
   assertEquals(assignedVariable("({ visits: count }) => { count--; }"), "visits");
   assertEquals(assignedVariable("({ id }) => `order ${id++}`"), "id");
+  assertEquals(assignedVariable("({ id }) => { /* it's new */ id++; return 'done'; }"), "id");
+  assertEquals(assignedVariable("({ id }) => { // a ` sign\n id++; return `done`; }"), "id");
+  assertEquals(assignedVariable("({ id }) => { log('http://host'); id++; }"), "id");
+  assertEquals(assignedVariable('({ page }) => `/items${page ? "?page=" + page : ""}`'), null);
+  assertEquals(assignedVariable('({ "order-id": id }) => id++'), null);
   const right: ((...values: never[]) => unknown)[] = [
     (state: { visits: number }, by: number) => state.visits += by,
     ({ visits, list }: State) => list[0] = visits,
