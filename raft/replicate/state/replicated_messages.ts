@@ -50,5 +50,10 @@ export const replicatedMessages = {
   // Results, which the session table stores.
   notInitialized: "The initial state is not set yet",
   resultTooLarge: (bytes: number, limit: number): string => `The result has ${bytes} bytes: ${limit} is the limit`,
+  tooManyEntries: (entries: number, limit: number): string =>
+    `The state would have ${entries} entries: ${limit} is the limit. Keep a large collection in a ReplicatedMap, ` +
+    "whose entries do not count",
+  bufferResized: "Cannot transfer or resize the buffer of a Uint8Array in the state: put in a new one",
+  async: "Commands and reads cannot be async: await before the call, and pass the result as an argument",
   unprintable: "The command threw a value that cannot be converted to text",
 } as const;

@@ -548,9 +548,7 @@ function copyResult<Result>(result: Result): Result {
   // The async function will throw if it uses the state after its first `await`, because the transaction has ended by
   // then. Ignore that rejection: the caller gets the error below.
   result.catch(() => {});
-  throw new StateError(
-    "Commands and reads cannot be async: await before the call, and pass the result as an argument",
-  );
+  throw new StateError(replicatedMessages.async);
 }
 
 /**

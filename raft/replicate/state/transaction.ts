@@ -355,7 +355,7 @@ export class Transaction implements View, Run {
         continue;
       }
       if (original instanceof Uint8Array && original.length !== (value as Uint8Array).length) {
-        throw new StateError("Cannot transfer or resize the buffer of a Uint8Array in the state: put in a new one");
+        throw new StateError(replicatedMessages.bufferResized);
       }
       // A placeholder can be filled now, because an undo would remove it from the state. An existing opaque object must
       // stay unchanged until `commit`.
@@ -367,10 +367,7 @@ export class Transaction implements View, Run {
       if (at >= 0) throw new StateError(`${pathOf({ parent: place, key: at, depth: 0 })} is a hole: use splice`);
     }
     if (this.#entries > maxEntries) {
-      throw new StateError(
-        `The state would have ${this.#entries} entries: ${maxEntries} is the limit. Keep a large collection in ` +
-          "a ReplicatedMap, whose entries do not count",
-      );
+      throw new StateError(replicatedMessages.tooManyEntries(this.#entries, maxEntries));
     }
     this.#own?.reset();
   }
