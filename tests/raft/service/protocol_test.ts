@@ -201,6 +201,8 @@ const refusals: readonly (readonly [Refusal, CborValue])[] = [
   [{ kind: "diskFull", message: "m" }, [7, "m"]],
   [{ kind: "tooManyWaiting", message: "m" }, [8, "m"]],
   [{ kind: "elsewhere", number: 3 }, [9, 3]],
+  [{ kind: "forbidden", message: "m" }, [10, "m"]],
+  [{ kind: "failed", message: "m" }, [11, "m"]],
 ];
 
 const readNumber = replyReader((reader) => reader.unsigned());

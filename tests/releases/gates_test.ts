@@ -1,0 +1,35 @@
+/**
+ * Pins the version gates of released cluster versions. With a lower gate, a node would send what an older member cannot
+ * read. With a higher one, it would apply existing log entries differently.
+ *
+ * @module
+ */
+import { assertEquals } from "@std/assert";
+import * as kvGates from "../../kv/version.ts";
+import * as raftGates from "../../raft/core/version.ts";
+import { comparedReleases } from "./releases.ts";
+
+const released = {
+  speculativeEntriesSince: 4,
+  messagePartsSince: 5,
+  excerptsSince: 6,
+  fetchRequesterSince: 6,
+  keepVersionsSince: 6,
+  compactChangesSince: 7,
+  countMemorySince: 7,
+  deduplicationSince: 7,
+  failedReplySince: 7,
+  hashTagsSince: 7,
+  keyTtlsSince: 7,
+  lockQueuesSince: 7,
+  scopedIdsSince: 7,
+  scopedShardsSince: 7,
+  systemAreaSince: 7,
+  timeStepsSince: 7,
+};
+
+Deno.test("released version gates are unchanged, and a new gate has an unreleased cluster version", () => {
+  const lastReleased = Math.max(...comparedReleases.map(({ clusterVersion }) => clusterVersion));
+  const gates = Object.entries({ ...raftGates, ...kvGates }).filter(([name]) => name.endsWith("Since"));
+  assertEquals<unknown>(Object.fromEntries(gates.filter(([, since]) => Number(since) <= lastReleased)), released);
+});
