@@ -40,7 +40,8 @@ export { quote, truncate } from "./encoding/truncate.ts";
 export { isLoopback, parseAddress, portInUse } from "./ports/network.ts";
 export { clusterIdOfBackup } from "./admin/backup.ts";
 export { programIn, type StoredProgram } from "./replicate/stored_program.ts";
-export { readAddress, readPeers, readServers, splitAddress } from "./settings/addresses.ts";
+export { splitAddress } from "./ports/split_address.ts";
+export { readAddress, readPeers, readServers } from "./settings/addresses.ts";
 export {
   bytes,
   dashed,

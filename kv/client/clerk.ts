@@ -51,6 +51,7 @@ import { innerSlices } from "../../raft/service/session_snapshot.ts";
 import { askStatus } from "../../raft/service/status.ts";
 import { FetchError, fetchView } from "../../raft/service/views.ts";
 import type { BodyWriter } from "../../raft/wire/rpc.ts";
+import { isWrongAddress } from "../../raft/wire/rpc_client.ts";
 
 /** The options of a Clerk, with all defaults filled in. */
 export interface StoreCallsOptions extends Pick<ClerkOptions, "connect" | "onWaiting" | "sessions" | "token"> {
@@ -170,9 +171,8 @@ export class StoreCalls extends KeyCalls {
    * import { Clerk, KvServer } from "@balsa/balsa";
    *
    * const dataDir = await Deno.makeTempDir();
-   * await using server = await KvServer.start({ id: "n1", listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" }, dataDir });
-   * await using clerk = new Clerk([server.address]);
-   * {
+   * await using server = await KvServer.start({ id: "n1", listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" }, dataDir
+   * }); await using clerk = new Clerk([server.address]); {
    *   await using lease = await clerk.lease({ ttlMs: 5000 });
    *   await clerk.put("members/n1", "here", { lease: lease.id });
    *   console.log(await clerk.count({ prefix: "members/" })); // 1
@@ -454,6 +454,7 @@ export class Clerk extends StoreCalls implements AsyncDisposable {
   #codeOf(error: unknown, signal: AbortSignal | undefined): ClerkErrorCode {
     if (this.#closing.signal.aborted) return "closed";
     if (signal?.aborted) return "aborted";
+    if (isWrongAddress(error)) return "invalid";
     return error instanceof FetchError && error.isForbidden ? "forbidden" : "timeout";
   }
 }

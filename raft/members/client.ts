@@ -7,7 +7,7 @@ import { nameOf } from "../core/types.ts";
 import { type About, type MemberChange, type MemberReply, NodeClient } from "./protocol.ts";
 import { type Clock, realClock, sleep } from "../ports/clock.ts";
 import { realNetwork } from "../ports/real_network.ts";
-import { expectAddresses, type Network } from "../ports/network.ts";
+import { AddressError, expectAddresses, type Network } from "../ports/network.ts";
 import type { TlsOptions } from "../ports/tls_files.ts";
 import { networkWith } from "../ports/tls_network.ts";
 import { anonymousHello } from "../wire/hello.ts";
@@ -235,6 +235,9 @@ export class MembersClient {
         problem = "the change is still in progress";
       } catch (error) {
         if (error instanceof MembersError) throw error;
+        if (error instanceof AddressError && !mayHaveStarted()) {
+          throw new MembersError(`Cannot ${attempt}: ${error.message}`, "notDone");
+        }
         problem = error instanceof Error ? error.message : String(error);
         onWaiting?.(problem);
       }
@@ -252,6 +255,7 @@ export class MembersClient {
     const problems: string[] = [];
     const queue = [...this.#addresses];
     const asked = new Set<string>();
+    let wrongAddresses = 0;
     for (let address = queue.shift(); address !== undefined; address = queue.shift()) {
       // Earlier releases could write an empty address into the log.
       if (address === "" || asked.has(address)) continue;
@@ -259,6 +263,7 @@ export class MembersClient {
       const node = await NodeClient.dial(address, { network, clock, hello, timeoutMs: askTimeoutMs });
       if (!(node instanceof NodeClient)) {
         problems.push(node.reason);
+        if (node.kind === "unreachable" && node.isWrongAddress) wrongAddresses++;
         continue;
       }
       const about = await node.about().catch(() => null);
@@ -279,7 +284,7 @@ export class MembersClient {
         problems.push(`${address} ${describeLeaderless(about, node.hello.clusterId)}`);
       }
     }
-    throw new Error(problems.join("; "));
+    throw new (wrongAddresses === asked.size ? AddressError : Error)(problems.join("; "));
   }
 }
 

@@ -7,6 +7,7 @@
  *
  * @module
  */
+import { splitAddress } from "./split_address.ts";
 
 /**
  * The callbacks of a {@link Socket}'s owner. The owner gets the socket in one turn of the event loop, and the callbacks
@@ -131,15 +132,11 @@ export class AddressError extends Error {
 
 /** Parses `HOST:PORT`. Throws {@link AddressError}. */
 export function parseAddress(text: string): Address {
-  const match = /^(?:\[([0-9A-Fa-f:.]+)\]|([^\s:[\]/]+)):(\d{1,5})$/.exec(text);
-  const hostname = match?.[1] ?? match?.[2];
-  const port = Number(match?.[3]);
-  if (hostname === undefined || !(port <= 65_535)) {
-    const example = /^\[|::/.test(text) ? "[fd00::1]:7001" : "127.0.0.1:7001";
-    const zone = /:.*%/.test(text) ? "; an IPv6 zone is not supported, so use an address that is not link-local" : "";
-    throw new AddressError(`Cannot use the address "${text}": write HOST:PORT, for example ${example}${zone}`);
-  }
-  return { hostname, port };
+  const parts = splitAddress(text);
+  if ("host" in parts) return { hostname: parts.host, port: parts.port };
+  const example = /^\[|::/.test(text) ? "[fd00::1]:7001" : "127.0.0.1:7001";
+  const problem = parts.problem.replace(`"${text}"`, () => "it");
+  throw new AddressError(`Cannot use the address "${text}": write HOST:PORT, for example ${example}; ${problem}`);
 }
 
 /**

@@ -11,10 +11,18 @@
 import { firstVersion } from "../core/version.ts";
 import type { Clock } from "../ports/clock.ts";
 import { messageOf } from "../ports/file_system.ts";
-import { ConnectionRefusedError, isLoopback, type Network, parseAddress, type Socket } from "../ports/network.ts";
+import {
+  AddressError,
+  ConnectionRefusedError,
+  isLoopback,
+  type Network,
+  parseAddress,
+  type Socket,
+} from "../ports/network.ts";
 import { addressStaggerMs, discardSocket, race, socketOrError } from "../ports/race.ts";
 import { Connection } from "./connection.ts";
 import { decodeHelloReply, encodeHello, type Hello, type HelloReply } from "./hello.ts";
+import { isHttpResponse } from "./http_hint.ts";
 import type { WireLimits } from "./limits.ts";
 
 /** The timing of a dial, in milliseconds. */
@@ -58,9 +66,14 @@ export type DialOutcome =
   | { readonly kind: "connected"; readonly connection: Connection; readonly reply: HelloReply }
   /**
    * The node did not answer. `isPortClosed` is set if the machine refused the connection because nothing listens on the
-   * port.
+   * port. `isWrongAddress` is set if no node can ever answer there: the address is malformed, or the port speaks HTTP.
    */
-  | { readonly kind: "unreachable"; readonly reason: string; readonly isPortClosed: boolean }
+  | {
+    readonly kind: "unreachable";
+    readonly reason: string;
+    readonly isPortClosed: boolean;
+    readonly isWrongAddress?: boolean;
+  }
   /** The node refused the connection, or is not the intended node. `reply` is set if its reply could be decoded. */
   | { readonly kind: "refused"; readonly reason: string; readonly reply?: HelloReply };
 
@@ -147,6 +160,8 @@ class Dialler {
       // The port counts as closed if any one address reports it closed. The other addresses may have failed only
       // because this machine cannot use their IP version (IPv4 or IPv6).
       isPortClosed: !signal.aborted && failures.some(({ isPortClosed }) => isPortClosed),
+      // An HTTP server on one IP address of a name says nothing about a node that is starting on another.
+      isWrongAddress: failures.length === ips.length && failures.every(({ isWrongAddress }) => isWrongAddress),
     };
   }
 
@@ -185,6 +200,11 @@ class Dialler {
         if (checked.kind !== "connected") connection.close(checked.reason);
         end(checked);
       },
+      oversized(header) {
+        if (!isHttpResponse(header)) return;
+        const reason = `${address} speaks HTTP; give the node's --listen port, not its --api or --http port`;
+        end({ kind: "unreachable", reason, isPortClosed: false, isWrongAddress: true });
+      },
       closed: (reason) => end(unreachable(`${address}: ${reason}`)),
     });
     const onAbort = (): void => connection.close(messageOf(signal.reason));
@@ -215,7 +235,8 @@ class Dialler {
 }
 
 function unreachable(error: unknown): DialOutcome {
-  return { kind: "unreachable", reason: messageOf(error), isPortClosed: error instanceof ConnectionRefusedError };
+  const isPortClosed = error instanceof ConnectionRefusedError;
+  return { kind: "unreachable", reason: messageOf(error), isPortClosed, isWrongAddress: error instanceof AddressError };
 }
 
 function checkHelloReply(item: Uint8Array, address: string, hello: Hello, connection: Connection): DialOutcome {

@@ -1,5 +1,6 @@
 /**
- * The answer to an HTTP request that was sent to a node's port by mistake, for example with curl or a browser.
+ * Recognizes mixed-up ports: an HTTP request that was sent to a node's port, for example with curl or a browser, and
+ * an HTTP server that answers in place of a node.
  *
  * @module
  */
@@ -23,4 +24,9 @@ export function httpHintFor(first: Uint8Array): Uint8Array | null {
   const head = "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\n" +
     `Content-Length: ${hint.length}\r\nConnection: close\r\n\r\n`;
   return new TextEncoder().encode(method === "HEAD" ? head : head + hint);
+}
+
+/** Returns whether the first bytes from a server begin an HTTP response. */
+export function isHttpResponse(first: Uint8Array): boolean {
+  return String.fromCharCode(...first.subarray(0, 4)) === "HTTP";
 }

@@ -49,12 +49,20 @@ export class RpcConnectError extends Error {
    * will not help.
    */
   readonly kind: "unreachable" | "refused";
+  /** Whether the address is malformed, or belongs to an HTTP server. */
+  readonly isWrongAddress: boolean;
 
   /** Used by {@link RpcClient.connect}. */
-  constructor(kind: "unreachable" | "refused", message: string) {
+  constructor(kind: "unreachable" | "refused", message: string, isWrongAddress = false) {
     super(message);
+    this.isWrongAddress = isWrongAddress;
     this.kind = kind;
   }
+}
+
+/** Returns whether connecting has failed because the address is malformed, or belongs to an HTTP server. */
+export function isWrongAddress(error: unknown): boolean {
+  return error instanceof RpcConnectError && error.isWrongAddress;
 }
 
 /** A request without an outcome yet. `readBody` decodes the reply's body for the callback. */
@@ -103,7 +111,9 @@ export class RpcClient {
     const limits = { ...wireLimits, ...options.limits };
     const hello = { ...anonymousHello, clusterName, token, nodeId };
     const outcome = await dial(network, address, { ...options, hello, limits });
-    if (outcome.kind !== "connected") throw new RpcConnectError(outcome.kind, outcome.reason);
+    if (outcome.kind !== "connected") {
+      throw new RpcConnectError(outcome.kind, outcome.reason, outcome.kind === "unreachable" && outcome.isWrongAddress);
+    }
     return new RpcClient(outcome.connection, outcome.reply, limits, onClosed);
   }
 

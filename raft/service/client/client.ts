@@ -116,6 +116,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     this.#link = new LeaderLink(addresses, this.#options, {
       isWanted: () => this.#pendingCalls > 0,
       onOpen: (link) => this.#connected(link),
+      onWrongAddresses: (reasons) => this.#calls().forEach((call) => call.fail("invalid", reasons)),
       members: this.#members,
     });
   }

@@ -32,6 +32,7 @@ import {
   type WaitingReason,
 } from "./options.ts";
 import { findRival } from "./cluster_survey.ts";
+import { WrongAddresses } from "./wrong_addresses.ts";
 import { statusRequest } from "../protocol.ts";
 import { AdaptiveTimeout, type KnownMembers, ServerList } from "./server_choice.ts";
 import { askStatus, readStatus } from "../status.ts";
@@ -92,6 +93,8 @@ interface LinkOwner {
   readonly isWanted: () => boolean;
   /** Called when a connection is ready. */
   readonly onOpen: (link: Link) => void;
+  /** Called if no node can answer at any of the client's addresses. */
+  readonly onWrongAddresses: (reasons: string) => void;
   /** What the client knows about its cluster. */
   readonly members: KnownMembers;
 }
@@ -102,6 +105,7 @@ export class LeaderLink {
   readonly #network: Network;
   readonly #owner: LinkOwner;
   readonly #servers: ServerList;
+  readonly #wrong: WrongAddresses;
   /** Former connections that still have unanswered requests. */
   readonly #draining = new Set<Link>();
   #current: Link | null = null;
@@ -150,6 +154,7 @@ export class LeaderLink {
     this.#pauses = new Backoff(minPauseMs, maxPauseMs, random);
     // Clients should not all start with the same server.
     this.#servers = new ServerList(addresses, Math.floor(random.next() * addresses.length), owner.members);
+    this.#wrong = new WrongAddresses(addresses);
   }
 
   /** The connection to send on; null if there is none. */
@@ -360,6 +365,7 @@ export class LeaderLink {
         ? await RpcClient.connect(this.#network, address, { clock, clusterName, token, ...connectOptions })
         : await connect(address, connectOptions);
       this.#dialTimeouts = 0;
+      this.#wrong.connected(address);
       if (clock.monotonicMs() - startedMs < this.#settings.attemptTimeoutMs) this.#dialTimeout.reset();
       if (client.server?.clusterId === "") return this.#dialled(await this.#askWhyWaiting(address, client));
       const others = this.#servers.unverified(address, client.server?.addresses ?? []);
@@ -381,6 +387,10 @@ export class LeaderLink {
       this.#servers.failed(address, clock.monotonicMs() - startedMs);
       if (this.#dialTimeout.isUsedUp(clock.monotonicMs() - startedMs)) this.#noteDialTimeout();
       this.setWaitReason("unreachable", address, messageOf(error));
+      // Once the client has reached its cluster, this is an outage like any other: a proxy may answer for a stopped
+      // node.
+      const reasons = this.#wrong.failed(address, error);
+      if (reasons !== null && this.#owner.members.clusterId === "") this.#owner.onWrongAddresses(reasons);
       if (isHint) {
         const detail = `the leader is at ${address}, which this client cannot reach: ${this.#waitReason.detail}`;
         this.#lastingReason = this.#waitReason = { reason: "unreachable", server: address, detail };

@@ -24,7 +24,7 @@ Deno.test("address: invalid addresses are refused with a message that shows the 
 
 Deno.test("address: the message for an invalid IPv6 address shows brackets, and names a zone as the cause", () => {
   assertThrows(() => parseAddress("fd00::1"), AddressError, "for example [fd00::1]:7001");
-  assertThrows(() => parseAddress("[fe80::1%lo]:7001"), AddressError, "an IPv6 zone is not supported");
+  assertThrows(() => parseAddress("[fe80::1%lo]:7001"), AddressError, "it has an IPv6 zone");
 });
 
 Deno.test("address: isLoopback accepts only loopback hosts", () => {

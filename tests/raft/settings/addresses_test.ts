@@ -1,5 +1,6 @@
 import { assertEquals, assertThrows } from "@std/assert";
-import { readAddress, readPeers, readServers, splitAddress } from "../../../raft/settings/addresses.ts";
+import { splitAddress } from "../../../raft/ports/split_address.ts";
+import { readAddress, readPeers, readServers } from "../../../raft/settings/addresses.ts";
 import { UsageError } from "../../../shell/common/failure.ts";
 
 Deno.test("splitAddress reads names, IPv4 and bracketed IPv6 addresses", () => {
