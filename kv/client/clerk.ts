@@ -268,13 +268,18 @@ export class StoreCalls extends KeyCalls {
   /** @internal */
   protected override watchSource(selection: WatchSelection): WatchSource {
     let scope = new ClusterScope();
+    let dueMs = Infinity;
+    const timed = <Result>(waitMs: number, request: Promise<Result>): Promise<Result> => {
+      dueMs = this.clock.monotonicMs() + waitMs;
+      return request.finally(() => dueMs = Infinity);
+    };
     const ask: WatchSource["ask"] = async (from, waitMs, signal) => {
       const query = { kind: "watch", ...selection, ...from, maxBytes: clerkWatchBytes } as const;
-      const answer = await this.#service.wait(query, { waitMs, signal, scope });
+      const answer = await timed(waitMs, this.#service.wait(query, { waitMs, signal, scope }));
       return "kind" in answer && answer.kind === "compacted" ? answer : expectAnswer("changes", answer);
     };
     const range = (query: RangeOptions): Promise<Page<RangeEntry>> =>
-      this.range({ ...query, timeoutMs: Infinity, scope });
+      timed(0, this.range({ ...query, timeoutMs: Infinity, scope }));
     /**
      * Returns the result of `read()`. That call fails if the cluster has been replaced by a different one at the same
      * addresses, because the watch's position is meaningless there. In that case, this function switches to the new
@@ -300,6 +305,7 @@ export class StoreCalls extends KeyCalls {
           };
         }),
       readAll: (signal) => inScope(() => readWatched(ask, range, selection, signal), () => source.readAll(signal)),
+      progress: () => ({ dueMs, index: null }),
     };
     return source;
   }

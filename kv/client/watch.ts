@@ -112,12 +112,29 @@ interface ReplacedReading {
   readonly isReplaced: true;
 }
 
+/**
+ * How far a watch has come. It also advances while the watched keys are quiet, and yield no event.
+ *
+ * @internal
+ */
+export interface WatchProgress {
+  /**
+   * When the oldest request in flight should be answered at the latest, in monotonic milliseconds; Infinity if there is
+   * none. A watch retries without limit, so only this shows that it has lost the cluster.
+   */
+  readonly dueMs: number;
+  /** All changes before the command with this index have been delivered; null if some are still buffered. */
+  readonly index: number | null;
+}
+
 /** The source of changes and snapshots for a {@link Watch}. */
 export interface WatchSource {
   /** Returns the changes starting at a position. Index 0 returns no changes, only the current position. */
   ask(from: WatchPosition, waitMs: number, signal: AbortSignal): Promise<WatchReading | ReplacedReading>;
   /** Reads a consistent snapshot of all watched keys. */
   readAll(signal: AbortSignal): Promise<WatchedState>;
+  /** The progress of the request in flight. Its `index` is null unless it is ahead of the last reading. */
+  progress(): WatchProgress;
 }
 
 /** The position that requests only future changes. */
@@ -164,6 +181,13 @@ export class Watch implements AsyncIterableIterator<WatchEvent>, AsyncDisposable
     // If the start fails, the first call of `next` also rejects, so the error need not be handled here.
     this.started.catch(() => {});
     this.#lastCall = this.started;
+  }
+
+  /** @internal */
+  get progress(): WatchProgress {
+    const { dueMs, index } = this.#source.progress();
+    const isBuffering = this.#at < this.#events.length || this.#position.offset > 0;
+    return { dueMs, index: isBuffering ? null : index ?? this.#position.index };
   }
 
   /** Returns the next event. On failure, rejects with a {@link ClerkError} and closes the watch. */

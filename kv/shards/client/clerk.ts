@@ -475,6 +475,7 @@ class SingleShardClient extends StoreCalls {
     return {
       ask: (from, waitMs, signal) => source.ask(from, waitMs, signal).catch(orReplaced),
       readAll: (signal) => source.readAll(signal).catch(orReplaced),
+      progress: source.progress,
     };
   }
 

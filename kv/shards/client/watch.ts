@@ -17,7 +17,7 @@
  * @module
  */
 import { anyOf } from "../../client/options.ts";
-import { fromNow, type WatchedState, type WatchSource } from "../../client/watch.ts";
+import { fromNow, type WatchedState, type WatchProgress, type WatchSource } from "../../client/watch.ts";
 import { clerkWatchWaitMs } from "../../limits.ts";
 import type { KeyChange, WatchPosition, WatchReading } from "../../state/watches.ts";
 
@@ -49,6 +49,7 @@ export class StoreReplacedError extends Error {
 /** The source of a watch over several shards. */
 export class ShardsWatch implements WatchSource {
   readonly #open: (signal: AbortSignal) => Promise<readonly WatchSource[]>;
+  #sources: readonly WatchSource[] = [];
   #cursors: readonly ShardCursor[] = [];
   /** Cancels the requests in flight. */
   #requests = new AbortController();
@@ -84,9 +85,15 @@ export class ShardsWatch implements WatchSource {
     }
   }
 
+  /** See {@link WatchSource}. The watch is as late as its latest shard. */
+  progress(): WatchProgress {
+    const dueMs = Math.min(...this.#sources.map((source) => source.progress().dueMs));
+    return { dueMs, index: this.#cursors.length === 0 ? null : this.#index };
+  }
+
   async #ask(from: WatchPosition, signal: AbortSignal): Promise<WatchReading> {
     if (this.#cursors.length === 0) {
-      const sources = await this.#open(signal);
+      const sources = this.#sources = await this.#open(signal);
       const positions = from.index > 0 ? sources.map(() => from) : await Promise.all(
         sources.map(async (source) => positionOf(await source.ask(fromNow, 0, signal))),
       );
@@ -112,7 +119,7 @@ export class ShardsWatch implements WatchSource {
 
   async #readAll(signal: AbortSignal): Promise<WatchedState> {
     this.#requests.abort();
-    const sources = await this.#open(signal);
+    const sources = this.#sources = await this.#open(signal);
     const states = await Promise.all(sources.map((source) => source.readAll(signal)));
     this.#start(sources, states.map(({ index }) => ({ index: index + 1, offset: 0 })));
     const entries = states.flatMap((state) => state.entries).sort((left, right) => left.key < right.key ? -1 : 1);
@@ -155,15 +162,16 @@ export class ShardsWatch implements WatchSource {
   }
 }
 
-/** Returns the next changes; the changes of one log entry are never split. */
-async function nextOf({ source, position }: ShardCursor, signal: AbortSignal): Promise<WatchReading> {
+/** Returns the next changes; the changes of one log entry are never split. Advances the cursor while there are none. */
+async function nextOf(cursor: ShardCursor, signal: AbortSignal): Promise<WatchReading> {
   const changes: KeyChange[] = [];
-  for (let from = position;;) {
-    const reading = await source.ask(from, clerkWatchWaitMs, signal);
+  for (let from = cursor.position;;) {
+    const reading = await cursor.source.ask(from, clerkWatchWaitMs, signal);
     if (reading.kind === "compacted") return reading;
     for (const change of reading.changes) changes.push(change);
     if (changes.length > 0 && reading.offset === 0) return { ...reading, changes };
     from = positionOf(reading);
+    if (changes.length === 0 && from.offset === 0) cursor.position = from;
   }
 }
 
