@@ -1,5 +1,6 @@
 /**
- * Monitors one node: reports its events, serves its metrics and health over HTTP, and checks disk and clocks once a minute.
+ * Monitors one node: reports its events, serves its metrics and health over HTTP, and checks disk and clocks once a
+ * minute.
  *
  * @module
  */
@@ -70,7 +71,7 @@ export class Monitor implements AsyncDisposable {
 
   /** Creates the monitor. Call {@link serve} to start the HTTP server. */
   constructor(
-    { id, clusterName = "balsa", platform, tls, onEvent = platform === undefined ? warnOnConsole : undefined }:
+    { id, clusterName = "balsa", platform, tls, apiUrl, onEvent = platform === undefined ? warnOnConsole : undefined }:
       NodeOptions,
     clock: Clock,
     clusterStatus: ClusterStatusSource = () => null,
@@ -84,7 +85,11 @@ export class Monitor implements AsyncDisposable {
       whyNotAlive: () => whyNotAlive(node()),
       whyNotReady: () => whyNotReady(node()),
       metrics: this.metrics,
-      clusterStatus: cachedFor(statusLifetimeMs, clock, () => clusterStatus(this.#shutdown.signal)),
+      clusterStatus: cachedFor(
+        statusLifetimeMs,
+        clock,
+        () => clusterStatus(this.#shutdown.signal)?.then((status) => ({ ...status, apiUrl: apiUrl?.() })) ?? null,
+      ),
     };
     this.metrics.onRead((instruments) => {
       instruments.info.set(1, { node: id, cluster: clusterName, cluster_id: this.#parts?.members.clusterId ?? "" });

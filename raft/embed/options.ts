@@ -65,6 +65,12 @@ export interface NodeOptions {
    */
   readonly http?: string | undefined;
   /**
+   * Returns the URL of the node's HTTP API, to which the status page links; "" while there is none.
+   *
+   * @internal
+   */
+  readonly apiUrl?: (() => string) | undefined;
+  /**
    * Maximum number of client connections; defaults to 4,096. Connections of members and operators do not count. A
    * single remote address may use at most three quarters of these connections. The node lowers the limit if the process
    * cannot open enough files.
@@ -110,6 +116,7 @@ export const nodeKinds: Kinds<NodeOptions> = {
   }),
   platform: "object",
   http: "string",
+  apiUrl: "unchecked",
   maxConnections: "number",
   onEvent: "function",
 };

@@ -92,7 +92,10 @@ function greet(output: Output, cluster: LocalCluster, dataDir: string): void {
   output.note(`${colors.strong("Balsa")} is running: ${nodes}`);
   output.note(`Status page: http://${cluster.children[0]?.settings.http}`);
   const api = cluster.children[0]?.settings.api?.listen;
-  if (api !== undefined) output.note(`HTTP API: curl -X PUT -d blue http://${api}/v1/kv/color`);
+  if (api !== undefined) {
+    output.note(`Key browser: http://${api}`);
+    output.note(`HTTP API: curl -X PUT -d blue http://${api}/v1/kv/color`);
+  }
   output.note(colors.faint(`Data and logs: ${dataDir}`));
   output.note(colors.faint(`Other shells: balsa shell --servers ${cluster.servers.join(",")}`));
   output.note(colors.faint("To see a failover, stop the leader: status, stop n1, status, restart n1"));

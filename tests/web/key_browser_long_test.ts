@@ -56,7 +56,7 @@ function untilEditor(page: BrowserPage, value: string): Promise<void> {
 }
 
 function select(page: BrowserPage, key: string): Promise<void> {
-  return click(page, `#keys button:has([title=${literal(key)}])`);
+  return click(page, `#keys a:has([title=${literal(key)}])`);
 }
 
 /**
@@ -76,7 +76,7 @@ async function browse(world: World): Promise<void> {
   await page.resize(360, 640);
   await openBrowser(world, "");
   await type(page, "prefix", "users/");
-  await untilValue(page, "location.hash", "#prefix=users%2F");
+  await untilValue(page, "location.hash", "#prefix=users/");
   await untilKeys(page, keys.slice(0, 50));
   for (const [button, from] of [["#next", 50], ["#next", 100], ["#previous", 50]] as const) {
     await click(page, button);
@@ -195,6 +195,46 @@ async function showMarkup(world: World): Promise<void> {
   assertEquals(await page.evaluate(injected), ["undefined", 0]);
 }
 
+async function followLinks(world: World): Promise<void> {
+  const { page, clerk, api } = world;
+  for (const key of ["pad", "pad ", "pad\u00a0", "pad\n"]) await clerk.put(`link/${key}`, `[${key}]`);
+  await page.open(`${api}/#key=link/pad+`);
+  await page.untilText("#state", /^Live$/);
+  await untilEditor(page, "[pad ]");
+  await untilKeys(page, ["link/pad", "link/pad␊", "link/pad ", "link/padU+00A0"]);
+  assertEquals([await page.texts("#keys .space"), await page.texts("#key .space")], [[" "], [" "]]);
+  await select(page, "link/pad");
+  await untilEditor(page, "[pad]");
+  await untilValue(page, "location.hash", "#prefix=link/&key=link/pad");
+  await page.evaluate("history.back()");
+  await untilEditor(page, "[pad ]");
+
+  await type(page, "value", "draft");
+  await page.evaluate("var asked = 0; confirm = () => asked++ > 0");
+  await select(page, "link/pad");
+  await untilValue(page, "[asked, location.hash]", [1, "#prefix=link/&key=link/pad+"]);
+  await click(page, "#close");
+  await untilValue(page, "location.hash", "#prefix=link/");
+}
+
+async function editJson(world: World): Promise<void> {
+  const { page, clerk } = world;
+  await clerk.put("json/a", '{"id": 12345678901234567890, "tags": []}');
+  await openBrowser(world, "json/");
+  await select(page, "json/a");
+  await untilEditor(page, '{\n  "id": 12345678901234567890,\n  "tags": []\n}');
+  await click(page, "#format");
+  await untilEditor(page, await clerk.get("json/a"));
+  await click(page, "#format");
+  await type(page, "value", '{\n  "id": 12345678901234567891,');
+  await click(page, "#save");
+  await page.untilText("#result", /not valid JSON/);
+  await type(page, "value", '{\n  "id": 12345678901234567891\n}');
+  await click(page, "#save");
+  await page.untilText("#result", /^Saved/);
+  assertEquals(await clerk.get("json/a"), '{"id":12345678901234567891}');
+}
+
 /** Reads and writes from a page of `origin`. Returns what the page has read and which keys it has changed. */
 async function useFrom(origin: string, { page, clerk, api }: World): Promise<unknown[]> {
   await clerk.deletePrefix("cross/");
@@ -300,6 +340,24 @@ async function enterToken(world: World): Promise<void> {
   await untilEditor(page, "2");
 }
 
+async function showSingleNode({ page }: World): Promise<void> {
+  const [http, listen] = [freeAddress(), freeAddress()];
+  await using cluster = ProcessCluster.start({
+    nodeCount: 1,
+    commandLine: (settings) => nodeCommandLine({ ...settings, http, api: { listen } }),
+  });
+  await cluster.leader();
+  await page.open(`http://${http}/`);
+  await page.untilText("#state", /^The only member answers/);
+  const isCentered = `((stage, node) => Math.abs(node.x + node.width / 2 - stage.x - stage.width / 2) < 20 &&
+    node.top > stage.top && node.bottom < stage.bottom
+  )(...["#stage", "#stage .node"].map((it) => document.querySelector(it).getBoundingClientRect()))`;
+  await untilValue(page, isCentered, true);
+  await click(page, "#browser");
+  await page.untilText("#notice", /^The store has no keys yet/);
+  await page.open("about:blank");
+}
+
 function serveEmptyPage(): Deno.HttpServer<Deno.NetAddr> {
   const html = '<!doctype html><link rel="icon" href="data:,"><h1>Empty</h1>';
   const options = { hostname: "127.0.0.1", port: 0, onListen: () => {} };
@@ -329,10 +387,13 @@ Deno.test({
       "on a phone, the key browser pages through a prefix, and loads one page at a time": browse,
       "it creates, edits and deletes with compare-and-set": edit,
       "it shows changes as they arrive": seeChanges,
+      "each key has a link, and whitespace in its name is visible": followLinks,
+      "it formats JSON, and changes no token of it": editJson,
       "markup in a key or value stays text": showMarkup,
       "a page of another origin can neither read nor write, unless --api-origins lists it": useFromOtherOrigins,
       "an EventSource misses nothing when the leader is killed": watchAcrossKill,
       "the key browser asks for an access token, and has exactly that token's rights": enterToken,
+      "the status page draws a single node, and links to the key browser": showSingleNode,
     };
     for (const [name, body] of Object.entries(steps)) {
       const isPassed = await test.step(name, async () => {

@@ -96,14 +96,15 @@ export class Stage {
   /** Lays out the nodes. One SVG unit is one CSS pixel, so that text has the same size as on the rest of the page. */
   #arrange(): void {
     const width = Math.max(280, this.#svg.clientWidth);
-    const height = Math.min(430, Math.max(300, width * 0.8));
+    const { nodes } = this.#tape;
+    const height = nodes.length === 1 ? 220 : Math.min(430, Math.max(300, width * 0.8));
     setAttributes(this.#svg, { viewBox: `0 0 ${width} ${height}`, height });
     const [across, down] = [Math.min(width / 2 - 55, 280), (height - 104) / 2];
-    const { nodes } = this.#tape;
     // The angle of the lowest node. With an odd number of nodes, no node is at the very bottom of the ring, so the ring
     // is stretched until the lowest nodes use the full height.
     const lowest = 2 * Math.PI * Math.floor(nodes.length / 2) / nodes.length;
     this.#places = new Map(nodes.map((name, position) => {
+      if (nodes.length === 1) return [name, { x: width / 2, y: height / 2 }];
       const angle = 2 * Math.PI * position / nodes.length;
       return [name, {
         x: width / 2 + across * Math.sin(angle),

@@ -9,7 +9,7 @@ import { byId, html, setAttributes } from "../common/elements.ts";
 import { ApiError, type Change, setToken, watch } from "./keys_api.ts";
 import { Editor } from "./keys_editor.ts";
 import { KeyList } from "./keys_list.ts";
-import { keyLabel, showMessage } from "./keys_view.ts";
+import { keyLabel, linkTo, showMessage } from "./keys_view.ts";
 
 /** Maximum number of changes listed. */
 const listedChanges = 50;
@@ -26,7 +26,7 @@ const tokenField = byId("token", HTMLInputElement);
 const feed = byId("changes", HTMLOListElement);
 
 const list = new KeyList({ onSelect: (key) => void editor.open(key), onDenied: () => showLogin(true) });
-const editor = new Editor({ onShow: (key) => list.select(key), onWrite: () => list.refresh() });
+const editor = new Editor({ onShow, onWrite: () => list.refresh() });
 
 let prefix = "";
 let watching = new AbortController();
@@ -37,6 +37,29 @@ let typing: ReturnType<typeof setTimeout> | undefined;
 function showLogin(isShown: boolean): void {
   login.hidden = !isShown;
   setAttributes(byId("access", HTMLButtonElement), { "aria-expanded": String(isShown) });
+}
+
+/** Returns what the URL fragment names. Without a prefix, that is the key's folder. */
+function linked(): { prefix: string; key: string | null } {
+  const fragment = new URLSearchParams(location.hash.slice(1));
+  const key = fragment.get("key") || null;
+  return { prefix: fragment.get("prefix") ?? key?.slice(0, key.lastIndexOf("/") + 1) ?? "", key };
+}
+
+function onShow(key: string | null): void {
+  list.select(key);
+  if (key !== linked().key) history.pushState(null, "", linkTo(prefix, key));
+}
+
+/** Shows what the URL fragment names. The prefix and the key are kept there, so that the user can share a link. */
+function navigate(): void {
+  const { prefix: wanted, key } = linked();
+  if (wanted !== prefix) browse(wanted);
+  if (key === editor.key) return;
+  if (key === null) editor.close();
+  else void editor.open(key);
+  // The user may have chosen to keep an unsaved edit.
+  history.replaceState(null, "", linkTo(prefix, editor.key));
 }
 
 function onChange(change: Change): void {
@@ -80,12 +103,9 @@ async function follow(): Promise<void> {
   }
 }
 
-/**
- * Reads the prefix from the URL fragment, and shows the first page of its keys. The prefix is kept in the URL so that
- * the user can share a link to it.
- */
-function browse(): void {
-  prefix = new URLSearchParams(location.hash.slice(1)).get("prefix") ?? "";
+/** Shows the first page of the keys with a prefix. */
+function browse(wanted: string): void {
+  prefix = wanted;
   if (prefixField.value !== prefix) prefixField.value = prefix;
   undrawn = [];
   feed.replaceChildren();
@@ -97,8 +117,8 @@ function browse(): void {
 prefixField.oninput = () => {
   clearTimeout(typing);
   typing = setTimeout(() => {
-    history.replaceState(null, "", `#${new URLSearchParams({ prefix: prefixField.value })}`);
-    browse();
+    history.replaceState(null, "", linkTo(prefixField.value, editor.key));
+    browse(prefixField.value);
   }, typingMs);
 };
 byId("new", HTMLButtonElement).onclick = () => editor.create(prefix);
@@ -111,9 +131,10 @@ login.onsubmit = (event) => {
   setToken(tokenField.value.trim());
   tokenField.value = "";
   showLogin(false);
-  browse();
+  browse(prefix);
 };
-addEventListener("hashchange", browse);
+addEventListener("hashchange", navigate);
 document.addEventListener("visibilitychange", follow);
 setInterval(drawChanges, drawIntervalMs);
-browse();
+browse(linked().prefix);
+navigate();

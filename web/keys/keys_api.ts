@@ -26,6 +26,7 @@ export interface Change {
 /** One page of the key list, and the cursor of the next page. */
 export interface KeyPage {
   readonly entries: readonly Change[];
+  readonly folders?: readonly string[];
   readonly cursor: string | null;
 }
 

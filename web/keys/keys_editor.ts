@@ -7,7 +7,8 @@
  */
 import { byId, setText } from "../common/elements.ts";
 import { deleteKey, readKey, type Stored, writeKey } from "./keys_api.ts";
-import { messageOf, showMessage } from "./keys_view.ts";
+import { messageOf, showMessage, visibleName } from "./keys_view.ts";
+import { ValueField } from "./value_field.ts";
 
 /** What the editor reports. */
 export interface EditorEvents {
@@ -46,7 +47,8 @@ export class Editor {
   readonly #events: EditorEvents;
   readonly #form = byId("editor", HTMLFormElement);
   readonly #name = byId("name", HTMLInputElement);
-  readonly #value = byId("value", HTMLTextAreaElement);
+  readonly #field = new ValueField();
+  readonly #value = this.#field.element;
   readonly #result = byId("result", HTMLParagraphElement);
   #key: string | null = null;
   /** The key's version and value on which the user's edit is based. */
@@ -73,8 +75,8 @@ export class Editor {
     byId("overwrite", HTMLButtonElement).onclick = () => this.#save(this.#theirs?.version ?? 0);
     byId("discard", HTMLButtonElement).onclick = () => this.#show(this.#key ?? this.#name.value, this.#theirs);
     byId("delete", HTMLButtonElement).onclick = () => this.#delete();
-    byId("close", HTMLButtonElement).onclick = () => this.#reset(false);
-    addEventListener("beforeunload", (event) => void (this.#isEdited && event.preventDefault()));
+    byId("close", HTMLButtonElement).onclick = () => this.close();
+    addEventListener("beforeunload", (event) => void (this.#field.isEdited && event.preventDefault()));
   }
 
   /** The key that is shown; null if there is none, or if it is not saved yet. */
@@ -90,6 +92,11 @@ export class Editor {
     this.#value.readOnly = byId("actions", HTMLElement).hidden = true;
     this.#form.scrollIntoView({ block: "nearest" });
     await this.#run(false, async (signal) => this.#show(key, await readKey(key, signal)));
+  }
+
+  /** Closes the editor, unless the user wants to keep an unsaved edit. */
+  close(): void {
+    this.#reset(false);
   }
 
   /** Opens the editor for a new key, with `prefix` filled in as the start of its name. */
@@ -114,15 +121,11 @@ export class Editor {
       // If the version is unchanged, there is normally nothing new to show. The exception is a read-only value field:
       // `open` may have failed and left the field locked, and showing the result of this read unlocks it.
       if ((stored ?? missing).version === this.#base.version && !this.#value.readOnly) return;
-      if (!this.#isEdited) return this.#show(key, stored);
+      if (!this.#field.isEdited) return this.#show(key, stored);
       // Do not replace the message of a failed write, which matters more.
       if (this.#result.matches(".warning, .bad")) return;
       showMessage(this.#result, "The key has changed since you opened it.", "warning");
     });
-  }
-
-  get #isEdited(): boolean {
-    return !this.#value.readOnly && this.#value.value !== this.#base.value;
   }
 
   /**
@@ -131,7 +134,7 @@ export class Editor {
   #reset(isOpen: boolean, key: string | null = null): boolean {
     // Refuse while a write is in flight, or the user would never see its outcome.
     if (this.#isWriting) return false;
-    if (this.#isEdited && !confirm("Discard your unsaved edit?")) return false;
+    if (this.#field.isEdited && !confirm("Discard your unsaved edit?")) return false;
     this.#running?.abort();
     this.#setRunning(null, false);
     this.#form.hidden = !isOpen;
@@ -140,14 +143,14 @@ export class Editor {
     return true;
   }
 
-  #show(key: string | null, stored: Stored | null, text = textOf(stored ?? missing)): void {
+  #show(key: string | null, stored: Stored | null, keepsEdit = false): void {
     this.#key = key;
     this.#base = stored ?? missing;
     this.#name.hidden = key !== null;
     byId("key", HTMLElement).hidden = key === null;
-    setText(byId("key", HTMLElement), key ?? "");
+    byId("key", HTMLElement).replaceChildren(...visibleName(key ?? ""));
     setText(byId("details", HTMLElement), key === null ? "" : detailsOf(this.#base));
-    if (this.#value.value !== text) this.#value.value = text;
+    this.#field.show(textOf(this.#base), keepsEdit);
     this.#value.readOnly = byId("save", HTMLElement).hidden = whyReadOnly(this.#base) !== "";
     byId("delete", HTMLElement).hidden = stored === null || stored.version === 0;
     this.#setConflict(null);
@@ -168,13 +171,20 @@ export class Editor {
 
   #save(version: number): void {
     const key = this.#key ?? this.#name.value;
-    const value = this.#value.value;
+    const [value, typed] = [this.#field.value, this.#value.value];
     if (key === "") return showMessage(this.#result, "Enter a key.", "bad");
+    if (value === null) {
+      return showMessage(
+        this.#result,
+        "Not saved: this is not valid JSON. To save it as text, turn formatting off.",
+        "bad",
+      );
+    }
     void this.#run(true, async (signal) => {
       const saved = await writeKey(key, value, version, signal);
       if (saved !== null) {
         // Keep what was typed during the request.
-        this.#show(key, { version: saved, value }, this.#value.value);
+        this.#show(key, { version: saved, value }, this.#value.value !== typed);
         showMessage(this.#result, "Saved.", "good");
         return this.#events.onWrite();
       }
@@ -197,7 +207,7 @@ export class Editor {
         return this.#events.onWrite();
       }
       const stored = await readKey(key, signal);
-      if (!this.#isEdited) this.#show(key, stored);
+      if (!this.#field.isEdited) this.#show(key, stored);
       showMessage(this.#result, "Not deleted: the key has changed.", "warning");
     });
   }

@@ -1,14 +1,15 @@
 /// <reference lib="dom" />
 /**
- * The key browser's list. However large the store is, the list holds only one page of keys, without their values.
+ * The key browser's list. However large the store is, the list holds only one page of keys and folders, without
+ * values. A folder stands for all keys that continue with the same text up to a slash.
  *
  * @module
  */
 import { byId, html, setAttributes, setText } from "../common/elements.ts";
 import { ApiError, type KeyPage, listKeys } from "./keys_api.ts";
-import { keyLabel, messageOf, showMessage } from "./keys_view.ts";
+import { keyLabel, linkTo, messageOf, showMessage, visibleName } from "./keys_view.ts";
 
-const noKeys: KeyPage = { entries: [], cursor: null };
+const noKeys: KeyPage = { entries: [], folders: [], cursor: null };
 
 /** What the list reports. */
 export interface ListEvents {
@@ -28,7 +29,7 @@ export class KeyList {
   /** The cursors that led to the current page; empty on the first page. */
   #cursors: string[] = [];
   #page = noKeys;
-  #rows = new Map<string, HTMLButtonElement>();
+  #rows = new Map<string, HTMLAnchorElement>();
   #selected: string | null = null;
   /** The request in flight. */
   #loading: AbortController | null = null;
@@ -43,6 +44,11 @@ export class KeyList {
   /** Shows the first page of a prefix. */
   browse(prefix: string): void {
     this.#prefix = prefix;
+    let path = "";
+    const folders = (prefix.match(/[^/]*\//g) ?? []).map((name) =>
+      html("a", { href: linkTo(path += name) }, ...visibleName(name))
+    );
+    byId("path", HTMLElement).replaceChildren(html("a", { href: linkTo("") }, "All keys"), ...folders);
     this.#turnTo([]);
   }
 
@@ -57,8 +63,9 @@ export class KeyList {
 
   /** Notes that a key has changed. A key that sorts after the end of the current page does not make the page stale. */
   changed(key: string): void {
-    const { entries, cursor } = this.#page;
-    if (this.#loading !== null || cursor === null || key <= (entries.at(-1)?.key ?? "")) this.#isStale = true;
+    const last = [...this.#rows.keys()].at(-1) ?? "";
+    const isInPage = this.#page.cursor === null || key <= last || key.startsWith(last);
+    if (this.#loading !== null || isInPage) this.#isStale = true;
   }
 
   /** Reads the page again. If a request is in flight, a later call of `refreshIfStale` does the reading. */
@@ -88,7 +95,7 @@ export class KeyList {
       if (signal.aborted) return;
       this.#draw(page);
       const none = this.#prefix === "" ? "The store has no keys yet." : "No key has this prefix.";
-      showMessage(this.#notice, page.entries.length > 0 ? "" : this.#cursors.length > 0 ? "No more keys." : none);
+      showMessage(this.#notice, this.#rows.size > 0 ? "" : this.#cursors.length > 0 ? "No more keys." : none);
     } catch (error) {
       if (signal.aborted) return;
       const isPermanent = error instanceof ApiError && error.isPermanent;
@@ -108,15 +115,18 @@ export class KeyList {
   #draw(page: KeyPage): void {
     const old = this.#rows;
     this.#page = page;
-    this.#rows = new Map(page.entries.map(({ key, version }) => {
-      const row = old.get(key) ?? this.#createRow(key);
-      const label = html("small", {}, `version ${version}`);
-      if (row.lastChild?.textContent !== label.textContent) {
-        row.lastChild?.replaceWith(label);
-        if (old.size > 0) row.classList.add("changed");
-      }
-      return [key, row];
-    }));
+    const all = [...page.entries, ...(page.folders ?? []).map((key) => ({ key, version: null }))];
+    this.#rows = new Map(
+      all.sort((one, other) => one.key < other.key ? -1 : 1).map(({ key, version }) => {
+        const row = old.get(key) ?? this.#createRow(key, version === null);
+        const label = html("small", {}, version === null ? "folder" : `version ${version}`);
+        if (row.lastChild?.textContent !== label.textContent) {
+          row.lastChild?.replaceWith(label);
+          if (old.size > 0) row.classList.add("changed");
+        }
+        return [key, row];
+      }),
+    );
     const items = [...this.#rows.values()].flatMap((row) => row.parentElement ?? []);
     for (const item of [...this.#list.children]) if (!items.some((kept) => kept === item)) item.remove();
     for (const [at, item] of items.entries()) {
@@ -129,9 +139,11 @@ export class KeyList {
     setText(byId("page", HTMLElement), `Page ${this.#cursors.length + 1}`);
   }
 
-  #createRow(key: string): HTMLButtonElement {
-    const row = html("button", { type: "button" }, keyLabel(key, this.#prefix), html("small"));
-    row.onclick = () => this.#events.onSelect(key);
+  #createRow(key: string, isFolder: boolean): HTMLAnchorElement {
+    const link = isFolder ? { href: linkTo(key), class: "folder" } : { href: linkTo(this.#prefix, key) };
+    const row = html("a", link, keyLabel(key, this.#prefix), html("small"));
+    // A click on the open key does not navigate, but reloads its value.
+    row.onclick = () => void (row.href === location.href && this.#events.onSelect(key));
     row.onanimationend = () => row.classList.remove("changed");
     html("li", {}, row);
     return row;

@@ -19,12 +19,28 @@ export function messageOf(error: unknown): string {
 }
 
 /**
- * Returns an element that shows a key on one line, with its prefix dimmed. Control characters become their symbols,
- * such as ␊.
+ * Returns a name with its whitespace and invisible characters marked, so that different names never look the same. A
+ * space gets a mark from the style sheet, a control character becomes its symbol (␊), and any other its code (U+00A0).
  */
+export function visibleName(name: string): (Node | string)[] {
+  return name.split(/([\p{Z}\p{Cc}\p{Cf}])/u).map((part, at) => {
+    if (at % 2 === 0) return part;
+    const code = part.codePointAt(0) ?? 0;
+    if (part === " ") return html("span", { class: "space" }, part);
+    const symbol = code < 32
+      ? String.fromCharCode(0x2400 + code)
+      : `U+${code.toString(16).toUpperCase().padStart(4, "0")}`;
+    return html("span", { class: "invisible" }, symbol);
+  });
+}
+
+/** Returns an element that shows a key on one line, with its prefix dimmed. */
 export function keyLabel(key: string, prefix: string): HTMLElement {
-  const visible = (text: string): string =>
-    text.replace(/[^ -\uffff]/g, (control) => String.fromCharCode(0x2400 + control.charCodeAt(0)));
-  const parts = [html("span", {}, visible(prefix)), visible(key.slice(prefix.length))];
-  return html("span", { class: "key", title: key }, ...parts);
+  const dimmed = html("span", { class: "prefix" }, ...visibleName(prefix));
+  return html("span", { class: "key", title: key }, dimmed, ...visibleName(key.slice(prefix.length)));
+}
+
+/** Returns the link to the keys under a prefix, with one key open unless `key` is null. */
+export function linkTo(prefix: string, key: string | null = null): string {
+  return `#${new URLSearchParams({ prefix, ...(key !== null && { key }) })}`.replaceAll("%2F", "/");
 }

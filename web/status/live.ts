@@ -96,11 +96,18 @@ function drawLoad(cluster: ClusterStatus): void {
   setText(byId("peak", HTMLElement), `Last two minutes; peak ${peak}`);
 }
 
+function linkToKeys(apiUrl = ""): void {
+  const url = URL.parse(apiUrl);
+  // An API that listens on all addresses is reached under the same name as this page.
+  if (url?.hostname === "0.0.0.0" || url?.hostname === "[::]") url.hostname = location.hostname;
+  setAttributes(byId("browser", HTMLElement), { href: url?.href ?? null, hidden: url === null });
+}
+
 function show(cluster: ClusterStatus): void {
   const summary = summaryOf(cluster);
   document.title = `${summary}: ${cluster.clusterName}`;
   setText(byId("title", HTMLHeadingElement), summary);
-  setText(byId("seen", HTMLParagraphElement), `Cluster ${cluster.clusterName}, as ${cluster.self} sees it`);
+  setText(byId("seen", HTMLElement), `Cluster ${cluster.clusterName}, as ${cluster.self} sees it`);
   main.hidden = false;
   drawLoad(cluster);
   drawStage(cluster);
@@ -120,7 +127,8 @@ async function poll(): Promise<Verdict> {
     main.classList.toggle("old", !response.ok);
     lastResponse = new Date();
     if (!response.ok) return { text: `${name} has no status yet: ${await response.text()}`, kind: "bad" };
-    const cluster: ClusterStatus = await response.json();
+    const cluster: ClusterStatus & { readonly apiUrl?: string } = await response.json();
+    linkToKeys(cluster.apiUrl);
     show(cluster);
     return verdictOf(cluster);
   } catch {
