@@ -154,6 +154,7 @@ const mayImport: ImportRules = {
     "raft/embed/open.ts",
     "raft/admin/backup.ts",
     "raft/admin/scheduled_backups.ts",
+    "raft/monitoring/cached.ts",
     ...replicatedMachine,
     "raft/service/",
     "raft/collections/",

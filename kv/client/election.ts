@@ -18,8 +18,11 @@ import { key as keyLimits } from "../operations/operation.ts";
 import { describeType, textProblem } from "../../raft/encoding/fields.ts";
 import { quote } from "../../raft/encoding/truncate.ts";
 
-/** The prefix that is added to an election's name to form its lock name and its key. */
-const prefix = "election/";
+/** Returns the name of an election's lock, which is also its key. */
+export const electionKey = (name: string): string => `election/${name}`;
+
+/** Returns the value of an election's key under this leader. */
+export const proclamation = ({ token, value }: ElectionLeader): string => `${token} ${value}`;
 
 /** The part of a `Clerk` or `ShardClerk` that an election uses. */
 export type ElectionClerk = LockClerk & Pick<KeyCalls, "getValue" | "putIfVersion">;
@@ -86,7 +89,7 @@ export class Election {
     if (problem !== null) throw new ClerkError("invalid", `Cannot create an election: ${problem}`);
     this.#clerk = clerk;
     this.name = name;
-    this.#lock = new Lock(clerk, prefix + name, options);
+    this.#lock = new Lock(clerk, electionKey(name), options);
   }
 
   /**
@@ -228,7 +231,7 @@ export class Leadership implements AsyncDisposable {
     // The caller may reuse the options of another call. Drop `ttlMs` and `lease`, so that the key does not expire.
     const limits = { ...options, ttlMs: undefined, lease: undefined };
     checkProclamation(this.#name, value);
-    const key = prefix + this.#name;
+    const key = electionKey(this.#name);
     for (;;) {
       if (!this.#held.isHeld) throw this.#lost();
       const former = await this.#clerk.getValue(key, options);
@@ -238,7 +241,8 @@ export class Leadership implements AsyncDisposable {
       // leader.
       const isGreater = (parse(former.value)?.token ?? 0) > this.token;
       if (isGreater && (await this.#clerk.lockState(key, options)).token !== this.token) throw this.#lost();
-      const { kind } = await this.#clerk.putIfVersion(key, `${this.token} ${value}`, former.version, limits);
+      const text = proclamation({ token: this.token, value });
+      const { kind } = await this.#clerk.putIfVersion(key, text, former.version, limits);
       if (kind === "maybe") {
         throw new ClerkError(
           "unknown",

@@ -22,19 +22,21 @@
  *
  * @module
  */
+import { Body, hasBody } from "./body.ts";
 import { browserResponse } from "./browser.ts";
+import type { Call } from "./call.ts";
 import { type Caller, Callers } from "./callers.ts";
+import { probeReply, ServerHealth } from "./health.ts";
 import { openApiDocument } from "./openapi.ts";
-import { failure, json, noContent, Problem, problem, type Reply, tokenMissing } from "./replies.ts";
-import { decode, type Incoming, incomingOf, invalid, type Query, readQuery, valueOf } from "./request.ts";
-import { type Call, type Route, routes } from "./routes.ts";
+import { failure, invalidToken, json, noContent, Problem, problem, type Reply, tokenMissing } from "./replies.ts";
+import { decode, type Incoming, incomingOf, invalid, type Query, readQuery } from "./request.ts";
+import { type Route, routes } from "./routes.ts";
 import { checkOf, clerkKinds } from "../client/checks.ts";
 import { Clerk } from "../client/clerk.ts";
 import { ClerkError } from "../client/errors.ts";
 import { type ClerkOptions, defaultTimeoutMs } from "../client/options.ts";
 import { maxValueBytes } from "../limits.ts";
 import { ShardClerk } from "../shards/client/clerk.ts";
-import type { Value } from "../values.ts";
 import { quote } from "../../raft/encoding/truncate.ts";
 import { isLoopback } from "../../raft/ports/network.ts";
 
@@ -58,6 +60,12 @@ export interface HttpApiOptions
   readonly requireTokens?: boolean | undefined;
   /** Maximum number of access tokens in use at once. Each has its own connections to the cluster. 64 by default. */
   readonly maxClerks?: number | undefined;
+  /**
+   * The addresses of the node that serves the API, whose health and status it reports. By default, all addresses.
+   *
+   * @internal
+   */
+  readonly ownAddresses?: readonly string[] | undefined;
 }
 
 const { clusterName, timeoutMs, attemptTimeoutMs, tls, network, clock, random } = clerkKinds;
@@ -68,6 +76,7 @@ const optionsCheck = checkOf<HttpApiOptions>({
   origins: "strings",
   requireTokens: "boolean",
   maxClerks: "number",
+  ownAddresses: "unchecked",
 }, { rejected: { token: "each request brings its own token in the Authorization header" } });
 
 /**
@@ -76,16 +85,8 @@ const optionsCheck = checkOf<HttpApiOptions>({
  */
 const noToken = "(none).";
 
-/**
- * Maximum size of a transaction's JSON, in bytes. It is twice the maximum value size, to leave space for JSON escapes.
- */
-const maxTransactionBytes = 2 * maxValueBytes;
-
-/**
- * Request bodies up to this size, in bytes, are exempt from the limit on body bytes in flight. Large, slow uploads
- * therefore cannot block small writes. The limit on the number of requests still applies.
- */
-const smallBodyBytes = 16 * 1024;
+/** The maximum size of each kind of body, in bytes. A transaction needs space for JSON escapes. */
+const maxBodyBytes = { Value: maxValueBytes, Transaction: 2 * maxValueBytes } as const;
 
 /**
  * The maximum number of CPU-heavy calls (listing or counting keys) that run at once. More could keep a node's event
@@ -97,6 +98,8 @@ const maxHeavyCalls = 4;
 const tokensKnownMs = 1_000;
 
 const noQuery: Query = {};
+
+const probePaths = ["/livez", "/readyz"];
 
 /** The routes, keyed by path and then by HTTP method. A path omits its parameter: "/v1/kv/" for "/v1/kv/{key}". */
 const routesByPath = new Map<string, Map<string, Route>>();
@@ -125,9 +128,9 @@ export function checkSites({ hosts = [], origins = [] }: Pick<HttpApiOptions, "h
  * import { HttpApi } from "@balsa/balsa/http";
  *
  * const dataDir = await Deno.makeTempDir();
- * await using server = await KvServer.start({ id: "n1", listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" }, dataDir });
- * await using api = new HttpApi([server.address]);
- * await using http = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, api.fetch);
+ * await using server = await KvServer.start({ id: "n1", listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" }, dataDir
+ * }); await using api = new HttpApi([server.address]); await using http = Deno.serve({ hostname: "127.0.0.1", port: 0,
+ * onListen() {} }, api.fetch);
  *
  * const url = `http://127.0.0.1:${http.addr.port}/v1/kv/color`;
  * await fetch(url, { method: "PUT", body: "blue" });
@@ -137,6 +140,7 @@ export function checkSites({ hosts = [], origins = [] }: Pick<HttpApiOptions, "h
 export class HttpApi implements AsyncDisposable {
   readonly #options: HttpApiOptions;
   readonly #callers: Callers;
+  readonly #health: ServerHealth;
   /** When the cluster was last seen to have tokens, in monotonic milliseconds. */
   #tokensSeenMs = -Infinity;
   #tokensCheck: Promise<void> | null = null;
@@ -147,7 +151,8 @@ export class HttpApi implements AsyncDisposable {
   constructor(addresses: readonly string[], options: HttpApiOptions = {}) {
     optionsCheck.assert("new HttpApi()", options);
     checkSites(options);
-    const { sharded, hosts: _hosts, origins: _origins, requireTokens: _required, maxClerks = 64, ...rest } = options;
+    const { sharded, hosts: _hosts, origins: _origins, requireTokens: _required, maxClerks = 64, ...others } = options;
+    const { ownAddresses = addresses, ...rest } = others;
     this.#options = options;
     // Use `noToken` only with TLS. Without TLS, the Clerk has no node certificate, so it gets no extra rights that
     // `noToken` would have to remove. Using `noToken` would also make calls fail, because a Clerk refuses to send a
@@ -157,7 +162,8 @@ export class HttpApi implements AsyncDisposable {
       new (sharded ? ShardClerk : Clerk)(addresses, { ...rest, token: token || anonymous });
     this.#callers = new Callers(connect, maxClerks);
     // Create one Clerk now, so that invalid addresses or certificates fail here and not at the first request.
-    this.#callers.get("");
+    const { clock } = this.#callers.get("").clerk;
+    this.#health = new ServerHealth([...ownAddresses], clock, () => this.#callers.get(""));
   }
 
   /** Answers a request. It never rejects, and needs no `this`, so it can be passed to `Deno.serve` or a router. */
@@ -178,7 +184,8 @@ export class HttpApi implements AsyncDisposable {
     const isListed = origin !== null && this.#options.origins?.includes(origin) === true;
     let reply: Reply | Response;
     try {
-      this.#checkSite(request, isListed ? null : origin);
+      // A load balancer's probes have any host, and reveal no data.
+      if (!probePaths.includes(request.target)) this.#checkSite(request, isListed ? null : origin);
       reply = isListed && request.method === "OPTIONS" ? preflight : await this.#route(request);
     } catch (error) {
       reply = failure(error, request.header("authorization") !== null);
@@ -196,15 +203,19 @@ export class HttpApi implements AsyncDisposable {
     return this.close();
   }
 
-  #checkSite({ host }: Incoming, origin: string | null): void {
+  #checkSite(request: Incoming, origin: string | null): void {
+    const { host } = request;
     const name = host.replace(/:\d+$/, "").toLowerCase();
     const { hosts = [] } = this.#options;
-    if (!isLoopback(name) && name !== "[::1]" && !hosts.includes("*") && !hosts.includes(name)) {
+    // A request without a host does not come from a browser.
+    if (!isLoopback(name) && name !== "[::1]" && name !== "" && !hosts.includes("*") && !hosts.includes(name)) {
       const advice = "use 127.0.0.1, or allow the name with --api-hosts or the option hosts";
       throw new Problem("forbidden", `Cannot serve the host ${quote(host)}: ${advice}`);
     }
-    if (origin !== null && URL.parse(origin)?.host !== host) {
-      const advice = "allow it with --api-origins or the option origins";
+    // Behind a proxy that rewrites Host, only Sec-Fetch-Site shows that the page is the API's own. Browsers send it
+    // only to HTTPS and loopback origins, so a page of a rebound name has none.
+    if (origin !== null && URL.parse(origin)?.host !== host && request.header("sec-fetch-site") !== "same-origin") {
+      const advice = "allow it with --api-origins or the option origins, or make the proxy pass the Host header on";
       throw new Problem("forbidden", `Cannot serve a page of the origin ${quote(origin)}: ${advice}`);
     }
   }
@@ -216,7 +227,7 @@ export class HttpApi implements AsyncDisposable {
     const nameAt = path.indexOf("/", "/v1/".length) + 1 || path.length;
     const methods = routesByPath.get(path.slice(0, nameAt));
     const route = methods?.get(request.method === "HEAD" ? "GET" : request.method);
-    if (route === undefined) return withoutRoute(request.method, path, methods);
+    if (route === undefined) return this.#withoutRoute(request.method, path, methods);
     let name = decode(path.slice(nameAt));
     let query = noQuery;
     const hasName = route.path.endsWith("}");
@@ -232,24 +243,36 @@ export class HttpApi implements AsyncDisposable {
     return this.#call(request, route, name, query);
   }
 
+  async #withoutRoute(method: string, path: string, methods?: Map<string, Route>): Promise<Reply | Response> {
+    const isPage = path === "/" || path === "/openapi.json" || probePaths.includes(path);
+    // HAProxy probes with OPTIONS unless it is given a method.
+    if (probePaths.includes(path) && /^(GET|HEAD|OPTIONS)$/.test(method)) {
+      return probeReply(path === "/livez" ? null : await this.#health.whyNotReady());
+    }
+    if (isPage && (method === "GET" || method === "HEAD")) {
+      return path === "/" ? browserResponse() : json(openApiDocument());
+    }
+    if (!isPage && methods === undefined) {
+      return problem("noRoute", `Cannot find ${quote(path)}: keys are under /v1/kv/; /openapi.json lists all routes`);
+    }
+    const allow = [...methods?.keys() ?? ["GET"], "OPTIONS"].join(", ").replace("GET", "GET, HEAD");
+    if (method === "OPTIONS") return { ...noContent, headers: { allow } };
+    return problem("wrongMethod", `Cannot ${method} ${quote(path)}: use ${allow}; with curl, add -X METHOD`, { allow });
+  }
+
   async #call(request: Incoming, route: Route, name: string, query: Query): Promise<Reply | Response> {
     const token = tokenOf(request);
     if (this.#options.requireTokens) {
       if (token === "") return tokenMissing;
       await this.#requireTokens();
     }
-    const budget = route.body === undefined ? this.#callers.get(token) : this.#callers.uploadBudget(token);
-    const maxBytes = route.body === "Transaction" ? maxTransactionBytes : maxValueBytes;
-    const declared = route.body === undefined ? 0 : Number(request.header("content-length") ?? maxBytes);
-    if (!(declared <= maxBytes)) throw tooLarge(maxBytes);
-    const bodyBytes = declared > smallBodyBytes ? declared : 0;
+    const readsBody = route.body !== undefined || (route.method !== "GET" && hasBody(request));
+    const budget = readsBody ? this.#callers.uploadBudget(token) : this.#callers.get(token);
+    const upload = readsBody ? new Body(budget, route.body === undefined ? 0 : maxBodyBytes[route.body]) : null;
     let requester = budget;
     requester.take("requests");
-    let takenBytes = 0;
     try {
-      if (bodyBytes > 0) budget.take("bodyBytes", bodyBytes);
-      takenBytes = bodyBytes;
-      const body = route.body === undefined ? "" : await readBody(request, maxBytes);
+      const body = upload === null ? "" : await upload.read(request);
       const caller = this.#callers.get(token);
       if (caller !== budget) {
         caller.take("requests");
@@ -257,14 +280,14 @@ export class HttpApi implements AsyncDisposable {
         budget.release("requests");
       }
       const { timeoutMs = defaultTimeoutMs } = this.#options;
-      const call = { request, caller, clerk: caller.clerk, name, query, body, timeoutMs };
+      const call = { request, caller, clerk: caller.clerk, name, query, body, timeoutMs, health: this.#health };
       const reply = await (route.isHeavy ? this.#runHeavy(route, call) : route.run(call));
       caller.isProven = true;
       if (request.method !== "HEAD" || !(reply instanceof Response)) return reply;
       await reply.body?.cancel();
       return new Response(null, reply);
     } finally {
-      budget.release("bodyBytes", takenBytes);
+      upload?.release();
       requester.release("requests");
     }
   }
@@ -317,30 +340,11 @@ export class HttpApi implements AsyncDisposable {
   }
 }
 
-function withoutRoute(method: string, path: string, methods: Map<string, Route> | undefined): Reply | Response {
-  const isPage = path === "/" || path === "/openapi.json";
-  if (isPage && (method === "GET" || method === "HEAD")) {
-    return path === "/" ? browserResponse() : json(openApiDocument());
-  }
-  if (!isPage && methods === undefined) {
-    return problem("noRoute", `Cannot find ${quote(path)}: keys are under /v1/kv/; /openapi.json lists all routes`);
-  }
-  const allow = [...methods?.keys() ?? ["GET"]].join(", ");
-  return problem("wrongMethod", `Cannot ${method} ${quote(path)}: use ${allow}; with curl, add -X METHOD`, { allow });
-}
-
-/**
- * Throws if a write lacks a required parameter. Also throws if the route would ignore part of the request: a
- * precondition header such as `If-Match`, or the body.
- */
+/** Throws if a write lacks a required parameter, or has a precondition that the route would ignore. */
 function checkWrite(request: Incoming, route: Route, query: Query): void {
   for (const header of ["If-Match", "If-None-Match"] as const) {
     if (route.headers?.includes(header) || request.header(header.toLowerCase()) === null) continue;
     throw invalid(`this route does not support ${header}; use a transaction`);
-  }
-  if (route.body !== undefined) return;
-  if (Number(request.header("content-length")) > 0 || request.header("transfer-encoding") !== null) {
-    throw invalid("this route takes no body; give its parameters in the query, as in ?name=value");
   }
   for (const [name, text] of Object.entries(route.query ?? {})) {
     if (text.endsWith("!") && !(name in query)) throw invalid(`the parameter ${name} is missing`);
@@ -356,34 +360,16 @@ function tokenOf(request: Incoming): string {
   throw new Problem(
     "unauthorized",
     "Cannot read the Authorization header: write Bearer and a token from balsa token add",
+    invalidToken,
   );
-}
-
-function tooLarge(maxBytes: number): Problem {
-  return new Problem("valueTooLarge", `Cannot read the body: it has more than ${maxBytes} bytes`);
-}
-
-async function readBody(request: Incoming, maxBytes: number): Promise<Value> {
-  const type = request.header("content-type");
-  if (request.header("content-encoding") !== null || type?.startsWith("multipart/form-data")) {
-    throw invalid("the body is compressed or is a form; send the plain value, as with curl --data-binary");
-  }
-  if (request.header("content-range") !== null) throw invalid("the body is only part of a value; send all of it");
-  let bytes: Uint8Array | null;
-  try {
-    bytes = await request.body(maxBytes);
-  } catch {
-    throw invalid("the body is incomplete");
-  }
-  if (bytes === null) throw tooLarge(maxBytes);
-  return valueOf(bytes, type);
 }
 
 const preflight: Reply = {
   ...noContent,
   headers: {
     "access-control-allow-methods": "GET, PUT, POST, DELETE",
-    "access-control-allow-headers": "authorization, content-type, if-match, if-none-match, last-event-id",
+    "access-control-allow-headers":
+      "authorization, cache-control, content-type, if-match, if-none-match, last-event-id, pragma",
     "access-control-max-age": "600",
   },
 };

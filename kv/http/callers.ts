@@ -16,8 +16,8 @@ const mebibyte = 1024 * 1024;
 /** The maximum of each resource that can be in use at once: for one token, and for all tokens together. */
 export const httpLimits = {
   requests: { each: 2_048, all: 4_096, what: "requests in flight" },
-  /** Watches and waiting lock requests. A watch buffers at most `clerkWatchBytes` of changes. */
-  streams: { each: 256, all: 1_024, what: "watches and waiting lock requests" },
+  /** Watches, and requests that wait for a lock or a change. A watch buffers at most `clerkWatchBytes` of changes. */
+  streams: { each: 256, all: 1_024, what: "watches and waiting requests" },
   bodyBytes: { each: 32 * mebibyte, all: 64 * mebibyte, what: "bytes of large request bodies in flight" },
 } as const;
 
@@ -27,7 +27,7 @@ type Usage = Record<Resource, number>;
 const noUsage = (): Usage => ({ requests: 0, streams: 0, bodyBytes: 0 });
 
 /** Tracks one caller's usage of the resources in {@link httpLimits}. Also updates the total usage of all callers. */
-class Budget {
+export class Budget {
   readonly #own = noUsage();
   readonly #all: Usage;
 

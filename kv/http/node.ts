@@ -9,8 +9,9 @@
 import { once } from "node:events";
 import { createServer, type IncomingMessage, type RequestListener, type Server, type ServerResponse } from "node:http";
 import { checkSites, HttpApi, type HttpApiOptions } from "./api.ts";
+import { hasBody } from "./body.ts";
 import type { Reply } from "./replies.ts";
-import { BodyBuffer, type Incoming } from "./request.ts";
+import { type Incoming, splitUrl } from "./request.ts";
 import { stalledMs } from "./watch.ts";
 import { KvServer, type KvServerOptions } from "../kv_server.ts";
 import { maxKeyBytes } from "../limits.ts";
@@ -94,7 +95,8 @@ export async function startWithApi(
     return (free ?? Infinity) - budget.descriptors;
   };
   await using stack = new AsyncDisposableStack();
-  const node = stack.use(await start({ ...options, platform: { ...platform, freeDescriptors } }));
+  let apiUrl = "";
+  const node = stack.use(await start({ ...options, apiUrl: () => apiUrl, platform: { ...platform, freeDescriptors } }));
   const own = node instanceof KvServer ? node.service.ownAddresses : [];
   const others = Object.entries(peers).flatMap(([name, address]) => name === id ? [] : [address]);
   const { controllers, origins, hosts } = settings;
@@ -111,6 +113,8 @@ export async function startWithApi(
     hosts: hosts ?? (isLocal ? [] : ["*"]),
     requireTokens: !isLocal && !insecure,
     maxClerks: budget.clerks,
+    // With TLS, the certificate may name only the advertised host.
+    ownAddresses: own.length > 0 ? own : [...new Set([node.address, options.advertise ?? peers[id] ?? node.address])],
   });
   const server = tls === undefined ? createServer({ maxHeaderSize }) : await secureServer(tls);
   stack.defer(async () => {
@@ -122,7 +126,7 @@ export async function startWithApi(
     server.closeAllConnections();
     await closed;
   });
-  const apiUrl = `${tls === undefined ? "http" : "https"}://${await serve(server, api, settings, budget.connections)}`;
+  apiUrl = `${tls === undefined ? "http" : "https"}://${await serve(server, api, settings, budget.connections)}`;
   settings.emit?.("httpListening", `serves the API on ${apiUrl}, for up to ${budget.connections} connections`);
   const running = stack.move();
   return { address: node.address, apiUrl, [Symbol.asyncDispose]: () => running.disposeAsync() };
@@ -148,14 +152,19 @@ async function secureServer(tls: TlsOptions): Promise<Server> {
 function serve(server: Server, api: HttpApi, { listen, emit }: NodeApiOptions, connections: number): Promise<string> {
   server.maxConnections = connections;
   server.headersTimeout = server.requestTimeout = server.keepAliveTimeout = stalledMs;
-  server.on(
-    "request",
-    oneAtATime((request, response) => {
-      api.answer(new NodeIncoming(request, response))
-        .then((reply) => reply instanceof Response ? stream(reply, response) : send(reply, response))
-        .catch(() => response.destroy());
-    }),
-  );
+  const listener = oneAtATime((request, response) => {
+    const incoming = new NodeIncoming(request, response);
+    api.answer(incoming)
+      .then((reply) => {
+        const isUnread = !request.readableEnded && hasBody(incoming);
+        // Deno does not discard an unread body, and the connection would stall.
+        if (isUnread) request.resume();
+        return reply instanceof Response ? stream(reply, response) : send(reply, response, isUnread ? request : null);
+      })
+      .catch(() => response.destroy());
+  });
+  // With a listener for "checkContinue", the server leaves the status 100 to `NodeIncoming.readBody`.
+  server.on("request", listener).on("checkContinue", listener);
   let [open, reportedMs] = [0, -Infinity];
   // Count the connections to notice when the limit is reached, because Deno does not emit the "drop" event when it
   // refuses a connection.
@@ -211,11 +220,19 @@ function oneAtATime(listener: RequestListener): RequestListener {
  */
 const largeBytes = 16 * 1024;
 
-function send({ status, headers, body }: Reply, response: ServerResponse): void {
+/** Sends a reply. `uploading` is the request if the rest of its body is still being discarded. */
+function send({ status, headers, body }: Reply, response: ServerResponse, uploading: IncomingMessage | null): void {
   if (body === null) return void response.writeHead(status, headers).end();
   const length = typeof body === "string" ? utf8Bytes(body) : body.length;
   if (length >= largeBytes) response.setTimeout(stalledMs, () => response.destroy());
-  response.writeHead(status, { ...headers, "content-length": length }).end(body);
+  response.writeHead(status, { ...headers, "content-length": length });
+  if (uploading === null) return void response.end(body);
+  // Ending the response may close the connection. With bytes still arriving that is a reset, and the client would lose
+  // the response (RFC 9112, section 9.6).
+  response.write(body);
+  const timer = setTimeout(() => response.destroy(), stalledMs);
+  response.once("close", () => clearTimeout(timer));
+  uploading.once("end", () => response.end());
 }
 
 /** Streams a response with backpressure: reads the next chunk only when the socket has accepted the previous one. */
@@ -247,8 +264,9 @@ class NodeIncoming implements Incoming {
 
   constructor(request: IncomingMessage, response: ServerResponse) {
     this.method = request.method ?? "";
-    this.host = request.headers.host ?? "";
-    this.target = request.url ?? "";
+    const { url = "/", headers: { host = "" } } = request;
+    // A client that expects a proxy sends an absolute URL, which overrides Host (RFC 9112, section 3.2.2).
+    ({ host: this.host, target: this.target } = url.startsWith("/") ? { host, target: url } : splitUrl(url));
     this.#request = request;
     this.#response = response;
   }
@@ -257,13 +275,19 @@ class NodeIncoming implements Incoming {
     return this.#request.headers[name]?.toString() ?? null;
   }
 
-  body(maxBytes: number): Promise<Uint8Array | null> {
+  readBody(add: (chunk: Uint8Array) => void): Promise<void> {
     return new Promise((resolve, reject) => {
-      if (this.#request.destroyed) return reject(new Error("the client has disconnected"));
-      const buffer = new BodyBuffer(maxBytes);
-      this.#request.on("error", reject).on("data", (chunk: Uint8Array) => {
-        if (!buffer.add(chunk)) resolve(null);
-      }).on("end", () => resolve(buffer.bytes));
+      const request = this.#request;
+      if (request.destroyed) return reject(new Error("the client has disconnected"));
+      if (request.headers.expect !== undefined && request.httpVersion === "1.1") this.#response.writeContinue();
+      request.on("error", reject).on("end", resolve).on("data", function onData(chunk: Uint8Array) {
+        try {
+          add(chunk);
+        } catch (error) {
+          request.off("data", onData);
+          reject(error);
+        }
+      });
     });
   }
 

@@ -51,6 +51,18 @@ const schemas = {
   GrantedLease: object({ id: integer, ttlMs: integer }),
   Lease: object({ id: integer, ttlMs: integer, remainingMs: integer, keys: integer }),
   Lock: object({ token: integer, remainingMs: integer }),
+  Leader: object({ value: string, token: integer }),
+  Status: object({
+    id: string,
+    clusterName: string,
+    clusterVersion: integer,
+    role: string,
+    term: integer,
+    leader: { ...string, nullable: true },
+    commitIndex: integer,
+    lastApplied: integer,
+    members: { type: "array", items: string },
+  }),
   Problem: object({
     status: { type: "integer" },
     code: { ...string, description: `One of ${Object.keys(statuses).join(", ")}` },
@@ -60,12 +72,13 @@ const schemas = {
 };
 
 const headerDescriptions = {
-  "If-Match": "Write only if the key has this ETag; * for any existing key",
-  "If-None-Match": "On a write, * writes only if the key is missing. On a read, the current ETag gives 304",
+  "If-Match": "Proceed only if the key has one of these ETags; * for any existing key",
+  "If-None-Match": "Proceed only if the key has none of these ETags; * for a missing key. Otherwise a read gives 304",
   "Last-Event-ID": "Resume after this event",
 };
 
-const nameText = "Percent-encoded. For a name with the segment . or .., leave it empty and add ?key=NAME";
+const nameText = "Percent-encoded. For a name with the segment . or .., leave it empty and use the parameter key";
+const keyText = "The name, if the path leaves it empty";
 
 function contentOf(schema: string): object {
   if (schema === "Events") return { "text/event-stream": { schema: string } };
@@ -78,7 +91,7 @@ function operationOf({ id, method, path, summary, query = {}, headers = [], body
   const named = name === "id" ? { schema: integer } : { schema: string, description: nameText };
   const parameters = [
     ...(name === undefined ? [] : [{ name, in: "path", required: true, ...named }]),
-    ...Object.entries(query).map(([name, text]) => ({
+    ...Object.entries(name === undefined || name === "id" ? query : { ...query, key: keyText }).map(([name, text]) => ({
       name,
       in: "query",
       required: text.endsWith("!"),
@@ -105,10 +118,21 @@ function operationOf({ id, method, path, summary, query = {}, headers = [], body
   };
 }
 
+const probes = {
+  livez: "Check whether the API answers",
+  readyz: "Check whether the node knows a leader and has disk space",
+};
+
 /** Returns the document that is served as `/openapi.json`. */
 export function openApiDocument(): object {
   const paths: Record<string, Record<string, object>> = {};
   for (const route of routes) (paths[route.path] ??= {})[route.method.toLowerCase()] = operationOf(route);
+  for (const [name, summary] of Object.entries(probes)) {
+    const content = { "text/plain": { schema: string } };
+    const failed = name === "readyz" && { 503: { description: "The reason why not", content } };
+    const responses = { 200: { description: "Yes", content }, ...failed };
+    paths[`/${name}`] = { get: { operationId: name, summary, security: [], parameters: [], responses } };
+  }
   return {
     openapi: "3.0.3",
     info: {
@@ -116,6 +140,7 @@ export function openApiDocument(): object {
       version: "1",
       description: "A linearizable key/value store with leases, locks and watches.",
     },
+    servers: [{ url: "/" }],
     security: [{ token: [] }, {}],
     paths,
     components: { schemas, securitySchemes: { token: { type: "http", scheme: "bearer" } } },

@@ -18,9 +18,12 @@ export interface Reply {
   readonly body: Value | null;
 }
 
-/** Keeps a browser from caching a body, guessing its type, or handing it to a page of another origin. */
+/**
+ * Keeps a browser from caching a body, guessing its type, or handing it to a page of another origin. Also asks proxies
+ * not to compress it, which would weaken its ETag.
+ */
 export const safeHeaders = {
-  "cache-control": "no-store",
+  "cache-control": "no-store, no-transform",
   "x-content-type-options": "nosniff",
   "cross-origin-resource-policy": "same-origin",
 } as const;
@@ -80,11 +83,13 @@ export const statuses = {
   ...clerkStatuses,
   unauthorized: 401,
   noKey: 404,
+  noLeader: 404,
   noRoute: 404,
   wrongMethod: 405,
   lockHeld: 409,
   lockNotHeld: 409,
   versionMismatch: 412,
+  unsupportedEncoding: 415,
   overloaded: 429,
   internal: 500,
   unsupported: 501,
@@ -115,7 +120,6 @@ export function problem(code: ProblemCode, detail: string, headers: Readonly<Rec
     headers: {
       "content-type": "application/problem+json",
       ...safeHeaders,
-      ...(status === 401 && { "www-authenticate": "Bearer" }),
       ...((status === 429 || status === 503) && { "retry-after": "1" }),
       ...headers,
     },
@@ -127,7 +131,18 @@ export function problem(code: ProblemCode, detail: string, headers: Readonly<Rec
 export const tokenMissing: Reply = problem(
   "unauthorized",
   "Cannot serve the request without an access token: send the header Authorization: Bearer TOKEN",
+  { "www-authenticate": "Bearer" },
 );
+
+/** The challenge for a token that is malformed or unknown (RFC 6750, section 3.1). */
+export const invalidToken = { "www-authenticate": 'Bearer error="invalid_token"' } as const;
+
+/** Returns whether the cluster has refused a call, but not because it does not know the call's token. */
+export function isMissingRight(error: unknown): boolean {
+  // The cluster answers "forbidden" in both cases. Only the message tells them apart.
+  return error instanceof ClerkError && error.code === "forbidden" &&
+    !error.message.endsWith(wireMessages.unknownToken);
+}
 
 /** Returns the reply for a thrown value. */
 export function failure(error: unknown, hasToken: boolean): Reply {
@@ -135,8 +150,6 @@ export function failure(error: unknown, hasToken: boolean): Reply {
   if (!(error instanceof ClerkError)) return problem("internal", `This is a bug in Balsa; please report it: ${error}`);
   if (error.code !== "forbidden") return problem(error.code, error.message);
   if (!hasToken) return tokenMissing;
-  // The cluster answers "forbidden" both for an unknown token (401) and for a missing right (403). Only the message
-  // tells them apart.
-  const isUnknown = error.message.endsWith(wireMessages.unknownToken);
-  return problem(isUnknown ? "unauthorized" : "forbidden", error.message);
+  if (!isMissingRight(error)) return problem("unauthorized", error.message, invalidToken);
+  return problem("forbidden", error.message, { "www-authenticate": 'Bearer error="insufficient_scope"' });
 }

@@ -1,11 +1,10 @@
 /**
- * Reads the parts of a request: its key, query parameters, preconditions and body. Invalid input is rejected, never
+ * Reads the parts of a request: its key, query parameters and body. Invalid input is rejected, never
  * silently altered or ignored.
  *
  * @module
  */
 import { Problem } from "./replies.ts";
-import type { Value } from "../values.ts";
 import { quote } from "../../raft/encoding/truncate.ts";
 import { consistencies } from "../../raft/service/client/options.ts";
 
@@ -18,8 +17,8 @@ export interface Incoming {
   readonly target: string;
   /** Returns a header, given its name in lower case. */
   header(name: string): string | null;
-  /** Reads the body. Returns null if it is longer than `maxBytes`, and rejects if it is cut off. */
-  body(maxBytes: number): Promise<Uint8Array | null>;
+  /** Passes the body to `add`, chunk by chunk. Rejects if the body is cut off, or with the error that `add` throws. */
+  readBody(add: (chunk: Uint8Array) => void): Promise<void>;
   /** Returns a signal that is aborted when the client disconnects. */
   signal(): AbortSignal;
 }
@@ -130,88 +129,22 @@ export function readQuery(search: string, allowed: readonly string[]): Query {
   return query;
 }
 
-/**
- * Returns the key version that a write's `If-Match` or `If-None-Match` header requires. 0 means that the key must be
- * missing, and "any" means that it must exist. Returns null if the write is unconditional.
- */
-export function expectedVersion(request: Incoming): number | "any" | null {
-  const [match, noneMatch] = [request.header("if-match"), request.header("if-none-match")];
-  if (noneMatch !== null) {
-    if (noneMatch === "*" && match === null) return 0;
-    throw invalid("on a write, If-None-Match can only be *, and cannot be combined with If-Match");
-  }
-  if (match === null) return null;
-  if (match === "*") return "any";
-  // The quotes are optional, because shells remove them.
-  const [, , version] = /^("?)([1-9]\d{0,14})\1$/.exec(match) ?? [];
-  if (version !== undefined) return Number(version);
-  throw invalid(`If-Match is ${quote(match)}; give the key's ETag, or use If-None-Match: * to create the key`);
-}
-
-const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
-
-/** Returns a body as a string if it is UTF-8 and is not declared as binary, and as bytes otherwise. */
-export function valueOf(body: Uint8Array, contentType: string | null): Value {
-  if (contentType !== null && /^application\/octet-stream\b/i.test(contentType)) return body;
-  try {
-    return utf8.decode(body);
-  } catch {
-    return body;
-  }
+/** Splits an absolute URL by hand, because `new URL` would remove the path segments "." and ".." from a key. */
+export function splitUrl(url: string): Pick<Incoming, "host" | "target"> {
+  const [, host = "", rest = url] = /^\w+:\/\/([^/?#]*)([^#]*)/.exec(url) ?? [];
+  return { host, target: rest.startsWith("/") ? rest : `/${rest}` };
 }
 
 /** Adapts a fetch `Request`. */
 export function incomingOf(request: Request): Incoming {
   const { url, method, headers } = request;
-  // Split the URL by hand, because `new URL` would remove the path segments "." and ".." from a key.
-  const [, host = "", target = "/"] = /^\w+:\/\/([^/?#]*)([^#]+)?/.exec(url) ?? [];
   return {
     method,
-    host,
-    target,
+    ...splitUrl(url),
     header: (name) => headers.get(name),
     signal: () => request.signal,
-    async body(maxBytes) {
-      const buffer = new BodyBuffer(maxBytes);
-      for await (const chunk of request.body ?? []) if (!buffer.add(chunk)) return null;
-      return buffer.bytes;
+    async readBody(add) {
+      for await (const chunk of request.body ?? []) add(chunk);
     },
   };
-}
-
-/**
- * Collects a body by copying its chunks into one buffer. A list of chunks could take hundreds of times the body's size
- * in memory, because a client can send one-byte chunks.
- */
-export class BodyBuffer {
-  readonly #maxBytes: number;
-  #buffer: Uint8Array = new Uint8Array(0);
-  #length = 0;
-
-  constructor(maxBytes: number) {
-    this.#maxBytes = maxBytes;
-  }
-
-  /** The body so far, or null if it is too long. */
-  get bytes(): Uint8Array | null {
-    if (this.#length > this.#maxBytes) return null;
-    return this.#length === this.#buffer.length ? this.#buffer : this.#buffer.slice(0, this.#length);
-  }
-
-  /** Appends a chunk. Returns false if the body is too long. */
-  add(chunk: Uint8Array): boolean {
-    const at = this.#length;
-    if ((this.#length += chunk.length) > this.#maxBytes) return false;
-    // Most bodies have one chunk, which needs no copy.
-    if (at === 0) this.#buffer = chunk;
-    else {
-      if (this.#length > this.#buffer.length) {
-        const larger = new Uint8Array(Math.min(this.#maxBytes, 2 * this.#length));
-        larger.set(this.#buffer);
-        this.#buffer = larger;
-      }
-      this.#buffer.set(chunk, at);
-    }
-    return true;
-  }
 }

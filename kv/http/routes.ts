@@ -4,30 +4,16 @@
  *
  * @module
  */
-import type { Caller } from "./callers.ts";
-import { json, noContent, Problem, problem, type Reply, safeHeaders, valueField, valueReply } from "./replies.ts";
-import { expectedVersion, type Incoming, integer, invalid, type Query } from "./request.ts";
+import { type Call, plainClerk } from "./call.ts";
+import { deleteKey, deleteKeys, getKey, listKeys, putKey } from "./keys.ts";
+import { acquireLock, asHolder, campaign, getLeader } from "./locks.ts";
+import { isMissingRight, json, noContent, problem, type Reply } from "./replies.ts";
+import { integer, invalid, type Query } from "./request.ts";
 import { watchResponse } from "./watch.ts";
-import { Clerk } from "../client/clerk.ts";
-import { ClerkError } from "../client/errors.ts";
-import { type CallOptions, defaultTtlMs, type TransactionWrite } from "../client/options.ts";
+import { electionKey } from "../client/election.ts";
+import { defaultTtlMs } from "../client/options.ts";
 import { parseTransaction } from "../client/transaction_json.ts";
-import type { Value } from "../values.ts";
 import { quote } from "../../raft/encoding/truncate.ts";
-
-/** A request that was matched to a route. */
-export interface Call {
-  readonly request: Incoming;
-  readonly caller: Caller;
-  readonly clerk: Caller["clerk"];
-  /** The decoded path parameter: a key, the name of a lock, or the id of a lease. */
-  readonly name: string;
-  readonly query: Query;
-  /** The body; empty if the route takes none. */
-  readonly body: Value;
-  /** The timeout of the Clerk's calls, in milliseconds. */
-  readonly timeoutMs: number;
-}
 
 /** The description and the implementation of a route. */
 export interface Route {
@@ -49,85 +35,6 @@ export interface Route {
   run(call: Call): Promise<Reply | Response>;
 }
 
-const etag = (version: number): string => `"${version}"`;
-const noKey = (key: string): Reply => problem("noKey", `The key ${quote(key)} does not exist`);
-
-async function getKey({ clerk, name, query: { consistency }, request }: Call): Promise<Reply> {
-  const { value, version } = await clerk.getValue(name, consistency === undefined ? {} : { consistency });
-  if (version === 0) return noKey(name);
-  if (request.header("if-none-match") !== etag(version)) return valueReply(value, etag(version));
-  return { status: 304, headers: { etag: etag(version), ...safeHeaders }, body: null };
-}
-
-async function putKey(call: Call): Promise<Reply> {
-  const { clerk, name: key, body: value, query: { ttl: ttlMs, lease }, request } = call;
-  if (lease !== undefined) plainClerk(call);
-  if (lease !== undefined && ttlMs !== undefined) throw invalid("give either ttl or lease, not both");
-  const expected = expectedVersion(request);
-  if (expected === null) {
-    await clerk.put(key, value, lease === undefined ? { ttlMs } : { lease });
-    return noContent;
-  }
-  if (lease !== undefined) return await writeIf(call, expected, { kind: "putWithLease", key, value, lease });
-  if (expected === "any") return await writeIf(call, expected, { kind: "put", key, value, ttlMs });
-  const result = await clerk.putIfVersion(key, value, expected, { ttlMs });
-  switch (result.kind) {
-    case "ok":
-      return { ...noContent, headers: { etag: etag(result.version) } };
-    case "maybe":
-      return problem("unknown", `Cannot tell whether ${quote(key)} was written; read the key to find out`);
-    default:
-      return mismatch(key, result.kind === "noKey" ? {} : { etag: etag(result.version) });
-  }
-}
-
-function mismatch(key: string, headers: Record<string, string> = {}): Reply {
-  return problem("versionMismatch", `Cannot write ${quote(key)}: the precondition failed; read the key again`, headers);
-}
-
-async function writeIf({ clerk }: Call, expected: number | "any", write: TransactionWrite): Promise<Reply> {
-  const { key } = write;
-  const isDone = expected === "any"
-    ? !await clerk.transaction({ compare: [{ key, absent: true }], else: [write] })
-    : await clerk.transaction({ compare: [{ key, version: expected }], then: [write] });
-  return isDone ? noContent : mismatch(key);
-}
-
-async function deleteKey(call: Call): Promise<Reply> {
-  const { clerk, name: key, request } = call;
-  const expected = expectedVersion(request);
-  if (expected !== null) return await writeIf(call, expected, { kind: "delete", key });
-  return await clerk.delete(key) ? noContent : noKey(key);
-}
-
-async function listKeys({ clerk, query: { values = true, ...range } }: Call): Promise<Reply> {
-  if (!values) return json(await clerk.keys(range));
-  const { entries, cursor, index } = await clerk.range(range);
-  const fields = entries.map(({ key, value, version }) => ({ key, ...valueField(value), version }));
-  return json({ entries: fields, cursor, index });
-}
-
-async function deleteKeys({ clerk, query: { prefix = "" } }: Call): Promise<Reply> {
-  if (prefix === "") throw invalid("the prefix is empty, which would delete all keys; give a prefix");
-  // `deletePrefix` works in batches, so when it fails, earlier batches may already have deleted keys. Its failure must
-  // therefore be reported as an unknown outcome. To give a definite error for an invalid prefix or access token,
-  // validate both first, using a transaction without writes.
-  await clerk.transaction({ compare: [{ key: prefix, absent: true }] });
-  return await clerk.deletePrefix(prefix).then(
-    (deleted) => json({ deleted }),
-    (error) => problem("unknown", `Some keys may have been deleted; repeat the request. ${error.message}`),
-  );
-}
-
-/**
- * Returns the Clerk for a call that uses a lease. Throws if the store is sharded: there, a lease id is valid only in
- * the client object that created the lease, so it cannot be offered over HTTP.
- */
-function plainClerk({ clerk }: Call): Clerk {
-  if (clerk instanceof Clerk) return clerk;
-  throw new Problem("unsupported", "Cannot use a lease: a sharded store has none over HTTP; give the key a ttl");
-}
-
 function leaseId({ name }: Call): number {
   const id = integer.parse(name);
   if (id === undefined) throw invalid(`the lease is ${quote(name)}; give the id that POST /v1/leases has returned`);
@@ -139,34 +46,15 @@ async function getLease(call: Call): Promise<Reply> {
   return state === null ? problem("unknownLease", `Lease ${call.name} does not exist or has ended`) : json(state);
 }
 
-async function acquireLock(call: Call): Promise<Reply> {
-  const { clerk, caller, name, query: { ttl: leaseMs = defaultTtlMs, wait = 0 } } = call;
-  const options: CallOptions = wait === 0 ? {} : { signal: call.request.signal() };
-  if (wait > 0) {
-    caller.take("streams");
-    try {
-      const held = await clerk.lock(name, { leaseMs, timeoutMs: wait, ...options });
-      // Stop the Clerk's background renewals. From here on, the HTTP client must renew the lock itself.
-      held.stopRenewing();
-      return json({ token: held.token, remainingMs: Math.floor(held.remainingMs) });
-    } catch (error) {
-      // A timeout can mean that the lock is held or that the cluster is unavailable. The attempt below shows which.
-      if (!(error instanceof ClerkError && error.code === "timeout")) throw error;
-    } finally {
-      caller.release("streams");
-    }
-  }
-  const sentAtMs = clerk.clock.monotonicMs();
-  const result = await clerk.acquireLock(name, leaseMs, options);
-  if (result.kind === "held") {
-    return problem("lockHeld", `Cannot acquire lock ${quote(name)}: another client holds it; retry with ?wait=30s`);
-  }
-  const remainingMs = Math.max(0, Math.floor(sentAtMs + leaseMs - clerk.clock.monotonicMs()));
-  return json({ token: result.token, remainingMs });
-}
-
-function heldReply(isHeld: boolean, { name, query }: Call): Reply {
-  return isHeld ? noContent : problem("lockNotHeld", `Lock ${quote(name)} is not held under token ${query.token}`);
+async function getStatus({ clerk, health, request }: Call): Promise<Reply> {
+  // Any valid token may read the status. A stale read checks the token even without a majority.
+  await clerk.getValue("any", { consistency: "stale" }).catch((error) => {
+    if (request.header("authorization") === null || !isMissingRight(error)) throw error;
+  });
+  const { id, clusterName, clusterVersion, role, term, leader, commitIndex, lastApplied, peers } = await health
+    .status();
+  const members = [id, ...peers.map((peer) => peer.id)].sort();
+  return json({ id, clusterName, clusterVersion, role, term, leader, commitIndex, lastApplied, members });
 }
 
 function watchKeys({ caller, request, query: { key, prefix, after }, timeoutMs }: Call): Promise<Response> {
@@ -179,6 +67,10 @@ function watchKeys({ caller, request, query: { key, prefix, after }, timeoutMs }
 const consistency = "linearizable by default; stale may return an older state";
 const selection = { prefix: "Only keys with this prefix", from: "Inclusive lower bound", to: "Exclusive upper bound" };
 const token = "The fencing token!";
+const lockTimes = {
+  ttl: "How long the lock is held without a renewal; 10s by default",
+  wait: "How long to wait in the lock's queue; by default, the request does not wait",
+};
 
 /** All routes. */
 export const routes: readonly Route[] = [{
@@ -186,8 +78,11 @@ export const routes: readonly Route[] = [{
   method: "GET",
   path: "/v1/kv/{key}",
   summary: "Read a value. The ETag is the key's version",
-  query: { consistency },
-  headers: ["If-None-Match"],
+  query: {
+    consistency,
+    wait: "How long to wait until the key no longer matches If-None-Match; without that header, until it exists",
+  },
+  headers: ["If-Match", "If-None-Match"],
   result: "Value",
   run: getKey,
 }, {
@@ -204,7 +99,7 @@ export const routes: readonly Route[] = [{
   method: "DELETE",
   path: "/v1/kv/{key}",
   summary: "Delete a key",
-  headers: ["If-Match"],
+  headers: ["If-Match", "If-None-Match"],
   run: deleteKey,
 }, {
   id: "appendKey",
@@ -321,10 +216,7 @@ export const routes: readonly Route[] = [{
   method: "POST",
   path: "/v1/locks/{name}",
   summary: "Acquire a lock and get its fencing token",
-  query: {
-    ttl: "How long the lock is held without a renewal; 10s by default",
-    wait: "How long to wait in the lock's queue; by default, the request does not wait",
-  },
+  query: lockTimes,
   result: "Lock",
   run: acquireLock,
 }, {
@@ -340,12 +232,49 @@ export const routes: readonly Route[] = [{
   path: "/v1/locks/{name}",
   summary: "Renew a lock",
   query: { token },
-  run: async (call) => heldReply(await call.clerk.renewLock(call.name, call.query.token ?? 0), call),
+  run: (call) => asHolder(call, "renewLock", call.name),
 }, {
   id: "releaseLock",
   method: "DELETE",
   path: "/v1/locks/{name}",
   summary: "Release a lock",
   query: { token },
-  run: async (call) => heldReply(await call.clerk.releaseLock(call.name, call.query.token ?? 0), call),
+  run: (call) => asHolder(call, "releaseLock", call.name),
+}, {
+  id: "campaign",
+  method: "POST",
+  path: "/v1/elections/{name}",
+  summary: "Become the leader of an election, proclaim the body, and get the fencing token",
+  query: lockTimes,
+  body: "Value",
+  result: "Lock",
+  run: campaign,
+}, {
+  id: "getLeader",
+  method: "GET",
+  path: "/v1/elections/{name}",
+  summary: "Read the leader of an election",
+  result: "Leader",
+  run: getLeader,
+}, {
+  id: "renewLeadership",
+  method: "PUT",
+  path: "/v1/elections/{name}",
+  summary: "Stay the leader of an election",
+  query: { token },
+  run: (call) => asHolder(call, "renewLock", electionKey(call.name)),
+}, {
+  id: "resign",
+  method: "DELETE",
+  path: "/v1/elections/{name}",
+  summary: "Resign as the leader of an election",
+  query: { token },
+  run: (call) => asHolder(call, "releaseLock", electionKey(call.name)),
+}, {
+  id: "getStatus",
+  method: "GET",
+  path: "/v1/status",
+  summary: "Read the status of the node, also without a majority",
+  result: "Status",
+  run: getStatus,
 }];

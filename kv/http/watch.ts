@@ -9,6 +9,9 @@
  * The stream asks the watch for a change only when the client has read the previous one. So if a client stops reading,
  * the server buffers at most one batch of changes. After `stalledMs`, the server ends the stream.
  *
+ * The stream also ends when the cluster has not answered for the API's timeout, so that the client can move to another
+ * node. A keepalive has the current position as its id, so a watcher of quiet keys can resume after any time.
+ *
  * @module
  */
 import type { Caller } from "./callers.ts";
@@ -20,7 +23,7 @@ import type { Watch, WatchTarget } from "../client/watch.ts";
 import { quote } from "../../raft/encoding/truncate.ts";
 import type { Timer } from "../../raft/ports/clock.ts";
 
-/** Interval between keepalive comments, in milliseconds. They keep proxies from closing an idle stream. */
+/** Interval between keepalives, in milliseconds. They keep proxies from closing an idle stream. */
 const keepaliveMs = 15_000;
 
 /** A stream ends if the client has read nothing for this many milliseconds. */
@@ -47,15 +50,29 @@ function event(name: string, { index, skip }: Position, data: object): string {
   return `event: ${name}\nid: ${skip === 0 ? index - 1 : `${index}.${skip}`}\ndata: ${JSON.stringify(data)}\n\n`;
 }
 
+/** The watch that currently feeds a stream, and the position at which it has started. */
+interface Feed {
+  watch?: Watch;
+  start?: Position;
+}
+
+/** Returns a keepalive. A block without data moves the last event id of an `EventSource`, and fires no event. */
+function keepalive({ watch, start }: Feed): string {
+  const index = watch?.progress.index ?? 0;
+  return start === undefined || index <= start.index ? ":\n\n" : `:\nid: ${index - 1}\n\n`;
+}
+
 /** Yields the events of a watch. The first event is yielded only once the cluster has authorized the watch. */
 async function* events(
   { clerk }: Caller,
   target: WatchTarget,
   from: Position | null,
+  feed: Feed,
   signal: AbortSignal,
 ): AsyncGenerator<string, void> {
   for (let name = from === null ? "start" : "reset";; name = "reset", from = null) {
     let watch: Watch = clerk.watch(target, { signal });
+    Object.assign(feed, { watch, start: undefined });
     try {
       let position: Position = { index: await watch.started, skip: 0 };
       // Each shard has its own indexes, so a prefix of a sharded store has no position to resume from.
@@ -70,6 +87,7 @@ async function* events(
           [name, position, watch] = ["start", from, clerk.watch(target, { signal, fromIndex: from.index })];
         }
       }
+      Object.assign(feed, { watch, start: position });
       yield `retry: 1000\n${event(name, position, { index: position.index - 1 })}`;
       let count = 0;
       for await (const change of watch) {
@@ -99,7 +117,8 @@ export async function watchResponse(
 ): Promise<Response> {
   const { clock } = caller.clerk;
   const stop = new AbortController();
-  const source = events(caller, target, lastId === undefined ? null : positionAfter(lastId), stop.signal);
+  const feed: Feed = {};
+  const source = events(caller, target, lastId === undefined ? null : positionAfter(lastId), feed, stop.signal);
   caller.take("streams");
   let timer: Timer = clock.after(timeoutMs, () => stop.abort());
   stop.signal.addEventListener("abort", () => {
@@ -123,9 +142,23 @@ export async function watchResponse(
       stream.close();
     });
   };
+  let watchdog: Timer | undefined;
+  stop.signal.addEventListener("abort", () => watchdog?.cancel());
+  const awaitCluster = (stream: ReadableStreamDefaultController): void => {
+    if (stop.signal.aborted) return;
+    const remainingMs = (feed.watch?.progress.dueMs ?? Infinity) + timeoutMs - clock.monotonicMs();
+    if (remainingMs > 0) watchdog = clock.after(Math.min(remainingMs, keepaliveMs), () => awaitCluster(stream));
+    else {
+      stop.abort();
+      stream.close();
+    }
+  };
   let isPending = true;
   const body = new ReadableStream<Uint8Array>({
-    start: awaitClient,
+    start(stream) {
+      awaitClient(stream);
+      awaitCluster(stream);
+    },
     cancel: () => stop.abort(),
     pull: (stream) =>
       new Promise<void>((pulled) => {
@@ -140,8 +173,8 @@ export async function watchResponse(
           pulled();
         });
         const keepAlive = (): void => {
-          // Send a keepalive comment only if the queue is empty, so that unread comments do not accumulate.
-          if (stream.desiredSize === 0) stream.enqueue(encoder.encode(":\n\n"));
+          // Send a keepalive only if the queue is empty, so that unread ones do not accumulate.
+          if (stream.desiredSize === 0) stream.enqueue(encoder.encode(keepalive(feed)));
           timer = clock.after(keepaliveMs, keepAlive);
         };
         timer.cancel();
@@ -149,6 +182,7 @@ export async function watchResponse(
       }),
   }, { highWaterMark: 0 });
   return new Response(body, {
-    headers: { "content-type": "text/event-stream", "x-accel-buffering": "no", ...safeHeaders },
+    // The standard fixes the encoding, but Python's `requests` reads text without a charset as ISO-8859-1.
+    headers: { "content-type": "text/event-stream; charset=utf-8", "x-accel-buffering": "no", ...safeHeaders },
   });
 }

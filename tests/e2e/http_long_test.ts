@@ -114,7 +114,9 @@ async function startSingle(cleanup: AsyncDisposableStack): Promise<string> {
   return apiUrl;
 }
 
-/** Sends requests on one connection at once, and reads until `end` arrives or the connection closes. Then disconnects. */
+/**
+ * Sends requests on one connection at once, and reads until `end` arrives or the connection closes. Then disconnects.
+ */
 async function pipeline(apiUrl: string, lines: readonly string[], end: string): Promise<string> {
   const socket = connect(Number(new URL(apiUrl).port), "127.0.0.1").setEncoding("utf8").on("error", () => {});
   let text = "";
@@ -148,6 +150,56 @@ Deno.test("api: pipelined requests run in order, and too many close the connecti
   assertEquals(await curl(`${apiUrl}/v1/kv/n`), "1");
 });
 
+Deno.test("api: Content-Length counts bytes", async () => {
+  await using cleanup = new AsyncDisposableStack();
+  const apiUrl = await startSingle(cleanup);
+  await curl("-XPUT", "-dcafé 😀", `${apiUrl}/v1/kv/a`);
+  assertEquals(await curl("-w|%header{content-length}", `${apiUrl}/v1/kv/a`), "café 😀|10");
+});
+
+/** Uploads bodies that are refused, each followed by a read with the same client. A hang ends in an exception. */
+const refusedUploads = `
+import http.client, sys
+for path, size, headers in ("a?ttl=5", 900_000, {}), ("a", 20_000_000, {}), ("a", 20_000_000, {"Connection": "close"}):
+    for body in b"x" * size, iter([b"x" * size]):
+        connection = http.client.HTTPConnection(sys.argv[1], timeout=25)
+        for request in ("PUT", "/v1/kv/" + path, body, headers), ("GET", "/v1/kv/a"):
+            connection.request(*request)
+            response = connection.getresponse()
+            response.read()
+            print(response.status, end=" ")
+`;
+
+Deno.test("api: a client gets the refusal of its upload, and can go on", async () => {
+  await using cleanup = new AsyncDisposableStack();
+  const apiUrl = await startSingle(cleanup);
+  const statuses = await outputOf("python3", "-c", refusedUploads, new URL(apiUrl).host);
+  assertEquals(statuses, "400 404 ".repeat(2) + "413 404 ".repeat(4));
+  const file = `${await directoryIn(cleanup)}/value`;
+  for (const [size, expected] of [[2_000_000, ["413"]], [1_000, ["100", "204"]]] as const) {
+    await Deno.writeFile(file, new Uint8Array(size));
+    const text = await curl(
+      "-i",
+      "-HExpect: 100-continue",
+      "--expect100-timeout",
+      "60",
+      "-T",
+      file,
+      `${apiUrl}/v1/kv/a`,
+    );
+    assertEquals(text.match(/(?<=^HTTP\/1.1 )\d+/gm), [...expected]);
+  }
+});
+
+Deno.test("api: an absolute URL is a valid target, and a probe needs no host", async () => {
+  await using cleanup = new AsyncDisposableStack();
+  const apiUrl = await startSingle(cleanup);
+  assertEquals(await curl("--request-target", `${apiUrl}/v1/count`, apiUrl), '{"count":0}\n');
+  assertMatch(await curl("--request-target", "http://rebound.test/v1/count", apiUrl), /"status":403/);
+  assertEquals(await curl("-0", "-HHost:", "-XOPTIONS", "-w%{http_code}", apiUrl), "204");
+  assertEquals(await curl("-0", "-HHost:", `${apiUrl}/readyz`), "ok\n");
+});
+
 Deno.test("api: a shard server serves the whole store, and fails to start if its API port is in use", async () => {
   await using cleanup = new AsyncDisposableStack();
   const dir = await directoryIn(cleanup);
@@ -166,6 +218,7 @@ Deno.test("api: a shard server serves the whole store, and fails to start if its
   await cleanup.use(new ShardController(controllers, { shardCount: 4, timeoutMs: 60_000 })).join({ 1: [node.address] });
   await until("a put", async () => await curl("-XPUT", "-dblue", "--path-as-is", `${node.apiUrl}/v1/kv/a/../é`) === "");
   assertEquals(await curl(`${node.apiUrl}/v1/kv/?key=a/../%C3%A9`), "blue");
+  assertMatch(await curl(`${node.apiUrl}/readyz`, `${node.apiUrl}/v1/status`), /^ok\n.*"clusterName":"[\w-]*1"/);
 });
 
 Deno.test("api: a node with few descriptors keeps enough for its disk, however many clients connect", async () => {

@@ -343,7 +343,7 @@ async function enterToken(world: World): Promise<void> {
 async function showSingleNode({ page }: World): Promise<void> {
   const [http, listen] = [freeAddress(), freeAddress()];
   await using cluster = ProcessCluster.start({
-    nodeCount: 1,
+    count: 1,
     commandLine: (settings) => nodeCommandLine({ ...settings, http, api: { listen } }),
   });
   await cluster.leader();

@@ -570,9 +570,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
 
   /** Returns all calls without an outcome. */
   #calls(): Call[] {
-    const calls: Call[] = [];
-    for (const batch of this.#batches()) for (const call of batch.calls) if (!call.isSettled) calls.push(call);
-    return calls;
+    return this.#batches().flatMap(({ calls }) => calls.filter(({ isSettled }) => !isSettled));
   }
 
   /** Fails calls that have timed out, and disconnects from unresponsive servers. */

@@ -25,7 +25,7 @@ function tokensOf(cluster: KvCluster, token?: string) {
  * A sample request for each route, and the right that the request needs. A request that does not contain "app/" names
  * no key, so it is forbidden for every access token that is restricted to a key prefix.
  */
-const needs: Readonly<Record<string, readonly [right: "read" | "write", line: string, body?: string]>> = {
+const needs: Readonly<Record<string, readonly [right: "read" | "write" | "any", line: string, body?: string]>> = {
   getKey: ["read", "GET /v1/kv/app/a"],
   putKey: ["write", "PUT /v1/kv/app/a", "1"],
   deleteKey: ["write", "DELETE /v1/kv/app/a"],
@@ -45,6 +45,11 @@ const needs: Readonly<Record<string, readonly [right: "read" | "write", line: st
   getLock: ["read", "GET /v1/locks/app/l"],
   renewLock: ["write", "PUT /v1/locks/app/l?token=1"],
   releaseLock: ["write", "DELETE /v1/locks/app/l?token=1"],
+  campaign: ["write", "POST /v1/elections/e?ttl=100ms", "me"],
+  getLeader: ["read", "GET /v1/elections/e"],
+  renewLeadership: ["write", "PUT /v1/elections/e?token=1"],
+  resign: ["write", "DELETE /v1/elections/e?token=1"],
+  getStatus: ["any", "GET /v1/status"],
 };
 
 Deno.test("http: each route needs exactly the right of its call", () =>
@@ -66,11 +71,15 @@ Deno.test("http: each route needs exactly the right of its call", () =>
     await tokens.remove("removed");
     for (const [right, line, body] of Object.values(needs)) {
       for (const headers of [bearer(removed), {}, bearer("admin.wrong"), bearer(""), { authorization: admin }]) {
-        assertEquals(await client.brief(line, body, headers), "401 unauthorized", line);
+        const answer = await client.send(line, body, headers);
+        const challenge = "authorization" in headers ? 'Bearer error="invalid_token"' : "Bearer";
+        assertEquals([answer.json.code, answer.headers.get("www-authenticate")], ["unauthorized", challenge], line);
       }
       for (const [token, rights] of holders) {
-        const isAllowed = rights[right] && (rights.prefix === null || `${line}${body}`.includes(rights.prefix));
-        const { status } = await client.send(line, body, bearer(token));
+        const isAllowed = right === "any" ||
+          rights[right] && (rights.prefix === null || `${line}${body}`.includes(rights.prefix));
+        const { status, headers } = await client.send(line, body, bearer(token));
+        assertEquals(headers.get("www-authenticate"), isAllowed ? null : 'Bearer error="insufficient_scope"', line);
         const found = [200, 204, 404, 409].includes(status) ? "allowed" : status;
         assertEquals(found, isAllowed ? "allowed" : 403, `${line} with ${JSON.stringify(rights)}`);
       }
@@ -116,13 +125,19 @@ Deno.test("http: a foreign origin or host is refused, unless it is listed", () =
       }
     }
     assertEquals(await client.brief("GET /v1/kv/n"), "200 8");
+    // A proxy has replaced the host.
+    for (const [site, status] of [["same-origin", 200], ["same-site", 403], ["cross-site", 403]] as const) {
+      const headers = { origin: "https://kv.test", "sec-fetch-site": site };
+      assertEquals((await client.open("POST /v1/increment/n", headers)).status, status);
+    }
+    assertEquals((await client.api.fetch(new Request("http://balancer.test/readyz"))).status, 200);
     const preflight = { origin: "https://app.test" };
     assertEquals((await client.open("OPTIONS /v1/kv/n", preflight)).status, 403);
     assertEquals((await open.open("OPTIONS /v1/kv/n", preflight)).status, 204);
   }));
 
 Deno.test("http: streams, tokens and uploads are limited, and finished ones no longer count", () =>
-  withApi({ maxClerks: 2 }, async (client) => {
+  withApi({ maxClerks: 2 }, async (client, _, simulation) => {
     const open = (token: string): Promise<Response> => client.open("GET /v1/watch", bearer(token));
     const streams = await Promise.all(Array.from({ length: httpLimits.streams.each }, () => open("a.a")));
     assertEquals([(await open("a.a")).status, (await open("b.b")).status, (await open("c.c")).status], [429, 200, 429]);
@@ -130,14 +145,21 @@ Deno.test("http: streams, tokens and uploads are limited, and finished ones no l
     assertEquals((await open("c.c")).status, 200);
 
     const uploads: ReadableStreamDefaultController[] = [];
-    const upload = (): Promise<Response> =>
-      client.open("PUT /v1/kv/a", bearer("b.b"), new ReadableStream({ start: (stream) => void uploads.push(stream) }));
-    const stalled = Array.from({ length: 32 }, upload);
-    assertEquals((await upload()).status, 429);
+    const upload = (bytes = 1024 * 1024): Promise<Response> => {
+      const start = (stream: ReadableStreamDefaultController): void => {
+        uploads.push(stream);
+        stream.enqueue(new Uint8Array(bytes));
+      };
+      return client.open("PUT /v1/kv/a", bearer("b.b"), new ReadableStream({ start }));
+    };
+    // Bodies of unknown length count with the bytes that have arrived, and small ones not at all.
+    const stalled = [...Array.from({ length: 100 }, () => upload(47)), ...Array.from({ length: 32 }, () => upload())];
+    await simulation.sleep(1);
+    assertEquals((await upload(17 * 1024)).status, 429);
     assertEquals(await client.brief("PUT /v1/kv/a", "1", { ...bearer("b.b"), "content-length": "1" }), "204");
     for (const stream of uploads) stream.error(new Error("reset"));
-    await Promise.all(stalled);
-    assertEquals(await client.brief("PUT /v1/kv/a", "1", bearer("b.b")), "204");
+    assertEquals(new Set((await Promise.all(stalled)).map(({ status }) => status)), new Set([400]));
+    assertEquals(await client.brief("PUT /v1/kv/a", "x".repeat(20_000), bearer("b.b")), "204");
   }));
 
 Deno.test("http: stalled uploads with invented tokens do not lock out another token", () =>

@@ -7,6 +7,8 @@
 import { assert, assertEquals } from "@std/assert";
 import { HttpApi, type HttpApiOptions } from "../../../kv/http/mod.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
+import type { ShardedWorld } from "../../simulation/shards/sharded_world.ts";
+import { inWorld } from "../shards/in_world.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
 
 interface Schema {
@@ -125,7 +127,7 @@ export class ApiClient {
       .find(([template]) => new RegExp(`^${template.replace(/\{\w+\}/, ".*")}$`).test(path)) ?? [];
     const operation = methods?.[method.toLowerCase()];
     if (operation === undefined) return assert(status >= 400 || method === "HEAD", `${line} is not in the document`);
-    const described = operation.responses[status < 400 ? status : "default"];
+    const described = operation.responses[status] ?? (status < 400 ? undefined : operation.responses.default);
     assert(described !== undefined, `${line}: status ${status} is not in the document`);
     const schema = described.content?.[type]?.schema;
     assertEquals(schema === undefined, type === "", `${line}: the type ${type}`);
@@ -141,9 +143,14 @@ export class ApiClient {
 }
 
 /** Creates an `HttpApi` on the simulated machine named `machine`, and returns a client for it. */
-export function clientOf(cluster: KvCluster, options: HttpApiOptions = {}, machine = "api"): ApiClient {
+export function clientOf(
+  cluster: KvCluster,
+  options: HttpApiOptions = {},
+  machine = "api",
+  addresses = cluster.addresses,
+): ApiClient {
   const { network, clock, random } = cluster.platform(machine);
-  return new ApiClient(new HttpApi(cluster.addresses, { network, clock, random, ...options }));
+  return new ApiClient(new HttpApi(addresses, { network, clock, random, ...options }));
 }
 
 /** Runs a test against a handler and a simulated cluster. */
@@ -157,4 +164,26 @@ export async function withApi(
     await cluster.startAll();
     await test(clientOf(cluster, options), cluster, simulation);
   }, { timeoutMs: 600_000 });
+}
+
+/** Runs a test against a handler and a simulated sharded store with the groups 1 and 2. */
+export function withShardedApi(
+  test: (client: ApiClient, world: ShardedWorld, simulation: Simulation) => Promise<void>,
+): Promise<void> {
+  return inWorld({ groups: [1, 2], servers: 1 }, async (world, simulation) => {
+    await world.controller().join(world.groups(1, 2));
+    const { network, clock, random } = simulation.process("api").start();
+    const api = new HttpApi(world.controllers, { sharded: true, network, clock, random });
+    await test(new ApiClient(api), world, simulation);
+  });
+}
+
+/** A request, and what {@link ApiClient.brief} must return for it. */
+export type Step = readonly [line: string, expected: string, body?: BodyInit | null, headers?: Record<string, string>];
+
+/** Sends requests in order, and checks their responses. */
+export async function assertSteps(client: ApiClient, steps: readonly Step[]): Promise<void> {
+  for (const [line, expected, body, headers] of steps) {
+    assertEquals(await client.brief(line, body, headers), expected, `${line} ${JSON.stringify(headers)}`);
+  }
 }

@@ -7,12 +7,12 @@ import { checkLinearizability, HistoryRecorder, type JsonValue, SeededRandom } f
 import { addToken } from "../../simulation/operations/administration.ts";
 import { type Answer, type ApiClient, clientOf, withApi } from "./client.ts";
 
-/** Sends one random request, and records the outcome that its HTTP status code implies. */
+/** Sends one random request, and records the outcome that its HTTP status code implies. Without a value, only reads. */
 async function request(
   client: ApiClient,
   recorder: HistoryRecorder,
   random: SeededRandom,
-  value: string,
+  value: string | null,
 ): Promise<void> {
   const key = `k${random.integer(6)}`;
   const record = async (
@@ -31,7 +31,7 @@ async function request(
     return answer;
   };
   const versionOf = ({ headers }: Answer): number => Number(JSON.parse(headers.get("etag") ?? "0"));
-  if (random.chance(0.4)) {
+  if (value !== null && random.chance(0.4)) {
     const [f, line] = random.chance(0.5) ? ["put", "PUT /v1/kv"] : ["append", "POST /v1/append"];
     return void await record(f, value, () => client.send(`${line}/${key}`, value), () => null);
   }
@@ -39,7 +39,7 @@ async function request(
     value: answer.status === 200 ? answer.text : "",
     version: versionOf(answer),
   }));
-  if (read.status === 503 || random.chance(0.5)) return;
+  if (value === null || read.status === 503 || random.chance(0.5)) return;
   const version = versionOf(read);
   const headers = version === 0 ? { "if-none-match": "*" } : { "if-match": `"${version}"` };
   await record(
@@ -60,10 +60,15 @@ Deno.test("http: histories under kills and partitions are linearizable, with unk
       const random = new SeededRandom(seed);
       const recorder = new HistoryRecorder(() => Math.round(simulation.nowMs * 1e6));
       const clients = cluster.ids.map((id) => clientOf(cluster, { timeoutMs: 700 }, `api-${id}`));
+      // A write would lead a client to the leader, where even a stale read is current. So these clients only read, each
+      // starts at another node, and a partition leaves one of them with the deposed leader.
+      const readers = cluster.ids.map((id, at) =>
+        clientOf(cluster, { timeoutMs: 700 }, `reader-${id}`, cluster.addresses.slice(at, at + 1))
+      );
       let [isRunning, serial] = [true, 0];
-      const running = [...clients, ...clients].map(async (client) => {
+      const running = [...clients, ...clients, ...readers].map(async (client) => {
         while (isRunning) {
-          await request(client, recorder, random, `${serial++};`);
+          await request(client, recorder, random, readers.includes(client) ? null : `${serial++};`);
           await simulation.sleep(random.integer(100));
         }
       });
@@ -72,7 +77,7 @@ Deno.test("http: histories under kills and partitions are linearizable, with unk
         const victim = cluster.leader() ?? "n1";
         const others = cluster.ids.filter((id) => id !== victim);
         if (round % 3 === 0) cluster.kill(victim, "power");
-        else if (round % 3 === 1) simulation.network.partition([[victim, `api-${victim}`], others]);
+        else if (round % 3 === 1) simulation.network.partition([[victim, `api-${victim}`, `reader-${victim}`], others]);
         // The writes are executed, but their replies are lost.
         else for (const id of cluster.ids) simulation.network.block(id, "api-n1");
         await simulation.sleep(1_500);

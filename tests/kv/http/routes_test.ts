@@ -1,18 +1,9 @@
 /** The routes of the HTTP API, through its fetch handler. `ApiClient` checks each response against `openapi.json`. */
-import { assert, assertEquals, assertThrows } from "@std/assert";
+import { assertEquals, assertMatch, assertThrows } from "@std/assert";
 import { HttpApi } from "../../../kv/http/mod.ts";
 import { maxValueBytes } from "../../../kv/limits.ts";
 import { ClerkError } from "../../../kv/mod.ts";
-import { inWorld } from "../shards/in_world.ts";
-import { ApiClient, eventsOf, withApi } from "./client.ts";
-
-type Step = readonly [line: string, expected: string, body?: BodyInit | null, headers?: Record<string, string>];
-
-async function assertSteps(client: ApiClient, steps: readonly Step[]): Promise<void> {
-  for (const [line, expected, body, headers] of steps) {
-    assertEquals(await client.brief(line, body, headers), expected, `${line} ${JSON.stringify(headers)}`);
-  }
-}
+import { type ApiClient, assertSteps, eventsOf, type Step, withApi, withShardedApi } from "./client.ts";
 
 const keySteps: readonly Step[] = [
   ["GET /v1/kv/a", "404 noKey"],
@@ -54,10 +45,27 @@ async function useLock(client: ApiClient): Promise<void> {
   ]);
 }
 
+async function useElection(client: ApiClient): Promise<void> {
+  const { token } = (await client.send("POST /v1/elections/e?ttl=1m", "10.0.0.1")).json;
+  await assertSteps(client, [
+    ["POST /v1/elections/e?wait=1s", "409 lockHeld", "10.0.0.2"],
+    ["GET /v1/elections/e", `200 {"value":"10.0.0.1","token":${token}}`],
+    [`PUT /v1/elections/e?token=${token}`, "204"],
+    [`DELETE /v1/elections/e?token=${token}`, "204"],
+    [`PUT /v1/elections/e?token=${token}`, "409 lockNotHeld"],
+    ["GET /v1/elections/e", "404 noLeader"],
+  ]);
+}
+
+async function useHealth(client: ApiClient): Promise<void> {
+  await assertSteps(client, [["GET /livez", "200 ok"], ["GET /readyz", "200 ok"]]);
+  assertEquals((await client.send("GET /v1/status")).json.role, "leader");
+}
+
 Deno.test("http: every operation of openapi.json works as the document says", () =>
   withApi({}, async (client) => {
     await assertSteps(client, keySteps);
-    await useLock(client);
+    for (const use of [useLock, useElection, useHealth]) await use(client);
     const { id } = (await client.send("POST /v1/leases?ttl=1m")).json;
     await assertSteps(client, [
       [`PUT /v1/kv/a?lease=${id}`, "204", "1"],
@@ -76,12 +84,9 @@ Deno.test("http: every operation of openapi.json works as the document says", ()
   }));
 
 Deno.test("http: a sharded store has the same routes, except for leases", () =>
-  inWorld({ groups: [1, 2], servers: 1 }, async (world, simulation) => {
-    await world.controller().join(world.groups(1, 2));
-    const { network, clock, random } = simulation.process("api").start();
-    const client = new ApiClient(new HttpApi(world.controllers, { sharded: true, network, clock, random }));
+  withShardedApi(async (client) => {
     await assertSteps(client, keySteps);
-    await useLock(client);
+    for (const use of [useLock, useElection, useHealth]) await use(client);
     await assertSteps(client, [["POST /v1/leases", "501 unsupported"], ["PUT /v1/kv/a?lease=1", "501 unsupported"]]);
     for (const [target, resumed] of [["key=a", "start"], ["prefix=", "reset"]]) {
       const events = eventsOf(await client.open(`GET /v1/watch?${target}`));
@@ -162,29 +167,58 @@ Deno.test("http: a range comes in pages, with or without values", () =>
     assertEquals(new Set(await Promise.all(counts)), new Set(['200 {"count":3}']));
   }));
 
-Deno.test("http: keys and locks expire, and the handler does not renew a lock for its client", () =>
+Deno.test("http: preconditions follow RFC 9110", () =>
+  withApi({}, async (client) => {
+    const [match, none] = ["if-match", "if-none-match"];
+    await assertSteps(client, [
+      ["PUT /v1/kv/a", "204", "1", { [none]: '"1"' }],
+      ...['W/"1"', '"9", "1"', '"x,y" ,, "1"', "*"].map((tag): Step => ["GET /v1/kv/a", "304", null, { [none]: tag }]),
+      ...['"9"', "null", ""].map((tag): Step => ["GET /v1/kv/a", "200 1", null, { [none]: tag }]),
+      ["GET /v1/kv/a", "412 versionMismatch", null, { [match]: '"9"', [none]: '"1"' }],
+      ["GET /v1/kv/a", "200 1", null, { [match]: '"9", "1"' }],
+      ["GET /v1/kv/b", "404 noKey", null, { [match]: '"9"' }],
+      ...['"other"', '"0"', '"8", W/"1"'].map((
+        tag,
+      ): Step => ["PUT /v1/kv/a", "412 versionMismatch", "x", { [match]: tag }]),
+      ["PUT /v1/kv/a", "412 versionMismatch", "x", { [none]: 'W/"1"' }],
+      ["PUT /v1/kv/a", "412 versionMismatch", "x", { [match]: '"1"', [none]: "*" }],
+      ["PUT /v1/kv/a", "204", "2", { [match]: '"9", "2", "1"' }],
+      ["GET /v1/kv/a", "304", null, { [none]: '"2"' }],
+      ["DELETE /v1/kv/a", "204", null, { [match]: '"1", "2"' }],
+    ]);
+    assertEquals((await client.send("PATCH /v1/kv/a")).headers.get("allow"), "GET, HEAD, PUT, DELETE, OPTIONS");
+  }));
+
+Deno.test("http: an identity coding and an empty chunked body are accepted", () =>
+  withApi({}, (client) =>
+    assertSteps(client, [
+      ["PUT /v1/kv/a", "204", "1", { "content-encoding": "identity" }],
+      ["POST /v1/increment/a", '200 {"value":2}', "", { "transfer-encoding": "chunked" }],
+    ])));
+
+Deno.test("http: keys expire", () =>
   withApi({}, async (client, _, simulation) => {
     await client.send("PUT /v1/kv/a?ttl=1.5s", "1");
     await client.send("PUT /v1/kv/b?ttl=1500ms", "1", { "if-none-match": "*" });
     assertEquals(await client.brief("GET /v1/count"), '200 {"count":2}');
-    const first = (await client.send("POST /v1/locks/l?ttl=3s&wait=1s")).json;
-    const sinceMs = simulation.nowMs;
-    const second = (await client.send("POST /v1/locks/l?wait=1m")).json;
-    assert(Number(second.token) > Number(first.token) && simulation.nowMs - sinceMs >= Number(first.remainingMs));
+    await simulation.sleep(3_000);
     assertEquals(await client.brief("GET /v1/count"), '200 {"count":0}');
   }));
 
-Deno.test("http: a waiter that disconnects leaves the lock's queue", () =>
-  withApi({}, async (client, _, simulation) => {
-    const { token } = (await client.send("POST /v1/locks/l?ttl=1h")).json;
-    const gone = new AbortController();
-    const request = new Request("http://localhost/v1/locks/l?ttl=1h&wait=1h", { method: "POST", signal: gone.signal });
-    const waiting = client.api.fetch(request);
-    await simulation.sleep(1_000);
-    gone.abort();
-    await waiting;
-    await client.send(`DELETE /v1/locks/l?token=${token}`);
-    assertEquals((await client.send("POST /v1/locks/l")).status, 200);
+Deno.test("http: without a majority, the API is alive but not ready, and still has a status", () =>
+  withApi({ size: 3 }, async (client, cluster, simulation) => {
+    await client.send("PUT /v1/kv/a", "1");
+    const { members, leader } = (await client.send("GET /v1/status")).json;
+    assertEquals([members, leader], [cluster.ids, cluster.leader()]);
+    for (const ready of [/^200 ok/, /^503 the node knows no leader/]) {
+      cluster.kill(cluster.leader() ?? "");
+      await simulation.sleep(5_000);
+      assertMatch(await client.brief("GET /readyz"), ready);
+    }
+    assertEquals([await client.brief("GET /livez"), (await client.send("GET /v1/status")).json.leader], [
+      "200 ok",
+      null,
+    ]);
   }));
 
 Deno.test("http: a request that would be altered or partly ignored is rejected, and changes nothing", () =>
@@ -198,9 +232,11 @@ Deno.test("http: a request that would be altered or partly ignored is rejected, 
       ...["ttl=10", "ttl=", "ttl=0s", "tll=1s", "ttl=1s&ttl=2s", "ttl=1s&lease=1", "lease=x", "key=b", "__proto__=1"]
         .map((query): Step => [`PUT /v1/kv/a?${query}`, "400 invalid", "2"]),
       ...["", "%", "%ff", "?key=%ff", "x".repeat(4097)].map((key): Step => [`PUT /v1/kv/${key}`, "400 invalid", "2"]),
-      ...['"0"', '"1", "2"', '"1', ""].map((tag): Step => ["PUT /v1/kv/a", "400 invalid", "2", { "if-match": tag }]),
-      ["PUT /v1/kv/a", "400 invalid", "2", { "if-none-match": '"1"' }],
-      ["PUT /v1/kv/a", "400 invalid", "2", { "content-encoding": "gzip" }],
+      ...['W/"1"', '"1" "2"', '"1', ""].map((tag): Step => ["PUT /v1/kv/a", "400 invalid", "2", { "if-match": tag }]),
+      ["PUT /v1/kv/a", "400 invalid", "2", { "if-none-match": '"7", "8"' }],
+      ["PUT /v1/kv/a", "415 unsupportedEncoding", "2", { "content-encoding": "gzip" }],
+      ["PUT /v1/kv/a", "501 unsupported", "2", { "transfer-encoding": "gzip, chunked" }],
+      ["POST /v1/increment/a", "400 invalid", "5", { "transfer-encoding": "chunked" }],
       ["PUT /v1/kv/a", "400 invalid", "2", { "content-range": "bytes 4-4/5" }],
       ["PUT /v1/kv/a", "400 invalid", cutOff],
       ["PUT /v1/kv/a", "413 valueTooLarge", new Uint8Array(maxValueBytes + 1)],

@@ -1,7 +1,8 @@
 /** Watches as server-sent events. */
 import { assert, assertEquals } from "@std/assert";
 import { stalledMs } from "../../../kv/http/watch.ts";
-import { eventsOf, type ServerEvent, withApi } from "./client.ts";
+import type { Simulation } from "../../../raft/testing/mod.ts";
+import { type ApiClient, eventsOf, type ServerEvent, withApi, withShardedApi } from "./client.ts";
 
 async function take(response: Response, count: number): Promise<ServerEvent[]> {
   const events: ServerEvent[] = [];
@@ -56,11 +57,59 @@ Deno.test("http: an idle watch sends comments, and ends when its client stops re
     await simulation.sleep(100);
     await client.api.close();
     await reading;
-    assert(/\n:\n\nevent: put\n/.test(text), text);
+    assert(/\n:\n(id: \d+\n)?\nevent: put\n/.test(text), text);
   }));
 
 Deno.test("http: a watch fails with 503 if no node answers", () =>
   withApi({}, async (client, cluster) => {
     cluster.kill("n1");
     assertEquals(await client.brief("GET /v1/watch"), "503 timeout");
+  }));
+
+/** Reads a stream to its end in the background. */
+function collect(response: Response): { text: string; hasEnded: boolean } {
+  const read = { text: "", hasEnded: false };
+  void (async () => {
+    for await (const chunk of response.body ?? []) read.text += String.fromCharCode(...chunk);
+    read.hasEnded = true;
+  })();
+  return read;
+}
+
+Deno.test("http: a watch survives a failover, and ends when the majority is lost", () =>
+  withApi({ size: 3 }, async (client, cluster, simulation) => {
+    const response = await client.open("GET /v1/watch?key=a");
+    assertEquals(response.headers.get("content-type"), "text/event-stream; charset=utf-8");
+    const stream = collect(response);
+    for (const hasEnded of [false, true]) {
+      cluster.kill(cluster.leader() ?? "");
+      await simulation.sleep(20_000);
+      assertEquals(stream.hasEnded, hasEnded);
+    }
+  }));
+
+/** Asserts that a keepalive's id covers the writes to other keys, and that a stream resumes from it. */
+async function assertKeepaliveAdvances(client: ApiClient, simulation: Simulation): Promise<void> {
+  const stream = collect(await client.open("GET /v1/watch?key=quiet"));
+  for (let count = 0; count < 40; count++) await client.send(`PUT /v1/kv/other${count}`, "1");
+  await simulation.sleep(16_000);
+  const [first, last] = [...stream.text.matchAll(/^id: (\d+)$/gm)].map(([, id]) => Number(id));
+  assert(Number(last) > Number(first), stream.text);
+  await client.send("PUT /v1/kv/quiet", "next");
+  const resumed = await take(await client.open("GET /v1/watch?key=quiet", { "last-event-id": `${last}` }), 2);
+  assertEquals(resumed.map(({ event, data }) => [event, data.value]), [["start", undefined], ["put", "next"]]);
+}
+
+Deno.test("http: the keepalive of a quiet watch has the current position", () =>
+  withApi({}, (client, _, simulation) => assertKeepaliveAdvances(client, simulation)));
+
+Deno.test("http: in a sharded store, a quiet watch advances too, and a watch ends when any of its groups is down", () =>
+  withShardedApi(async (client, world, simulation) => {
+    await assertKeepaliveAdvances(client, simulation);
+    const stream = collect(await client.open("GET /v1/watch"));
+    await simulation.sleep(60_000);
+    assertEquals(stream.hasEnded, false);
+    for (const name of world.namesOf(2)) world.kill(name);
+    await simulation.sleep(20_000);
+    assertEquals(stream.hasEnded, true);
   }));

@@ -1,0 +1,45 @@
+/**
+ * What the implementation of a route gets.
+ *
+ * @module
+ */
+import type { Caller } from "./callers.ts";
+import type { Incoming, Query } from "./request.ts";
+import { Problem } from "./replies.ts";
+import type { ServerHealth } from "./health.ts";
+import { Clerk } from "../client/clerk.ts";
+import type { Value } from "../values.ts";
+
+/** A request that was matched to a route. */
+export interface Call {
+  readonly request: Incoming;
+  readonly caller: Caller;
+  readonly clerk: Caller["clerk"];
+  /** The decoded path parameter: a key, the name of a lock or an election, or the id of a lease. */
+  readonly name: string;
+  readonly query: Query;
+  /** The body; empty if the route takes none. */
+  readonly body: Value;
+  /** The timeout of the Clerk's calls, in milliseconds. */
+  readonly timeoutMs: number;
+  readonly health: ServerHealth;
+}
+
+/**
+ * Returns the Clerk for a call that uses a lease. Throws if the store is sharded: there, a lease id is valid only in
+ * the client object that created the lease, so it cannot be offered over HTTP.
+ */
+export function plainClerk({ clerk }: Call): Clerk {
+  if (clerk instanceof Clerk) return clerk;
+  throw new Problem("unsupported", "Cannot use a lease: a sharded store has none over HTTP; give the key a ttl");
+}
+
+/** Runs the part of a request that waits for other clients. It counts as a stream in the meantime. */
+export async function asStream<Result>({ caller }: Call, wait: () => Promise<Result>): Promise<Result> {
+  caller.take("streams");
+  try {
+    return await wait();
+  } finally {
+    caller.release("streams");
+  }
+}

@@ -1,0 +1,55 @@
+/**
+ * The health and the status of the server behind an API: its own node, or for a mounted API, any of its servers.
+ *
+ * @module
+ */
+import type { Caller } from "./callers.ts";
+import { Problem, type Reply, safeHeaders } from "./replies.ts";
+import type { KvStatus } from "../protocol.ts";
+import { cachedFor } from "../../raft/monitoring/cached.ts";
+import type { Clock } from "../../raft/ports/clock.ts";
+
+/** How long a status is cached, in milliseconds. Probes therefore cost the same however often they come. */
+const statusLifetimeMs = 500;
+
+/** Returns why an API cannot execute writes through this server, or null. */
+function whyNotReady({ state, waiting, leader, isDiskFull }: KvStatus): string | null {
+  if (state !== "running") return waiting || `the node has ${state}; see its log for the reason`;
+  if (leader === null) return "the node knows no leader: a majority of the members must run and reach each other";
+  return isDiskFull ? "the disk is full: the node accepts no writes until space is freed" : null;
+}
+
+/** Returns the reply to a health probe, in the form that the monitoring port has. */
+export function probeReply(problem: string | null): Reply {
+  const headers = { "content-type": "text/plain; charset=utf-8", ...safeHeaders };
+  return { status: problem === null ? 200 : 503, headers, body: `${problem ?? "ok"}\n` };
+}
+
+/** Asks servers for their status. */
+export class ServerHealth {
+  readonly #read: () => Promise<KvStatus> | null;
+
+  /** `anonymous` returns the caller without a token. A server gives its status to anybody who can connect. */
+  constructor(addresses: readonly string[], clock: Clock, anonymous: () => Caller) {
+    this.#read = cachedFor(statusLifetimeMs, clock, async () => {
+      const caller = anonymous();
+      caller.take("requests");
+      const asked = addresses.map((address) => caller.clerk.status(address));
+      void Promise.allSettled(asked).then(() => caller.release("requests"));
+      const ready = asked.map((one) => one.then((status) => whyNotReady(status) === null ? status : Promise.reject()));
+      return await Promise.any(ready).catch(() => Promise.any(asked)).catch(({ errors }: AggregateError) => {
+        throw new Problem("timeout", errors.map(({ message }) => message).join("; "));
+      });
+    });
+  }
+
+  /** Returns the status of a server that is ready, or else of one that answers. */
+  async status(): Promise<KvStatus> {
+    return await this.#read() as KvStatus;
+  }
+
+  /** Returns why no server is ready, or null. */
+  whyNotReady(): Promise<string | null> {
+    return this.status().then(whyNotReady, ({ message }: Error) => message);
+  }
+}
