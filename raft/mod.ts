@@ -169,7 +169,7 @@ export {
 
 export { RaftNode } from "./node/node.ts";
 export type { ReadIndexCallback, ReadIndexOutcome } from "./node/reads.ts";
-export type { NodeState, NodeStatus } from "./node/status.ts";
+export type { CatchUpStatus, NodeState, NodeStatus } from "./node/status.ts";
 export { DivergenceError, type DivergenceVerdict } from "./node/replica_check.ts";
 export type { ClusterView, ManagedNode, MembersPort, ReadableState, VersionObstacle } from "./node/members_port.ts";
 export {

@@ -60,7 +60,7 @@ export interface RaftConfig {
   readonly maxInflightAppends: number;
   /**
    * Limit on the total size of uncommitted commands, in bytes. At this limit, a leader refuses proposals as overloaded.
-   * Must be at least {@link maxAppendBytes}.
+   * Half as many bytes may be in flight to one follower. Must be at least {@link maxAppendBytes}.
    */
   readonly maxUncommittedBytes: number;
   /**

@@ -8,6 +8,7 @@
  *
  * @module
  */
+import { availableAfter, neededAfter, releasePinned } from "./compaction.ts";
 import {
   hasQuorum,
   isJoint,
@@ -19,10 +20,19 @@ import {
 } from "./configuration.ts";
 import { invariant } from "./invariant.ts";
 import { tickLease } from "./lease.ts";
+import { entryBytes } from "./log.ts";
 import type { AppendEntriesReply, InstallSnapshotReply, ProposalOutcome } from "./message.ts";
 import { Progress } from "./progress.ts";
 import type { LeaderState, RaftState } from "./state.ts";
-import { type Configuration, type Entry, type EntryId, type NodeId, zeroEntryId } from "./types.ts";
+import {
+  type Configuration,
+  type Entry,
+  type EntryId,
+  type LogIndex,
+  type NodeId,
+  type Term,
+  zeroEntryId,
+} from "./types.ts";
 
 /** Returns the leader state. The node must be the leader. */
 function leadershipOf(state: RaftState): LeaderState {
@@ -61,7 +71,8 @@ export function replicate(state: RaftState): void {
   const last = state.log.last.index;
   let latest: readonly Entry[] = [];
   for (const progress of leadership.progress.values()) {
-    while (progress.nextIndex <= last && progress.canSend(state.config.maxInflightAppends)) {
+    while (progress.nextIndex <= last && progress.canSend(state.config)) {
+      if (loadPinned(state, leadership, progress)) break;
       // Followers with the same nextIndex get the same array, so that a transport can encode it once.
       if (latest[0]?.index !== progress.nextIndex) latest = nextEntries(state, progress);
       sendAppend(state, leadership, progress, latest);
@@ -74,13 +85,37 @@ function nextEntries({ log, config }: RaftState, { nextIndex }: Progress): reado
   return nextIndex < log.firstIndex ? [] : log.slice(nextIndex, config.maxAppendEntries, config.maxAppendBytes);
 }
 
+/** If the entries to send next are pinned, asks the driver to read them from disk, and returns true. */
+function loadPinned({ effects }: RaftState, { pinned }: LeaderState, progress: Progress): boolean {
+  const last = pinned.lastToLoad(progress.nextIndex);
+  if (last === undefined) return false;
+  progress.isLoading = progress.isCatchingUp = true;
+  effects.loadEntries({ to: progress.id, from: progress.nextIndex, last });
+  return true;
+}
+
+/** Sends entries that the driver has read from disk, if the follower still needs them. */
+export function entriesLoaded(state: RaftState, to: NodeId, from: LogIndex, entries: readonly Entry[] | null): void {
+  const progress = state.leadership?.progress.get(to);
+  if (progress === undefined) return;
+  progress.isLoading = false;
+  if (progress.nextIndex !== from || !progress.canSend(state.config)) return;
+  if (entries === null) startSnapshot(state, progress);
+  else sendAppend(state, leadershipOf(state), progress, entries);
+}
+
+/** Returns the term of an entry that is in memory or pinned, or that precedes those; otherwise undefined. */
+function termAt({ log, leadership }: RaftState, index: LogIndex): Term | undefined {
+  return log.termAt(index) ?? leadership?.pinned.termAt(index);
+}
+
 /** Whether {@link replicate} would send anything. */
 export function hasToReplicate(state: RaftState): boolean {
   const { leadership, log, config } = state;
   if (leadership === null) return false;
   if (leadership.reads.hasWaiting && log.commitIndex >= leadership.firstIndex) return true;
   for (const progress of leadership.progress.values()) {
-    if (progress.nextIndex <= log.last.index && progress.canSend(config.maxInflightAppends)) return true;
+    if (progress.nextIndex <= log.last.index && progress.canSend(config)) return true;
   }
   return false;
 }
@@ -93,9 +128,9 @@ function sendAppend(
 ): void {
   const { log, effects } = state;
   const previous = progress.nextIndex - 1;
-  const term = log.termAt(previous);
+  const term = termAt(state, previous);
   if (term === undefined) return startSnapshot(state, progress);
-  progress.sent(previous + entries.length);
+  progress.sent(previous + entries.length, entries.reduce((bytes, entry) => bytes + entryBytes(entry), 0));
   effects.send({
     ...state.headerTo(progress.id),
     type: "AppendEntries",
@@ -120,8 +155,8 @@ function broadcastHeartbeat(state: RaftState): void {
     const index = progress.nextIndex - 1;
     // The last entry sent to this follower may have been compacted in the meantime. The leader can then neither use
     // that entry as prevLog nor resend it after a loss, so it sends a snapshot.
-    if (progress.state !== "snapshot" && state.log.termAt(index) === undefined) startSnapshot(state, progress);
-    const term = progress.state === "snapshot" ? undefined : state.log.termAt(index);
+    if (progress.state !== "snapshot" && termAt(state, index) === undefined) startSnapshot(state, progress);
+    const term = progress.state === "snapshot" ? undefined : termAt(state, index);
     state.effects.send({
       ...state.headerTo(progress.id),
       type: "AppendEntries",
@@ -142,6 +177,8 @@ export function tickLeader(state: RaftState): void {
     progress.silentTicks += 1;
     tickSnapshot(state, progress);
   }
+  releasePinned(state);
+  restartUselessTransfers(state);
   if (leadership.graceTicks > 0) leadership.graceTicks -= 1;
   if (leadership.graceTicks === 0 && !isQuorumActive(state, leadership)) {
     return state.becomeFollower(state.currentTerm, null);
@@ -180,6 +217,7 @@ export function handleAppendEntriesReply(state: RaftState, reply: AppendEntriesR
   // A reply whose matchIndex is beyond the end of this log cannot be genuine.
   if (reply.matchIndex > log.last.index) return;
   const hasAdvanced = progress.matched(reply.matchIndex);
+  if (progress.matchIndex >= log.commitIndex) progress.isCatchingUp = false;
   if (progress.state === "probe") {
     // Stop probing only if the reply shows where the logs match. A matchIndex of 0 usually does not: the reply may
     // belong to an earlier heartbeat whose prevLog had index 0, and every log accepts such a heartbeat. So 0 counts
@@ -241,6 +279,16 @@ function startSnapshot(state: RaftState, progress: Progress): void {
   sendChunk(state, progress);
 }
 
+/**
+ * A snapshot is of no use without the entries after it, so a transfer restarts as soon as they are gone. Right after a
+ * compaction, the fewest entries follow the newest snapshot.
+ */
+export function restartUselessTransfers(state: RaftState): void {
+  for (const progress of state.leadership?.progress.values() ?? []) {
+    if (progress.state === "snapshot" && neededAfter(progress) < availableAfter(state)) startSnapshot(state, progress);
+  }
+}
+
 function sendChunk(state: RaftState, progress: Progress): void {
   const { pendingSnapshot } = progress;
   if (pendingSnapshot === null) return;
@@ -285,6 +333,7 @@ export function handleInstallSnapshotReply(state: RaftState, reply: InstallSnaps
   // A smaller offset means that the follower has restarted and lost its chunks. Continue from the offset that it
   // reports.
   pendingSnapshot.nextOffset = reply.nextOffset;
+  progress.isCatchingUp = true;
   pendingSnapshot.lastChunkTicks = pendingSnapshot.chunkTicks;
   pendingSnapshot.chunkTicks = 0;
   sendChunk(state, progress);

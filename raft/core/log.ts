@@ -80,6 +80,11 @@ export class RaftLog {
     return this.#snapshot;
   }
 
+  /** The entry right before the first one in memory. */
+  get base(): EntryId {
+    return this.#base;
+  }
+
   /** Index of the first entry in memory. If no entry is in memory, this is the index of the next entry. */
   get firstIndex(): LogIndex {
     return this.#base.index + 1;
@@ -280,11 +285,11 @@ export class RaftLog {
 
   /**
    * Compacts the log after this node has saved a snapshot. Drops the entries that the snapshot covers, except for the
-   * newest ones, up to a total of `maxRetainedBytes`.
+   * newest ones, up to a total of `maxRetainedBytes`. Returns the dropped entries.
    */
-  compactTo(snapshot: SnapshotMeta, maxRetainedBytes: number): void {
+  compactTo(snapshot: SnapshotMeta, maxRetainedBytes: number): readonly Entry[] {
     const { index } = snapshot.last;
-    if (index <= this.#snapshot.last.index) return;
+    if (index <= this.#snapshot.last.index) return [];
     invariant(index <= this.#lastApplied, `snapshot at ${index} is ahead of lastApplied ${this.#lastApplied}`);
     invariant(
       this.contains(snapshot.last),
@@ -299,10 +304,10 @@ export class RaftLog {
       if (bytes > maxRetainedBytes) break;
     }
     const last = this.#entries[count - 1];
-    if (last === undefined) return;
+    if (last === undefined) return [];
     this.#base = { index: last.index, term: last.term };
-    this.#entries.splice(0, count);
     this.#configurations.compactTo(last.index);
+    return this.#entries.splice(0, count);
   }
 
   /** Replaces the whole log with a received snapshot that is already durable. */

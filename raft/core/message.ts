@@ -236,8 +236,18 @@ export type RaftEvent =
   | { readonly type: "persisted"; readonly last: EntryId }
   /** The state machine has applied all entries up to `index`. */
   | { readonly type: "applied"; readonly index: LogIndex }
-  /** A snapshot of this node's state machine is on stable storage: the log may drop the entries that it covers. */
-  | { readonly type: "snapshotSaved"; readonly snapshot: SnapshotMeta }
+  /**
+   * A snapshot of this node's state machine is on stable storage: the log may drop the entries that it covers.
+   * Followers may pin up to `maxPinnedBytes` of their commands on disk; by default, none.
+   */
+  | { readonly type: "snapshotSaved"; readonly snapshot: SnapshotMeta; readonly maxPinnedBytes?: number | undefined }
+  /** The answer to an EntryLoad. `entries` is null if they are no longer on disk, or are damaged. */
+  | {
+    readonly type: "entriesLoaded";
+    readonly to: NodeId;
+    readonly from: LogIndex;
+    readonly entries: readonly Entry[] | null;
+  }
   /** A chunk from the leader has been stored; storage has `nextOffset` contiguous bytes. */
   | {
     readonly type: "snapshotChunkStored";

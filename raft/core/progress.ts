@@ -3,12 +3,13 @@
  *
  * - **probe**: the leader does not know where the logs agree. It sends one AppendEntries at a time until one succeeds.
  * - **replicate**: the logs agree up to matchIndex. The leader sends entries without waiting for replies, up to a
- *   maximum number of messages in flight.
+ *   maximum number of messages and bytes in flight.
  * - **snapshot**: the follower needs entries that the leader has compacted. The leader sends a snapshot, one chunk at a
  *   time.
  *
  * @module
  */
+import type { RaftConfig } from "./config.ts";
 import { type EntryId, isSameEntry, type LogIndex, type NodeId, type SnapshotMeta } from "./types.ts";
 
 /** How a leader replicates to one follower. */
@@ -60,8 +61,14 @@ export class Progress {
   probeSent = false;
   /** The snapshot being sent. Null unless the state is "snapshot". */
   pendingSnapshot: PendingSnapshot | null = null;
-  /** Last index of each unacknowledged non-empty AppendEntries, ascending; used only in the replicate state. */
-  readonly #inflight: LogIndex[] = [];
+  /** Set when the follower stores a snapshot chunk or needs pinned entries, until it has all committed entries. */
+  isCatchingUp = false;
+  /** Whether the driver is loading pinned entries for this follower; see `pinned_log.ts`. */
+  isLoading = false;
+  /** Last index and size of each unacknowledged non-empty AppendEntries, ascending; used only in the replicate state. */
+  readonly #inflight: { readonly last: LogIndex; readonly bytes: number }[] = [];
+  /** The sum of the sizes in `#inflight`. */
+  #inflightBytes = 0;
 
   /** Starts in the probe state at `nextIndex`. */
   constructor(id: NodeId, nextIndex: LogIndex) {
@@ -75,31 +82,32 @@ export class Progress {
   }
 
   /** Whether entries may be sent now. */
-  canSend(maxInflight: number): boolean {
+  canSend({ maxInflightAppends, maxUncommittedBytes }: RaftConfig): boolean {
+    if (this.isLoading) return false;
     switch (this.state) {
       case "probe":
         return !this.probeSent;
       case "replicate":
-        return this.#inflight.length < maxInflight;
+        // Without the limit on bytes, a backlog would be encoded in one turn, and overflow the transport's queue.
+        return this.#inflight.length < maxInflightAppends && 2 * this.#inflightBytes < maxUncommittedBytes;
       case "snapshot":
         return false;
     }
   }
 
-  /** Records that the leader has sent an AppendEntries. `last` is the index of the message's last entry. */
-  sent(last: LogIndex): void {
+  /** Records that the leader has sent an AppendEntries. `last` is the index of its last entry, `bytes` their size. */
+  sent(last: LogIndex, bytes: number): void {
     if (this.state === "probe") this.probeSent = true;
     else {
-      this.#inflight.push(last);
+      this.#inflight.push({ last, bytes });
+      this.#inflightBytes += bytes;
       this.nextIndex = last + 1;
     }
   }
 
   /** Records that the logs match up to `index`. Returns whether matchIndex has advanced. */
   matched(index: LogIndex): boolean {
-    let acknowledged = 0;
-    while (acknowledged < this.#inflight.length && (this.#inflight[acknowledged] ?? 0) <= index) acknowledged++;
-    if (acknowledged > 0) this.#inflight.splice(0, acknowledged);
+    while ((this.#inflight[0]?.last ?? Infinity) <= index) this.#inflightBytes -= this.#inflight.shift()?.bytes ?? 0;
     this.nextIndex = Math.max(this.nextIndex, index + 1);
     if (index <= this.matchIndex) return false;
     this.matchIndex = index;
@@ -129,6 +137,7 @@ export class Progress {
     this.probeSent = false;
     this.pendingSnapshot = null;
     this.#inflight.length = 0;
+    this.#inflightBytes = 0;
   }
 
   /** Whether the follower is receiving the snapshot whose last entry is `id`. */

@@ -7,6 +7,7 @@
  * @module
  */
 import { countDurableOwnVote, handlePreVoteReply, handleRequestVoteReply } from "./candidate.ts";
+import { compact, type Pin, pinsOf } from "./compaction.ts";
 import { type RaftConfig, validateConfig } from "./config.ts";
 import type { Membership } from "./configuration.ts";
 import * as follower from "./follower.ts";
@@ -66,7 +67,10 @@ export class Raft {
       case "applied":
         return state.log.applied(event.index);
       case "snapshotSaved":
-        return state.log.compactTo(event.snapshot, state.config.maxRetainedBytes);
+        compact(state, event.snapshot, event.maxPinnedBytes ?? 0);
+        return leader.restartUselessTransfers(state);
+      case "entriesLoaded":
+        return leader.entriesLoaded(state, event.to, event.from, event.entries);
       case "snapshotChunkStored":
         return follower.snapshotChunkStored(state, event.from, event.snapshot, event.nextOffset);
       case "snapshotReceived":
@@ -158,6 +162,11 @@ export class Raft {
   /** A read-only view of the log. */
   get log(): ReadableLog {
     return this.#state.log;
+  }
+
+  /** Returns what storage must keep for each follower that answers. Empty unless this node is the leader. */
+  pins(): readonly Pin[] {
+    return pinsOf(this.#state);
   }
 
   /** Returns a copy of the parts of the state that operators and drivers need. */

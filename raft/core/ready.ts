@@ -10,7 +10,7 @@
  *    `step({ type: "persisted", last })`.
  * 3. Apply `restoreSnapshot`, then `committedEntries`; then call `step({ type: "applied", index })`.
  * 4. Serve `readStates` whose index has been applied.
- * 5. Store and send snapshot chunks; nothing else waits for them.
+ * 5. Store and send snapshot chunks, and load pinned entries; nothing else waits for them.
  *
  * @module
  */
@@ -60,12 +60,22 @@ export type ReadState =
 export interface SnapshotSend {
   /** The follower that needs the chunk. */
   readonly to: NodeId;
-  /** The snapshot to read. Storage keeps two snapshots, and this may be the older one. */
+  /** The snapshot to read. It may no longer be the newest one. */
   readonly snapshot: SnapshotMeta;
   /** Byte offset of the chunk. */
   readonly offset: number;
   /** The leader's term, for the message. */
   readonly term: number;
+}
+
+/** Pinned entries for a follower: the driver reads them from disk, and answers with `entriesLoaded`. */
+export interface EntryLoad {
+  /** The follower that needs the entries. */
+  readonly to: NodeId;
+  /** Index of the first entry. */
+  readonly from: LogIndex;
+  /** The last entry. All the entries have its term. */
+  readonly last: EntryId;
 }
 
 /** Entries that this node has acknowledged and no longer has. */
@@ -98,6 +108,8 @@ export interface Ready {
   readonly snapshotChunks: readonly InstallSnapshot[];
   /** Chunks to send to followers. */
   readonly snapshotSends: readonly SnapshotSend[];
+  /** Entries to read from disk. */
+  readonly entryLoads: readonly EntryLoad[];
 }
 
 /** The state that will be durable once the current write completes. */
@@ -117,6 +129,7 @@ export class Effects {
   #readStates: ReadState[] = [];
   #snapshotChunks: InstallSnapshot[] = [];
   #snapshotSends: SnapshotSend[] = [];
+  #entryLoads: EntryLoad[] = [];
   #restoreSnapshot: SnapshotMeta | null = null;
   #logStart: SnapshotMeta | null = null;
   #lostEntries: LostEntries | null = null;
@@ -162,6 +175,11 @@ export class Effects {
     this.#snapshotSends.push(send);
   }
 
+  /** Asks the driver to read pinned entries. */
+  loadEntries(load: EntryLoad): void {
+    this.#entryLoads.push(load);
+  }
+
   /**
    * Asks the driver to install a received snapshot: to discard the stored log, and to restore the state machine from
    * the snapshot. The stored log and the state machine then match the core's in-memory log again.
@@ -192,7 +210,7 @@ export class Effects {
   hasAny(hardState: HardState, log: RaftLog): boolean {
     return this.#messages.length > 0 || log.hasCommitted ||
       (this.#inFlight === null && (this.#messagesAfterPersist.length > 0 || this.#mustWrite(hardState, log))) ||
-      this.#readStates.length > 0 || this.#restoreSnapshot !== null ||
+      this.#readStates.length > 0 || this.#restoreSnapshot !== null || this.#entryLoads.length > 0 ||
       this.#snapshotChunks.length > 0 || this.#snapshotSends.length > 0 || this.#lostEntries !== null;
   }
 
@@ -212,11 +230,13 @@ export class Effects {
       readStates: this.#readStates,
       snapshotChunks: this.#snapshotChunks,
       snapshotSends: this.#snapshotSends,
+      entryLoads: this.#entryLoads,
     };
     this.#messages = [];
     this.#readStates = [];
     this.#snapshotChunks = [];
     this.#snapshotSends = [];
+    this.#entryLoads = [];
     this.#restoreSnapshot = null;
     this.#lostEntries = null;
     return ready;

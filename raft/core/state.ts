@@ -8,6 +8,7 @@ import { isVoter, membersOf } from "./configuration.ts";
 import { invariant } from "./invariant.ts";
 import { RaftLog } from "./log.ts";
 import type { MessageHeader, PreVote } from "./message.ts";
+import { PinnedLog } from "./pinned_log.ts";
 import { Progress } from "./progress.ts";
 import { ReadIndexQueue, RoundTimes } from "./reads.ts";
 import { Effects } from "./ready.ts";
@@ -52,6 +53,8 @@ export interface LeaderState {
   readonly firstIndex: LogIndex;
   /** One record for each other member. */
   readonly progress: Map<NodeId, Progress>;
+  /** Compacted entries that storage keeps for followers. */
+  readonly pinned: PinnedLog;
   /** Linearizable reads that are not confirmed yet. */
   readonly reads: ReadIndexQueue;
   /** Start times of the latest heartbeat rounds, for the lease (thesis section 6.4.1). */
@@ -252,6 +255,7 @@ export class RaftState {
     this.leadership = {
       firstIndex,
       progress: new Map(this.others.map((member) => [member, new Progress(member, firstIndex)])),
+      pinned: new PinnedLog(),
       reads: new ReadIndexQueue(),
       roundTimes: new RoundTimes(this.config.electionTimeoutTicks),
       heartbeatElapsedTicks: 0,

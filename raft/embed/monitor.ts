@@ -116,9 +116,10 @@ export class Monitor implements AsyncDisposable {
     this.#http?.limitConnections(count);
   }
 
-  /** The warnings of the last health check, as messages for operators. */
+  /** The warnings of the last health check and of the current catch-ups, as messages for operators. */
   get concerns(): readonly string[] {
-    return this.#concerns;
+    const catchUps = this.#parts?.members.node?.status().catchUps ?? [];
+    return [...this.#concerns, ...catchUps.flatMap(({ warning }) => warning || [])];
   }
 
   /** Starts the health checks. Call it once the data directory is open. */
@@ -235,6 +236,9 @@ function measureNode(node: ManagedNode, instruments: NodeInstruments): void {
   instruments.diskFull.set(status.isDiskFull);
   for (const { id, matchIndex } of status.progress) {
     instruments.memberLag.set(last.index - matchIndex, { member: nameOf(id) });
+  }
+  for (const { id, snapshotBytes, storedBytes } of status.catchUps ?? []) {
+    instruments.catchUpBytes.set(snapshotBytes - storedBytes, { member: nameOf(id) });
   }
 }
 

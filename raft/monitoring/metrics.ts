@@ -26,6 +26,17 @@ export const nodeMetrics = {
     "1 if the leader is connected to that member; only the leader reports it.",
   ],
   memberLag: ["gauge", "balsa_member_lag_entries", "Entries that a member is behind; only the leader reports it."],
+  catchUpBytes: [
+    "gauge",
+    "balsa_member_snapshot_remaining_bytes",
+    "Bytes of a snapshot that a member still lacks; the leader reports it until the member has caught up.",
+  ],
+  snapshotTransfers: [
+    "counter",
+    "balsa_snapshot_transfers_total",
+    "Snapshot transfers to members, including restarts.",
+  ],
+  snapshotSentBytes: ["counter", "balsa_snapshot_sent_bytes_total", "Bytes of snapshots sent to members."],
 
   commitIndex: ["gauge", "balsa_commit_index", "Index of the last entry that is known to be committed."],
   commitLag: ["gauge", "balsa_commit_lag_entries", "Entries in the log that are not known to be committed."],

@@ -23,6 +23,7 @@ import type { Ready } from "../core/ready.ts";
 import type { Configuration, ConfigurationEntry, LogIndex, NodeId, SnapshotMeta, Term } from "../core/types.ts";
 import { currentVersion } from "../core/version.ts";
 import { ApplyQueue } from "./apply.ts";
+import { CatchUps } from "./catch_ups.ts";
 import { type CommandHost, Commands, type NodeCommands, type ProposeCallback } from "./commands.ts";
 import { LostDataError } from "./errors.ts";
 import { LeaderContact, successorIn } from "./leader_contact.ts";
@@ -69,6 +70,7 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
   readonly #reads: Reads;
   readonly #applyQueue: ApplyQueue;
   readonly #exchange: SnapshotExchange;
+  readonly #catchUps: CatchUps;
   readonly #replicaCheck: ReplicaCheck;
   readonly #writer: LogWriter;
   #inbox: RaftEvent[] = [];
@@ -115,6 +117,7 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
     this.#applyQueue = new ApplyQueue(context);
     this.#writer = new LogWriter(context);
     this.#exchange = new SnapshotExchange(context);
+    this.#catchUps = new CatchUps(context);
     this.#replicaCheck = new ReplicaCheck(context);
     this.#timestamps = new Timestamps(clock);
     this.#commands = options.commands ?? new Commands(clock);
@@ -317,7 +320,9 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
    * the log. Calls must not overlap. Resolves to false if the disk is full or the node has stopped.
    */
   async saveSnapshot(snapshot: SnapshotMeta, chunks: AsyncIterable<Uint8Array>): Promise<boolean> {
-    return this.#state === "running" && await this.#exchange.save(snapshot, chunks);
+    if (this.#state !== "running") return false;
+    this.#updateCatchUps();
+    return await this.#exchange.save(snapshot, chunks);
   }
 
   /**
@@ -341,7 +346,15 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
     const storage = this.#options.storage.status();
     const { isFull: isDiskFull } = this.#writer;
     const waiting = this.#options.members?.waiting ?? "";
-    return { ...status, state: this.#state, waiting, agreedIndex, isDiskFull, storage };
+    return {
+      ...status,
+      state: this.#state,
+      waiting,
+      agreedIndex,
+      isDiskFull,
+      catchUps: this.#catchUps.status,
+      storage,
+    };
   }
 
   /** Returns the status of the node's storage. */
@@ -361,6 +374,7 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
       this.#writer.writing,
       this.#applyQueue.idle(),
       this.#exchange.stop(),
+      this.#catchUps.stop(),
       this.#transportClosed,
     ]);
   }
@@ -403,6 +417,7 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
       this.#options.members?.tick();
       this.#replicaCheck.tick();
       this.#tickWriter();
+      this.#updateCatchUps();
       if (this.#raft.role === "leader") this.#commands.refuseOverdue();
     }
     this.#raft.step({ type: "tick", nowMs });
@@ -568,6 +583,12 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
     }
     for (const chunk of ready.snapshotChunks) this.#exchange.receive(chunk);
     for (const request of ready.snapshotSends) this.#exchange.send(request);
+    if (ready.snapshotSends.length > 0) this.#updateCatchUps();
+    for (const load of ready.entryLoads) this.#catchUps.load(load);
+  }
+
+  #updateCatchUps(): void {
+    this.#catchUps.update(this.#writer.isFull || this.#exchange.isDiskFull);
   }
 
   /**

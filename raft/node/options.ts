@@ -52,6 +52,8 @@ export interface LogQuota {
   fill(bytes: number): void;
   /** Whether a follower must reject entries for now. */
   readonly isExceeded: boolean;
+  /** How many bytes of compacted commands a leader may keep on disk for followers that are catching up. */
+  readonly maxPinnedBytes?: number;
 }
 
 /** Applies committed entries to a state; Balsa's implementation is `StateMachineDriver`. */
@@ -132,7 +134,8 @@ export interface MachineOptions<Command, Result, Query = never, Answer = never> 
    *
    * The leader throttles commands to bound the log tail. The bound is the size of the state, but at least four times
    * this threshold (see `snapshots.ts`). Besides the log tail, the data directory holds the two newest snapshots, the
-   * log entries between them, and a fixed overhead of 20 to 28 KiB.
+   * log entries between them, and a fixed overhead of 20 to 28 KiB. While a follower catches up, the leader also keeps
+   * the snapshot that it is sending, and more log: at most the size of the state plus twice this threshold.
    */
   readonly maxRaftState?: number | undefined;
   /**

@@ -11,6 +11,7 @@ import type { MachineContext, NodeContext } from "./context.ts";
 import type { LogQuota } from "./options.ts";
 import type { SnapshotSource } from "./state_machine.ts";
 import { Backoff, sleep, type Timer } from "../ports/clock.ts";
+import { defineThresholds } from "../ports/thresholds.ts";
 import { DiskFullError } from "../storage/storage.ts";
 
 /** A snapshot to be streamed. */
@@ -207,8 +208,10 @@ export class Snapshotter {
   }
 }
 
-/** Maximum number of snapshot bytes in one InstallSnapshot message. */
-export const chunkBytes: number = 1024 * 1024;
+export const snapshotThresholds = defineThresholds("snapshot", {
+  /** Maximum number of snapshot bytes in one InstallSnapshot message. */
+  chunkBytes: { normal: 1024 * 1024, tiny: 16 * 1024 },
+});
 
 /** Maximum number of chunks waiting to be stored. Further chunks are dropped, and the leader sends them again. */
 const maxWaitingChunks = 8;
@@ -249,9 +252,15 @@ export class SnapshotExchange {
   readonly #streams = new Map<NodeId, Stream>();
   #reading = new Set<Promise<void>>();
   #stopped = false;
+  #isDiskFull = false;
 
   constructor(node: NodeContext) {
     this.#node = node;
+  }
+
+  /** Whether the last snapshot of this node did not fit on the disk. */
+  get isDiskFull(): boolean {
+    return this.#isDiskFull;
   }
 
   /**
@@ -260,13 +269,15 @@ export class SnapshotExchange {
    */
   async save(snapshot: SnapshotMeta, chunks: AsyncIterable<Uint8Array>): Promise<boolean> {
     invariant(this.#saving === null, "cannot save a snapshot while another one is being saved");
-    const { storage, enqueue, fail, tell } = this.#node;
+    const { storage, enqueue, fail, tell, logQuota } = this.#node;
     this.#saving = storage.saveSnapshot(snapshot, chunks);
     try {
       await this.#saving;
-      enqueue({ type: "snapshotSaved", snapshot });
+      this.#isDiskFull = false;
+      enqueue({ type: "snapshotSaved", snapshot, maxPinnedBytes: logQuota?.maxPinnedBytes });
       return true;
     } catch (error) {
+      this.#isDiskFull = error instanceof DiskFullError;
       // The node continues without this snapshot; there may be enough space for the next one.
       if (error instanceof DiskFullError) tell?.("snapshotFailed", `Cannot save a snapshot: ${error.message}`);
       else fail(error);
@@ -372,14 +383,15 @@ export class SnapshotExchange {
 
   /** Sends a chunk. Resolves to the request for the next chunk, or to null if this was the last chunk. */
   async #sendChunk(request: SnapshotSend): Promise<SnapshotSend | null> {
-    const { id, storage, send, enqueue } = this.#node;
+    const { id, storage, send, enqueue, metrics } = this.#node;
     const { to, term, snapshot, offset } = request;
-    const chunk = await storage.readSnapshotChunk(snapshot.last, offset, chunkBytes);
+    const chunk = await storage.readSnapshotChunk(snapshot.last, offset, snapshotThresholds.chunkBytes);
     if (this.#stopped) return null;
     if (chunk === null) {
       enqueue({ type: "snapshotUnavailable", to, snapshot: snapshot.last });
       return null;
     }
+    if (metrics !== undefined) metrics.instruments.snapshotSentBytes.value += chunk.data.length;
     send({ type: "InstallSnapshot", from: id, to, term, snapshot, offset, ...chunk });
     return chunk.done ? null : { ...request, offset: offset + chunk.data.length };
   }
@@ -433,6 +445,9 @@ interface SnapshotPace {
  *     leader:    log <= bound + one command
  *     follower:  log <= 2 bound + one AppendEntries + the leader's uncommitted entries
  *     directory: 3 S + urgent + bound + two log segments (the log reaches back to the older of the two snapshots)
+ *
+ * While followers catch up, a leader's directory also holds their snapshots, and up to S + 2 L of older commands
+ * (`catch_ups.ts`).
  *
  * Once the log exceeds `urgent`, snapshots are taken without a pause between them, and a leader limits the rate at
  * which it appends commands to:
@@ -495,6 +510,12 @@ export class LogPace implements LogQuota {
   /** See {@link LogQuota.fill}. */
   fill(bytes: number): void {
     if (this.#isPaced) this.#creditBytes -= bytes;
+  }
+
+  /** See {@link LogQuota.maxPinnedBytes}; `catch_ups.ts` explains the amount. */
+  get maxPinnedBytes(): number {
+    const { maxRaftStateBytes, node } = this.#machine;
+    return node().storageStatus().snapshotBytes + 2 * maxRaftStateBytes;
   }
 
   /** See {@link LogQuota.isExceeded}. */

@@ -4,7 +4,7 @@
  * @module
  */
 import type { RaftStatus } from "../core/raft.ts";
-import type { LogIndex } from "../core/types.ts";
+import type { LogIndex, NodeId } from "../core/types.ts";
 import type { StorageStatus } from "../storage/storage.ts";
 
 /**
@@ -13,6 +13,18 @@ import type { StorageStatus } from "../storage/storage.ts";
  * restarted.
  */
 export type NodeState = "running" | "stopped" | "failed" | "diverged";
+
+/** A follower that is receiving a snapshot, or the entries that were committed during the transfer. */
+export interface CatchUpStatus {
+  /** The follower. */
+  readonly id: NodeId;
+  /** Size of the snapshot, in bytes. */
+  readonly snapshotBytes: number;
+  /** How many of those bytes the follower has stored. */
+  readonly storedBytes: number;
+  /** A message for operators if the follower is too slow to catch up; otherwise empty. */
+  readonly warning: string;
+}
 
 /** The status of a node: its Raft status, its lifecycle state and its storage status. */
 export interface NodeStatus extends RaftStatus {
@@ -26,6 +38,8 @@ export interface NodeStatus extends RaftStatus {
   readonly agreedIndex: LogIndex;
   /** Whether the disk is full. If so, the node refuses commands. */
   readonly isDiskFull: boolean;
+  /** The followers that this node is bringing up to date with a snapshot. */
+  readonly catchUps?: readonly CatchUpStatus[];
   /** The status of the node's storage. */
   readonly storage: StorageStatus;
 }

@@ -7,7 +7,7 @@
  * meta                member id and cluster                  meta.ts
  * wal-N.log           hard state and entries                 wal.ts
  * sync-marker         the last durable batch                 sync_marker.ts
- * snapshot-I-T.snap   the newest two snapshots               snapshot_file.ts, snapshot_store.ts
+ * snapshot-I-T.snap   the newest two, and pinned ones        snapshot_file.ts, snapshot_store.ts
  * restoring           an empty file that exists while a backup is being restored into the directory
  * damaged-…           damaged files, kept for the operator: a snapshot whose state was rebuilt from the log, the old
  *                     segments of a repaired log (damaged_log.ts), or all files of a directory that was beyond repair
@@ -230,7 +230,7 @@ export async function readDirectory(fileSystem: FileSystem, meta: Meta): Promise
   const note = await readSyncMarker(fileSystem, names, meta.memberId);
   const found = await openSnapshots(fileSystem, names, meta.memberId);
   try {
-    const log = await recoverLog(fileSystem, names, meta.memberId, note);
+    const log = await recoverLog(fileSystem, names, meta.memberId, note, found.intact[0]?.snapshot.last.index ?? 0);
     return { names, found, log, state: stateOf(fileSystem.directory, found, log) };
   } catch (error) {
     for (const file of found.intact) file.close();

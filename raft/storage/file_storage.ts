@@ -18,7 +18,7 @@
  * @module
  */
 import { invariant, InvariantError } from "../core/invariant.ts";
-import type { EntryId, LogIndex, SnapshotMeta } from "../core/types.ts";
+import type { Entry, EntryId, LogIndex, SnapshotMeta } from "../core/types.ts";
 import { RecentDurations } from "../monitoring/metrics.ts";
 import type { Clock } from "../ports/clock.ts";
 import { type DirectoryLock, messageOf, StorageError } from "../ports/file_system.ts";
@@ -36,6 +36,7 @@ import {
 } from "./storage.ts";
 import type { SyncMarker } from "./sync_marker.ts";
 import { hardStateBytes, type Wal } from "./wal.ts";
+import { WalReader } from "./wal_reader.ts";
 
 /** Storage of one node in the files of a {@link FileSystem}. */
 export class FileStorage implements Storage {
@@ -43,6 +44,9 @@ export class FileStorage implements Storage {
   readonly #clock: Clock;
   readonly #lock: DirectoryLock;
   readonly #wal: Wal;
+  readonly #walReader: WalReader;
+  /** The entries after this index are not deleted; see {@link pin}. */
+  #pinnedIndex: LogIndex = Infinity;
   readonly #syncMarker: SyncMarker;
   readonly #snapshots: SnapshotStore;
   /** The member id and cluster id. */
@@ -67,6 +71,7 @@ export class FileStorage implements Storage {
     this.#latency = new RecentDurations(options.metrics?.instruments.logWrites);
     this.#lock = lock;
     this.#wal = parts.wal;
+    this.#walReader = new WalReader(options.fileSystem, parts.wal);
     this.#syncMarker = parts.syncMarker;
     this.#snapshots = parts.snapshots;
     this.meta = parts.meta;
@@ -141,7 +146,7 @@ export class FileStorage implements Storage {
 
   /**
    * Saves a snapshot of this node's state machine, and deletes the log segments that neither of the two retained
-   * snapshots needs.
+   * snapshots needs, unless they are pinned.
    */
   async saveSnapshot(snapshot: SnapshotMeta, chunks: AsyncIterable<Uint8Array>): Promise<void> {
     this.#throwIfRefused();
@@ -166,6 +171,29 @@ export class FileStorage implements Storage {
     const refusal = this.#refusal();
     if (refusal !== null) return Promise.reject(refusal);
     return this.#snapshots.readChunk(snapshot, offset, maxBytes);
+  }
+
+  /** Keeps snapshots and the entries after `index` for followers, and deletes what was pinned before. */
+  async pin(snapshots: readonly EntryId[], index: LogIndex): Promise<void> {
+    const isReleasing = this.#pinnedIndex < Math.min(index, this.#snapshots.coveredIndex);
+    this.#pinnedIndex = index;
+    if (this.#refusal() !== null) return;
+    try {
+      await this.#snapshots.pin(snapshots);
+      if (isReleasing) await this.#removeCoveredLog();
+    } catch (error) {
+      throw this.#fail("delete old files", error);
+    }
+  }
+
+  /** Reads entries of one term from the log; null if they have been deleted or are damaged. */
+  async readEntries(from: LogIndex, last: EntryId): Promise<readonly Entry[] | null> {
+    this.#throwIfRefused();
+    try {
+      return await this.#walReader.read(from, last);
+    } catch (error) {
+      throw this.#fail("read the log", error);
+    }
   }
 
   /** Stores a snapshot chunk that was received from a leader. */
@@ -251,7 +279,11 @@ export class FileStorage implements Storage {
   async #afterSnapshot(): Promise<void> {
     this.#sizes.dropThrough(this.#snapshots.newest?.snapshot.last.index ?? 0);
     this.#wal.requestRoll();
-    await this.#wal.removeThrough(this.#snapshots.coveredIndex);
+    await this.#removeCoveredLog();
+  }
+
+  #removeCoveredLog(): Promise<void> {
+    return this.#wal.removeThrough(Math.min(this.#snapshots.coveredIndex, this.#pinnedIndex));
   }
 
   #fail(attempt: string, error: unknown): unknown {

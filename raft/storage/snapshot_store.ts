@@ -1,14 +1,15 @@
 /**
  * The snapshots of a data directory. The newest two are retained: if the newest is damaged, the state can be rebuilt
- * from the older one and the log.
+ * from the older one and the log. An even older snapshot is retained while it is *pinned*, for a follower that is
+ * receiving it.
  *
  * A snapshot is written to `snapshot-saving.tmp` (if this node took it) or `snapshot-receiving.tmp` (if it comes from a
  * leader). The file is fsynced, read back and verified. It is then renamed to `snapshot-INDEX-TERM.snap`, and the
  * directory is fsynced. The rename is the commit point. Finally the third newest snapshot is deleted.
  *
  * A crash before the rename leaves a temporary file, which is deleted on the next open. If a leader was sending that
- * snapshot, it has to restart the transfer. A crash after the rename may leave three snapshots; the oldest is deleted
- * on the next open.
+ * snapshot, it has to restart the transfer. A crash after the rename may leave more than two snapshots; the older ones are
+ * deleted on the next open.
  *
  * @module
  */
@@ -26,7 +27,7 @@ const retainedCount = 2;
 interface RetainedSnapshot {
   readonly file: SnapshotFile;
   /**
-   * Number of reads in progress. A snapshot is retired when it is no longer one of the newest two. Its file is closed
+   * Number of reads in progress. A snapshot is retired when it is neither one of the newest two nor pinned. Its file is closed
    * and deleted once it is retired and has no readers.
    */
   readers: number;
@@ -92,8 +93,9 @@ export function snapshotNames(names: readonly string[]): string[] {
 export class SnapshotStore {
   readonly #fileSystem: FileSystem;
   readonly #directoryId: string;
-  /** The retained snapshots, newest first. There are at most two. */
+  /** The retained snapshots, newest first. */
   #retained: RetainedSnapshot[];
+  #pinned: readonly EntryId[] = [];
   #receiving: Receiving | null = null;
   /**
    * Each of the three queues runs its tasks one at a time. `#receiveQueue` stores received chunks, `#adoptQueue`
@@ -171,6 +173,12 @@ export class SnapshotStore {
     } finally {
       await this.#release(retained);
     }
+  }
+
+  /** Replaces the set of pinned snapshots, and deletes those that were retained only for their pin. */
+  pin(snapshots: readonly EntryId[]): Promise<void> {
+    this.#pinned = snapshots;
+    return this.#retireOld();
   }
 
   /** Waits until pending snapshot writes have finished, and closes all files. */
@@ -277,7 +285,14 @@ export class SnapshotStore {
     await this.#fileSystem.syncDirectory();
     const file = await SnapshotFile.open(this.#fileSystem, snapshotName(last), this.#directoryId, last);
     this.#retained.unshift({ file, readers: 0, retired: false });
-    for (const retained of this.#retained.splice(retainedCount)) {
+    await this.#retireOld();
+  }
+
+  async #retireOld(): Promise<void> {
+    const old = this.#retained.slice(retainedCount)
+      .filter(({ file }) => !this.#pinned.some((last) => isSameEntry(last, file.snapshot.last)));
+    this.#retained = this.#retained.filter((retained) => !old.includes(retained));
+    for (const retained of old) {
       retained.retired = true;
       retained.readers++;
       await this.#release(retained);

@@ -104,6 +104,19 @@ export interface Storage extends AsyncDisposable {
   readSnapshotChunk(snapshot: EntryId, offset: number, maxBytes: number): Promise<SnapshotChunk | null>;
 
   /**
+   * Keeps these snapshots and the log entries after `index`, however old they become, until the next call or the next
+   * start. Resolves when the files that are no longer pinned have been deleted. Without this method and
+   * {@link readEntries}, a follower catches up only if a transfer is shorter than the interval between snapshots.
+   */
+  pin?(snapshots: readonly EntryId[], index: LogIndex): Promise<void>;
+
+  /**
+   * Reads the entries from index `from` up to `last`, which must all have the term of `last`. Resolves to null if they
+   * have been deleted or are damaged.
+   */
+  readEntries?(from: LogIndex, last: EntryId): Promise<readonly Entry[] | null>;
+
+  /**
    * Stores a snapshot chunk from a leader. If the chunk belongs to a different snapshot than the previous chunks, the
    * transfer restarts. A chunk is ignored if it would leave a gap, is a duplicate, or has a wrong checksum.
    *

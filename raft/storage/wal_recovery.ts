@@ -81,12 +81,14 @@ export interface RecoveredLog {
 
 /**
  * Reads the log without modifying it. `syncMarker` is the newest record in the sync marker, or null if there is none.
+ * The entries before `snapshotIndex` are verified but not kept, because a log that was pinned may not fit into memory.
  */
 export async function recoverLog(
   fileSystem: FileSystem,
   names: readonly string[],
   directoryId: string,
   syncMarker: SyncNote | null,
+  snapshotIndex: LogIndex,
 ): Promise<RecoveredLog> {
   const numbers = segmentNumbers(names);
   let runStart = Math.max(0, numbers.length - 1);
@@ -104,6 +106,7 @@ export async function recoverLog(
     const bytes = await readSegment(fileSystem, number);
     const scanned = scanSegment(bytes, fileSystem.directory, name);
     replay.segment(scanned, number);
+    replay.image.dropBefore(snapshotIndex);
     const end = replay.tail.offset;
     if (scanned.tornReason !== null) {
       // Only the newest segment can have a torn tail, because a segment is started only after the previous one is
@@ -317,6 +320,12 @@ class LogImage {
     const last = this.#entries[this.#entries.length - 1];
     if (last !== undefined) return { index: last.entry.index, term: last.entry.term };
     return this.#base.term === null ? null : { index: this.#base.index, term: this.#base.term };
+  }
+
+  /** Drops the entries before `index`. */
+  dropBefore(index: LogIndex): void {
+    const last = this.#entries.splice(0, index - 1 - this.#base.index).at(-1)?.entry;
+    if (last !== undefined) this.#base = { index: last.index, term: last.term };
   }
 
   /** Drops all entries; the log starts over after `base`. */

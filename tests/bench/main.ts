@@ -19,6 +19,7 @@ import { locks } from "./sections/locks.ts";
 import { mapReduce } from "./sections/mapreduce.ts";
 import { catchUp, pauses, start } from "./sections/nodes.ts";
 import { reads } from "./sections/reads.ts";
+import { slowCatchUp } from "./sections/slow_catch_up.ts";
 import { tls } from "./sections/tls.ts";
 import { watches } from "./sections/watches.ts";
 import { type BenchArguments, benchArguments, type Sizes, usage } from "./sizes.ts";
@@ -40,6 +41,7 @@ const sections: Readonly<Record<string, (sizes: Sizes) => Promise<Findings>>> = 
   "start": start,
   "idle": idle,
   "catch-up": catchUp,
+  "slow-catch-up": slowCatchUp,
   "pauses": pauses,
   "failover": failover,
   "distance": distance,

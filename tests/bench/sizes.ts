@@ -21,7 +21,7 @@ export interface Sizes {
   readonly appends: number;
   /** The cluster sizes to compare. The first size is the baseline. */
   readonly members: readonly number[];
-  /** The amount of data written while a follower is down, in mebibytes. */
+  /** The amount of data written while a follower is down, or that an empty follower must receive, in mebibytes. */
   readonly missedMebibytes: number;
   /** Mebibytes of input for the MapReduce word count and for the large reduce task. */
   readonly textMebibytes: number;

@@ -23,6 +23,8 @@ function sleep(ms: number): Promise<void> {
 export class SlowLink implements Disposable {
   /** If true, all bytes are silently dropped, as if a router had lost power. */
   isCut = false;
+  /** Bytes that have entered the link, in both directions. */
+  forwardedBytes = 0;
   readonly #profile: LinkProfile;
   readonly #listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   readonly #connections = new Set<Deno.TcpConn>();
@@ -76,6 +78,7 @@ export class SlowLink implements Disposable {
       while (true) {
         const chunk = new Uint8Array(chunkBytes);
         const size = await from.read(chunk);
+        this.forwardedBytes += size ?? 0;
         const nowMs = performance.now();
         freeAtMs = Math.max(freeAtMs, nowMs) + 1_000 * (size ?? 0) / bytesPerSecond;
         // Timers fire about a millisecond late, so short waits are skipped. They add up in `freeAtMs`, and a later

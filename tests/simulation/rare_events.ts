@@ -77,6 +77,8 @@ export class RareEvents {
       if (isJoint(event.snapshot.configuration)) this.#counters.add("snapshot taken in a joint configuration");
     } else if (event.type === "snapshotReceived" && state.log.snapshot.last.index === event.snapshot.last.index) {
       this.#counters.add("snapshot installed");
+    } else if (event.type === "entriesLoaded" && event.entries !== null) {
+      this.#counters.add("pinned entries read from disk");
     } else if (event.type === "message" && event.message.type === "AcknowledgedIndex") {
       this.#counters.add("follower notified of its acknowledged index");
     }

@@ -140,13 +140,13 @@ export class TestNode {
   }
 
   /** Takes a snapshot at the last applied entry. */
-  compact(): void {
+  compact(maxPinnedBytes = 0): void {
     const { log } = this.raft.state;
     const index = log.lastApplied;
     const snapshot = { last: { index, term: log.termAt(index) ?? 0 }, configuration: log.configurationAt(index) };
     this.snapshot = snapshot;
     this.stored = this.stored.filter((entry) => entry.index > index);
-    this.step({ type: "snapshotSaved", snapshot });
+    this.step({ type: "snapshotSaved", snapshot, maxPinnedBytes });
   }
 }
 

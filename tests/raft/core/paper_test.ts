@@ -355,7 +355,7 @@ Deno.test("7: when the next entry to send has been compacted, the leader sends a
 
 /**
  * Returns a cluster in which the leader `a` has sent the snapshot at index 3 to `c`, but the message was lost. The
- * leader has since compacted entry 4 too.
+ * leader has since compacted entry 4 too, which `c` may pin.
  */
 function clusterWithLateFollower(): TestCluster {
   const cluster = clusterWithCompactedLog();
@@ -364,7 +364,7 @@ function clusterWithLateFollower(): TestCluster {
   cluster.settle();
   cluster.propose("a", "z");
   cluster.settle();
-  cluster.node("a").compact();
+  cluster.node("a").compact(100);
   return cluster;
 }
 

@@ -1,7 +1,7 @@
 /** Checks that the wire limits are consistent with each other and large enough for their payloads. */
 import { assert, assertLess, assertLessOrEqual } from "@std/assert";
 import { maxItems } from "../../../raft/encoding/cbor.ts";
-import { chunkBytes } from "../../../raft/node/snapshots.ts";
+import { snapshotThresholds } from "../../../raft/node/snapshots.ts";
 import { wireLimits } from "../../../raft/wire/limits.ts";
 
 const limits = wireLimits;
@@ -14,7 +14,7 @@ Deno.test("limits: frames are large enough for their payloads", () => {
   // A request becomes a command, and an AppendEntries frame must have room for that command plus the message's
   // overhead.
   assertLess(limits.maxClientFrameBytes + 64 * 1024, limits.maxPeerFrameBytes);
-  assertLess(chunkBytes + 64 * 1024, limits.maxPeerFrameBytes);
+  assertLess(snapshotThresholds.chunkBytes + 64 * 1024, limits.maxPeerFrameBytes);
   // A range query with a result of 4 MiB must fit into one reply.
   assertLess(4 * mebibyte + 64 * 1024, limits.maxReplyFrameBytes);
   // A frame's length must fit into an unsigned 32-bit number.
@@ -26,7 +26,7 @@ Deno.test("limits: frames are large enough for their payloads", () => {
 Deno.test("limits: queues hold more than one frame", () => {
   assertLess(limits.maxPeerFrameBytes, limits.maxQueuedPeerBytes);
   assertLess(limits.maxClientFrameBytes, limits.maxInflightBytes);
-  assertLess(chunkBytes, limits.maxQueuedReplyBytes);
+  assertLess(snapshotThresholds.chunkBytes, limits.maxQueuedReplyBytes);
 });
 
 Deno.test("limits: timeouts are consistent", () => {

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { catchUpMutants } from "./catch_up.ts";
 import { clockStepMutants } from "./clock_steps.ts";
 import { electionMutants } from "./core_elections.ts";
 import { logMutants } from "./core_log.ts";
@@ -41,6 +42,7 @@ export const catalogue: readonly Mutant[] = [
   ...rebuildMutants,
   ...readMutants,
   ...nodeMutants,
+  ...catchUpMutants,
   ...storageMutants,
   ...keyValueMutants,
   ...operationMutants,

@@ -163,8 +163,8 @@ export const replicationMutants: readonly Mutant[] = [
     origin: "paper 7: the snapshot replaces entries up to its last index",
     knownBug: 12,
     file: log,
-    find: "    this.#entries.splice(0, count);\n",
-    replace: "    this.#entries.splice(0, count + 1);\n",
+    find: "return this.#entries.splice(0, count);",
+    replace: "return this.#entries.splice(0, count + 1);",
     whyItMatters: "the first entry after the snapshot is lost",
   },
   {

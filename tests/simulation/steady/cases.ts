@@ -3,9 +3,13 @@
  *
  * @module
  */
-import { faultsUnderLoad } from "./faults.ts";
+import { catchUpUnderLoad, hopelessCatchUp } from "./catch_up.ts";
+import { faultsUnderLoad, longLogUnderLoad } from "./faults.ts";
 import type { SteadyCase } from "./world.ts";
 
 export const steadyCases: readonly SteadyCase[] = [
   faultsUnderLoad,
+  longLogUnderLoad,
+  catchUpUnderLoad,
+  hopelessCatchUp,
 ];

@@ -1,0 +1,111 @@
+/**
+ * Reads entries back from the open log (`wal.ts`), for a follower that needs entries which are no longer in memory.
+ *
+ * The segments may hold several entries with one index, because a truncation only appends the replacements. The caller
+ * names the term that it wants, and entries with the same index and term are identical (paper section 5.3).
+ *
+ * @module
+ */
+import type { Entry, EntryId, LogIndex } from "../core/types.ts";
+import { CborReader } from "../encoding/cbor_reader.ts";
+import { readEntry } from "../encoding/entry_codec.ts";
+import type { FileSystem, StorageFile } from "../ports/file_system.ts";
+import { countWork } from "../ports/work.ts";
+import {
+  maxPayloadBytes,
+  preambleBytes,
+  readRecord,
+  recordBytes,
+  recordHeaderBytes,
+  recordTypes,
+  type StoredRecord,
+} from "./record.ts";
+import { segmentName, type Wal } from "./wal.ts";
+
+/** Bytes read at a time, unless a record is larger. Each such read is asynchronous, so it ends the turn. */
+const blockBytes = 256 * 1024;
+/** Number of positions remembered. A follower that catches up needs one. */
+const maxPositions = 16;
+
+/** The position of a record. */
+interface Position {
+  readonly segment: number;
+  readonly offset: number;
+}
+
+/** Reads ranges of entries. Calls may overlap with each other, and with writes to the log. */
+export class WalReader {
+  readonly #fileSystem: FileSystem;
+  readonly #wal: Wal;
+  /** Where recent reads ended, by the index that follows them. A read that continues one need not scan its segment. */
+  readonly #positions = new Map<LogIndex, Position>();
+
+  constructor(fileSystem: FileSystem, wal: Wal) {
+    this.#fileSystem = fileSystem;
+    this.#wal = wal;
+  }
+
+  /** See `Storage.readEntries`. */
+  async read(from: LogIndex, last: EntryId): Promise<Entry[] | null> {
+    // A segment whose base is below `from` was started before that entry was last written.
+    const first = this.#wal.segments.findLast(({ base }) => base.index < from);
+    if (first === undefined) return null;
+    const known = this.#positions.get(from);
+    const start = known !== undefined && known.segment >= first.number
+      ? known
+      : { segment: first.number, offset: preambleBytes };
+    const entries: Entry[] = [];
+    for await (const [position, { type, payload }] of this.#records(start)) {
+      if (type !== recordTypes.entries) continue;
+      for (const reader = new CborReader(payload); reader.offset < payload.length;) {
+        const entry = readEntry(reader);
+        countWork();
+        if (entry.index !== from + entries.length || entry.term !== last.term) continue;
+        entries.push(entry);
+        if (entry.index < last.index) continue;
+        if (this.#positions.size >= maxPositions) this.#positions.clear();
+        this.#positions.set(last.index + 1, position);
+        return entries;
+      }
+    }
+    return null;
+  }
+
+  /** Yields the intact records from `start` on. Ends with the log, or at a segment that has been deleted. */
+  async *#records(start: Position): AsyncGenerator<readonly [Position, StoredRecord]> {
+    const exists = (segment: number): boolean => this.#wal.segments.some(({ number }) => number === segment);
+    for (let { segment, offset } = start; exists(segment); segment++, offset = preambleBytes) {
+      let file: StorageFile | undefined;
+      try {
+        file = await this.#fileSystem.open(segmentName(segment));
+        for await (const record of recordsOf(file, offset)) {
+          yield [{ segment, offset }, record];
+          offset += record.bytes;
+        }
+      } catch (error) {
+        if (exists(segment)) throw error;
+      } finally {
+        file?.close();
+      }
+    }
+  }
+}
+
+/** Yields the records of a segment from `offset` on, up to its end, its filler, a write in flight or damage. */
+async function* recordsOf(file: StorageFile, offset: number): AsyncGenerator<StoredRecord> {
+  // The id is part of the first record's header. It exposes a record that was written for another file.
+  const fileId = await file.read(preambleBytes + 8, 8);
+  for (let block: Uint8Array = new Uint8Array(0);;) {
+    if (block.length < recordHeaderBytes) block = await file.read(offset, blockBytes);
+    if (block.length < recordHeaderBytes) return;
+    const payloadBytes = new DataView(block.buffer, block.byteOffset).getUint32(4);
+    if (payloadBytes > maxPayloadBytes) return;
+    const bytes = recordBytes(payloadBytes);
+    if (block.length < bytes) block = await file.read(offset, Math.max(bytes, blockBytes));
+    const reading = readRecord(block, 0, offset, fileId);
+    if (reading.kind === "bad") return;
+    yield reading.record;
+    block = block.subarray(bytes);
+    offset += bytes;
+  }
+}

@@ -1,0 +1,102 @@
+/**
+ * A follower with an empty disk catches up over a slow link while clients keep writing. The leader takes several
+ * snapshots during one transfer.
+ *
+ * @module
+ */
+import { dataDir } from "../../support/simulated_cluster.ts";
+import { Violation } from "../violation.ts";
+import type { Load } from "./load.ts";
+import type { SteadyCase, SteadyWorld } from "./world.ts";
+
+const [keys, valueBytes] = [200, 4_000];
+const stateBytes = keys * valueBytes;
+const maxRaftState = stateBytes / 8;
+const linkBytesPerSecond = 200_000;
+/** The rate of puts that fills the link, and the time that the state alone takes on it. */
+const [linkPerSecond, transferMs] = [linkBytesPerSecond / valueBytes, 1_000 * stateBytes / linkBytesPerSecond];
+
+const settings = { servers: { maxRaftState }, thresholds: { "snapshot.chunkBytes": 32 * 1024 } };
+
+/** Writes take `share` of the link: the catch-up ends after one transfer, and sends little more than it must. */
+export const catchUpUnderLoad: SteadyCase = {
+  name: "catch-up",
+  ...settings,
+  async run(world) {
+    const share = world.random.between(0.3, 0.7);
+    const { leader, follower } = await replaceFollower(world, share);
+    const sentBefore = world.bytesSent(leader, follower);
+    // A short outage must not cost the follower its progress.
+    await world.simulation.sleep(world.random.between(0.2, 1) * transferMs);
+    world.simulation.process(follower).pause();
+    await world.simulation.sleep(world.random.between(0, 1_000));
+    world.simulation.process(follower).resume();
+    let sentBytes = 0;
+    const size = (): number => {
+      if (world.lag > 10) sentBytes = world.bytesSent(leader, follower) - sentBefore;
+      return world.lag;
+    };
+    // The link must carry the state, the tail of the log, and whatever is written meanwhile.
+    const factor = 1.75 / (1 - share);
+    await world.drains({ name: `entries that ${follower} lacks`, size, tolerated: 10, withinMs: factor * transferMs });
+    const transfers = world.events.filter(({ event }) => event === "catchUpStarted").length;
+    if (transfers !== 1 || sentBytes > factor * stateBytes) {
+      throw new Violation("cost", `${sentBytes} bytes in ${transfers} transfers were sent for ${stateBytes} of state`);
+    }
+    world.counters.add("follower caught up under load");
+  },
+};
+
+/**
+ * Writes exceed the link: the leader says so, and its disk use stays bounded. Then the follower dies or the writes slow
+ * down, and the leader frees what it kept.
+ */
+export const hopelessCatchUp: SteadyCase = {
+  name: "catch-up slower than the writes",
+  ...settings,
+  async run(world) {
+    const { leader, follower, load } = await replaceFollower(world, world.random.between(1.6, 2.5));
+    const { disk } = world.simulation.process(leader);
+    const diskBytes = (): number => disk.list(dataDir).reduce((sum, name) => sum + disk.bytes(dataDir, name).length, 0);
+    const warnings = (): number => world.cluster.server(leader).status().concerns.length;
+    // Two snapshots, and the log back to the older one. A third snapshot is being written only for a moment.
+    const usualBytes = 2.1 * stateBytes + 4 * maxRaftState;
+    const maxBytes = usualBytes + 2.1 * stateBytes + (stateBytes + 3 * maxRaftState);
+    for (let round = 0; round < 20; round++) {
+      await world.simulation.sleep(transferMs / 10);
+      if (diskBytes() > maxBytes) throw new Violation("cost", `${leader} has ${diskBytes()} bytes on disk`);
+    }
+    if (warnings() === 0) throw new Violation("backlog", `${leader} does not report that ${follower} cannot catch up`);
+    if (world.random.chance(0.7)) {
+      world.cluster.kill(follower, "power");
+      // Without further writes, no snapshot frees the files in passing.
+      if (world.random.chance(0.5)) load.stop();
+    }
+    load.perSecond = linkPerSecond / 10;
+    await world.drains({ name: "warnings", size: warnings, tolerated: 0, withinMs: 15_000 });
+    load.stop();
+    await world.drains({ name: `bytes on ${leader}'s disk`, size: diskBytes, tolerated: usualBytes, withinMs: 1_000 });
+  },
+};
+
+/** Fills the store, starts writes that take `share` of the slow link, and restarts a follower with an empty directory. */
+async function replaceFollower(
+  world: SteadyWorld,
+  share: number,
+): Promise<{ leader: string; follower: string; load: Load }> {
+  const { cluster, simulation } = world;
+  const value = "x".repeat(valueBytes);
+  const clerk = cluster.client("loader");
+  for (let n = 0; n < keys; n++) await clerk.put(`k${n}`, value);
+  const leader = await world.leader();
+  const follower = world.random.pick(world.names.filter((name) => name !== leader));
+  cluster.kill(follower);
+  simulation.process(follower).disk.restore(dataDir, new Map(), true);
+  simulation.network.setLinkBandwidth(leader, follower, linkBytesPerSecond);
+  const load = world.startLoad({
+    perSecond: share * linkPerSecond,
+    call: (clerk, n) => clerk.put(`k${n % keys}`, value),
+  });
+  await cluster.start(follower);
+  return { leader, follower, load };
+}
