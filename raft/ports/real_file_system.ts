@@ -51,6 +51,15 @@ const blockingSyncMs = 0.5;
  */
 const sharesPosition = isDenoBefore("2.7.12");
 
+/**
+ * Opens a second handle for the large writes to a file; null except on Deno. In Deno 2.9, `fs.write` makes its system
+ * call on the event loop and only defers the callback, whereas `Deno.FsFile` uses the thread pool. An fsync covers the
+ * writes of both handles.
+ */
+async function openForLargeWrites(path: string): Promise<Deno.FsFile | null> {
+  return typeof Deno === "undefined" ? null : await Deno.open(path, { write: true });
+}
+
 /** Durations of recent fsyncs in one directory. */
 class SyncLatency {
   /** Smoothed duration, in milliseconds. It starts at Infinity, so that the first fsync is asynchronous. */
@@ -92,17 +101,20 @@ class SyncLatency {
 class RealFile implements StorageFile {
   /** The file descriptor. */
   readonly #file: number;
+  /** See {@link openForLargeWrites}. It has one position, so its writes are serialized. */
+  readonly #largeWrites: Deno.FsFile | null;
   readonly #latency: SyncLatency;
   #unsyncedBytes = 0;
   /** This file's share of {@link SyncLatency.bulkBytes}. */
   #bulkBytes = 0;
   /** Reads and writes of up to this many bytes block. */
   readonly #blockingBytes: number;
-  /** Settles when the most recent read or write completes. See {@link sharesPosition}. */
+  /** Settles when the most recent serialized read or write completes. */
   #latest: Promise<unknown> = Promise.resolve();
 
-  constructor(file: number, latency: SyncLatency, blockingBytes: number) {
+  constructor(file: number, largeWrites: Deno.FsFile | null, latency: SyncLatency, blockingBytes: number) {
     this.#file = file;
+    this.#largeWrites = largeWrites;
     this.#latency = latency;
     this.#blockingBytes = blockingBytes;
   }
@@ -132,11 +144,20 @@ class RealFile implements StorageFile {
       this.#latency.bulkBytes += bytes.length;
     }
     for (let written = 0; written < bytes.length;) {
-      const range = [bytes, written, bytes.length - written, offset + written] as const;
       written += isBlocking && !sharesPosition
-        ? fs.writeSync(this.#file, ...range)
-        : await this.#transfer((done) => fs.write(this.#file, ...range, done));
+        ? fs.writeSync(this.#file, bytes, written, bytes.length - written, offset + written)
+        : await this.#writeInPool(offset + written, bytes.subarray(written));
     }
+  }
+
+  /** Writes in the thread pool, and resolves to the number of bytes written. */
+  #writeInPool(offset: number, bytes: Uint8Array): Promise<number> {
+    const file = this.#largeWrites;
+    if (file === null) return this.#transfer((done) => fs.write(this.#file, bytes, 0, bytes.length, offset, done));
+    return this.#serialize(() => {
+      file.seekSync(offset, Deno.SeekMode.Start);
+      return file.write(bytes);
+    });
   }
 
   truncate(size: number): Promise<void> {
@@ -172,8 +193,11 @@ class RealFile implements StorageFile {
 
   /** Awaits a read or a write. */
   #transfer(run: CallbackCall<number>): Promise<number> {
-    if (!sharesPosition) return promisify(run);
-    const transfer = this.#latest.then(() => promisify(run));
+    return sharesPosition ? this.#serialize(() => promisify(run)) : promisify(run);
+  }
+
+  #serialize(run: () => Promise<number>): Promise<number> {
+    const transfer = this.#latest.then(run);
     this.#latest = transfer.catch(() => {});
     return transfer;
   }
@@ -181,6 +205,7 @@ class RealFile implements StorageFile {
   close(): void {
     this.#latency.bulkBytes -= this.#bulkBytes;
     this.#bulkBytes = 0;
+    this.#largeWrites?.close();
     fs.closeSync(this.#file);
   }
 }
@@ -238,7 +263,15 @@ export class RealFileSystem implements FileSystem {
   async open(name: string, options: FileOptions = {}): Promise<StorageFile> {
     const flags = options.create === true ? "wx+" : "r+";
     const file = await promisify<number>((done) => fs.open(this.#path(name), flags, 0o600, done));
-    return new RealFile(file, this.#latency, options.isUrgent === true ? blockingUrgentBytes : blockingTransferBytes);
+    try {
+      // A running node writes large amounts only to new files and to the log.
+      const largeWrites = options.create || options.isUrgent ? await openForLargeWrites(this.#path(name)) : null;
+      const blockingBytes = options.isUrgent === true ? blockingUrgentBytes : blockingTransferBytes;
+      return new RealFile(file, largeWrites, this.#latency, blockingBytes);
+    } catch (error) {
+      fs.closeSync(file);
+      throw error;
+    }
   }
 
   /** Renames a file. */

@@ -139,3 +139,26 @@ Deno.test("folderOf returns the parent directory", () => {
   const folders = ["/var/lib/balsa/", "/data", "/", "data", "data/n1", "../n1", "a//b"].map(folderOf);
   assertEquals(folders, ["/var/lib", "/", "/", ".", "data", "..", "a"]);
 });
+
+Deno.test({
+  name: "large writes do not run on the thread of the event loop, and may overlap",
+  ignore: Deno.build.os !== "linux",
+  fn: () =>
+    withDirectory(async (directory) => {
+      const ownBytes = (): number => Number(/wchar: (\d+)/.exec(Deno.readTextFileSync("/proc/thread-self/io"))?.[1]);
+      const fileSystem = new RealFileSystem(directory);
+      for (const [seed, options] of [[1, { create: true }], [2, { isUrgent: true }]] as const) {
+        const bytes = pattern(2_000_000, seed);
+        const file = await fileSystem.open("large", options);
+        const before = ownBytes();
+        await Promise.all([
+          file.write(1_000_000, bytes.subarray(1_000_000)),
+          file.write(0, bytes.subarray(0, 1_000_000)),
+        ]);
+        const written = ownBytes() - before;
+        file.close();
+        assert(written < 100_000, `the event loop wrote ${written} bytes`);
+        assertEquals(await Deno.readFile(`${directory}/large`), bytes);
+      }
+    }),
+});
