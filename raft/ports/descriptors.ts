@@ -3,7 +3,7 @@
  *
  * No runtime has a call for this. Linux reports the limit in `/proc`, which Deno can read only with all permissions. If
  * `/proc` cannot be read, this module counts the free descriptors by opening a directory repeatedly, and caches the
- * count.
+ * count. That detects only a low limit.
  *
  * @module
  */
@@ -12,8 +12,10 @@ import process from "node:process";
 
 /**
  * Counting opens at most this many descriptors. If all of them can be opened, the process is assumed to have no limit.
+ * This finds the usual low limits, 256 and 1,024. Opening more would slow down each start, and a few nodes could fill the
+ * file table that all programs share on macOS.
  */
-const maxProbed = 131_072;
+const maxProbed = 1_024;
 
 /** The result of the last count. `isAll` is false if counting stopped before the descriptors ran out. */
 let probed = { count: 0, isAll: false };
