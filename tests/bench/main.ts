@@ -19,6 +19,7 @@ import { locks } from "./sections/locks.ts";
 import { mapReduce } from "./sections/mapreduce.ts";
 import { catchUp, pauses, start } from "./sections/nodes.ts";
 import { reads } from "./sections/reads.ts";
+import { releases } from "./sections/releases.ts";
 import { slowCatchUp } from "./sections/slow_catch_up.ts";
 import { tls } from "./sections/tls.ts";
 import { watches } from "./sections/watches.ts";
@@ -46,6 +47,7 @@ const sections: Readonly<Record<string, (sizes: Sizes) => Promise<Findings>>> = 
   "failover": failover,
   "distance": distance,
   "mapreduce": mapReduce,
+  "releases": releases,
 };
 
 const parts = Object.keys(sections).join(", ");
