@@ -64,7 +64,9 @@ export class PinnedLog {
     }
   }
 
-  /** Releases the runs that end at or before `index`, and further runs until their commands take less than `maxBytes`. */
+  /**
+   * Releases the runs that end at or before `index`, and further runs until their commands take less than `maxBytes`.
+   */
   release(index: LogIndex, maxBytes = Infinity): void {
     for (let run = this.#runs[0]; run && (run.index <= index || this.#bytes >= maxBytes); run = this.#runs[0]) {
       this.#runs.shift();

@@ -65,7 +65,9 @@ export class Progress {
   isCatchingUp = false;
   /** Whether the driver is loading pinned entries for this follower; see `pinned_log.ts`. */
   isLoading = false;
-  /** Last index and size of each unacknowledged non-empty AppendEntries, ascending; used only in the replicate state. */
+  /**
+   * Last index and size of each unacknowledged non-empty AppendEntries, ascending; used only in the replicate state.
+   */
   readonly #inflight: { readonly last: LogIndex; readonly bytes: number }[] = [];
   /** The sum of the sizes in `#inflight`. */
   #inflightBytes = 0;

@@ -3,8 +3,8 @@
  * and the entries that were committed meanwhile.
  *
  * Storage keeps the snapshot and those entries for the follower (`core/pinned_log.ts`). Let S be the size of the newest
- * snapshot, and L `maxRaftState`. A transfer starts about L behind the end of the log, and while the link is faster than
- * the writes, less than S is written before it ends. Followers may pin S + 2 L of commands, so such a catch-up
+ * snapshot, and L `maxRaftState`. A transfer starts about L behind the end of the log, and while the link is faster
+ * than the writes, less than S is written before it ends. Followers may pin S + 2 L of commands, so such a catch-up
  * converges. Beyond that the newest snapshot is the shorter way: the transfer restarts with it, and the leader warns.
  *
  * @module
@@ -33,12 +33,15 @@ interface CatchUp {
 /** Pins what followers need in storage, loads it for them, and reports their progress. */
 export class CatchUps {
   readonly #node: NodeContext;
+  readonly #isDiskFull: () => boolean;
   readonly #active = new Map<NodeId, CatchUp>();
   /** The storage calls in flight. */
   readonly #calls = new Set<Promise<unknown>>();
 
-  constructor(node: NodeContext) {
+  /** Nothing is pinned while the disk is full, because the leader's own log comes first. */
+  constructor(node: NodeContext, isDiskFull: () => boolean) {
     this.#node = node;
+    this.#isDiskFull = isDiskFull;
   }
 
   /** The catch-ups as of the last {@link update}. */
@@ -46,14 +49,11 @@ export class CatchUps {
     return [...this.#active.values()].map(({ status }) => status);
   }
 
-  /**
-   * Call it before a snapshot is saved, when a chunk is sent, and once per election timeout. Nothing is pinned while
-   * the disk is full, because the leader's own log comes first.
-   */
-  update(isDiskFull: boolean): void {
+  /** Call it before a snapshot is saved, when a chunk is sent, and once per election timeout. */
+  update(): void {
     const { raft, storage } = this.#node;
     const pins = raft.pins();
-    const kept = isDiskFull ? [] : pins;
+    const kept = this.#isDiskFull() ? [] : pins;
     const snapshots = kept.flatMap(({ snapshot }) => snapshot ?? []);
     this.#track(storage.pin?.(snapshots, Math.min(...kept.map(({ index }) => index))));
     for (const id of this.#active.keys()) {

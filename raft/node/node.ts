@@ -117,7 +117,7 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
     this.#applyQueue = new ApplyQueue(context);
     this.#writer = new LogWriter(context);
     this.#exchange = new SnapshotExchange(context);
-    this.#catchUps = new CatchUps(context);
+    this.#catchUps = new CatchUps(context, () => this.#writer.isFull || this.#exchange.isDiskFull);
     this.#replicaCheck = new ReplicaCheck(context);
     this.#timestamps = new Timestamps(clock);
     this.#commands = options.commands ?? new Commands(clock);
@@ -321,7 +321,7 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
    */
   async saveSnapshot(snapshot: SnapshotMeta, chunks: AsyncIterable<Uint8Array>): Promise<boolean> {
     if (this.#state !== "running") return false;
-    this.#updateCatchUps();
+    this.#catchUps.update();
     return await this.#exchange.save(snapshot, chunks);
   }
 
@@ -417,7 +417,7 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
       this.#options.members?.tick();
       this.#replicaCheck.tick();
       this.#tickWriter();
-      this.#updateCatchUps();
+      this.#catchUps.update();
       if (this.#raft.role === "leader") this.#commands.refuseOverdue();
     }
     this.#raft.step({ type: "tick", nowMs });
@@ -583,12 +583,8 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
     }
     for (const chunk of ready.snapshotChunks) this.#exchange.receive(chunk);
     for (const request of ready.snapshotSends) this.#exchange.send(request);
-    if (ready.snapshotSends.length > 0) this.#updateCatchUps();
+    if (ready.snapshotSends.length > 0) this.#catchUps.update();
     for (const load of ready.entryLoads) this.#catchUps.load(load);
-  }
-
-  #updateCatchUps(): void {
-    this.#catchUps.update(this.#writer.isFull || this.#exchange.isDiskFull);
   }
 
   /**

@@ -12,8 +12,8 @@ import process from "node:process";
 
 /**
  * Counting opens at most this many descriptors. If all of them can be opened, the process is assumed to have no limit.
- * This finds the usual low limits, 256 and 1,024. Opening more would slow down each start, and a few nodes could fill the
- * file table that all programs share on macOS.
+ * This finds the usual low limits, 256 and 1,024. Opening more would slow down each start, and a few nodes could fill
+ * the file table that all programs share on macOS.
  */
 const maxProbed = 1_024;
 

@@ -9,8 +9,8 @@
 const total = new Float64Array(1);
 
 /**
- * Records work. One unit is one entry, key, history slot, watch, session or call visited. Call it wherever the length of
- * a loop depends on the data.
+ * Records work. One unit is one entry, key, history slot, watch, session or call visited. Call it wherever the length
+ * of a loop depends on the data.
  */
 export function countWork(units = 1): void {
   total[0] = workDone() + units;

@@ -8,8 +8,8 @@
  * directory is fsynced. The rename is the commit point. Finally the third newest snapshot is deleted.
  *
  * A crash before the rename leaves a temporary file, which is deleted on the next open. If a leader was sending that
- * snapshot, it has to restart the transfer. A crash after the rename may leave more than two snapshots; the older ones are
- * deleted on the next open.
+ * snapshot, it has to restart the transfer. A crash after the rename may leave more than two snapshots; the older ones
+ * are deleted on the next open.
  *
  * @module
  */
@@ -27,8 +27,8 @@ const retainedCount = 2;
 interface RetainedSnapshot {
   readonly file: SnapshotFile;
   /**
-   * Number of reads in progress. A snapshot is retired when it is neither one of the newest two nor pinned. Its file is closed
-   * and deleted once it is retired and has no readers.
+   * Number of reads in progress. A snapshot is retired when it is neither one of the newest two nor pinned. Its file is
+   * closed and deleted once it is retired and has no readers.
    */
   readers: number;
   retired: boolean;

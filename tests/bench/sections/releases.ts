@@ -1,6 +1,6 @@
 /**
- * Compares this code with earlier releases, which it takes from the Git history. Each version runs its own nodes and its
- * own Clerk. The versions take turns, so that a change in the machine's speed affects all of them.
+ * Compares this code with earlier releases, which it takes from the Git history. Each version runs its own nodes and
+ * its own Clerk. The versions take turns, so that a change in the machine's speed affects all of them.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * What operators see of a catch-up, and what a full disk does to it. `tests/simulation/steady/` checks that it converges.
+ * What operators see of a catch-up, and what a full disk does to it. `tests/simulation/steady/` checks that it
+ * converges.
  */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { prometheusText } from "../../../raft/monitoring/metrics.ts";

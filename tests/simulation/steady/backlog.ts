@@ -19,7 +19,10 @@ export interface Backlog {
 }
 
 const sampleMs = 100;
-/** How long a backlog must stay small. One that is small only for a moment, as after each restart of a task, has not drained. */
+/**
+ * How long a backlog must stay small. One that is small only for a moment, as after each restart of a task, has not
+ * drained.
+ */
 const settledMs = 1_000;
 
 /** Resolves once the backlog has drained and stayed small. Rejects with a violation of "backlog" if it does not. */

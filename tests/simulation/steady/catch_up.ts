@@ -79,7 +79,9 @@ export const hopelessCatchUp: SteadyCase = {
   },
 };
 
-/** Fills the store, starts writes that take `share` of the slow link, and restarts a follower with an empty directory. */
+/**
+ * Fills the store, starts writes that take `share` of the slow link, and restarts a follower with an empty directory.
+ */
 async function replaceFollower(
   world: SteadyWorld,
   share: number,

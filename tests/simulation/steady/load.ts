@@ -7,7 +7,10 @@
 import { CallError } from "../../../raft/service/client/call_error.ts";
 import type { Simulation } from "../../../raft/testing/mod.ts";
 
-/** Starts calls at random intervals until it is stopped. A call may fail with a `CallError`; any other error fails the run. */
+/**
+ * Starts calls at random intervals until it is stopped. A call may fail with a `CallError`; any other error fails the
+ * run.
+ */
 export class Load {
   /** The mean rate of calls. It may be changed at any time, and must be above 0. */
   perSecond: number;

@@ -14,7 +14,9 @@ import type { RunOptions, SeedReport } from "../seed_report.ts";
 import { steadyCases } from "./cases.ts";
 import { type SteadyCase, SteadyWorld } from "./world.ts";
 
-/** Runs a case, by default the one that the seed selects. Failures of the system under test are reported, not thrown. */
+/**
+ * Runs a case, by default the one that the seed selects. Failures of the system under test are reported, not thrown.
+ */
 export async function runSteady(
   seed: number,
   options: RunOptions = {},

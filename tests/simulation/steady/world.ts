@@ -123,7 +123,10 @@ export class SteadyWorld implements Scenario {
     throw new Violation("liveness", "no leader was elected within 10 s");
   }
 
-  /** Takes a random node, which is the leader half of the time, out of the cluster for up to 2 s. Resolves when it is back. */
+  /**
+   * Takes a random node, which is the leader half of the time, out of the cluster for up to 2 s. Resolves when it is
+   * back.
+   */
   async disturb(): Promise<void> {
     const { simulation, cluster, random } = this;
     const leader = await this.leader();
