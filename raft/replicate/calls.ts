@@ -8,7 +8,8 @@ import { AlterationFinder, warnOnce } from "./state/alterations.ts";
 import { decodeOrdinary, encodeArgument } from "./state/codec.ts";
 import { StateError } from "./state/copy.ts";
 import { errorFrom, type ThrownError } from "./error_details.ts";
-import { keyProblem, needsUpgrade, type ObjectCall, type ObjectResult } from "./object_protocol.ts";
+import { keyProblem } from "../service/idempotency.ts";
+import { needsUpgrade, type ObjectCall, type ObjectResult } from "./object_protocol.ts";
 import { CallError, isUndecodable } from "../service/client/call_error.ts";
 import {
   consistencies,

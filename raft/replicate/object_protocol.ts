@@ -26,6 +26,7 @@ import { CborError } from "../encoding/cbor.ts";
 import type { CborReader } from "../encoding/cbor_reader.ts";
 import { ShapeError } from "../encoding/fields.ts";
 import { bytes, converted, inline, type Layout, nullable, optional, text, writeVariant } from "../encoding/layout.ts";
+import { keyProblem } from "../service/idempotency.ts";
 import { truncate, truncatedMessageOf } from "../encoding/truncate.ts";
 import type { Protocol } from "../service/served_machine.ts";
 import { encodePlain } from "./state/codec.ts";
@@ -100,16 +101,6 @@ export const needsUpgrade = {
   message: `The command uses context.after or context.cancel, which require cluster version ${systemAreaSince}`,
   code: "clusterVersion",
 } as const satisfies ObjectResult;
-
-/** Maximum length of an idempotency key or of a timer's key, in characters. */
-const maxKeyLength = 256;
-
-/** Returns why a value is invalid as an idempotency key or as a timer's key; null if it is valid. */
-export function keyProblem(key: unknown): string | null {
-  if (typeof key === "string" && key.length > 0 && key.length <= maxKeyLength && key.isWellFormed()) return null;
-  const found = typeof key === "string" ? `has ${key.length} characters` : `is of type ${typeof key}`;
-  return `it ${found}; give a well-formed string of 1 to ${maxKeyLength} characters`;
-}
 
 /** Returns the result of a command that has thrown `error`. */
 export function failureOf(error: unknown, details?: Uint8Array): ObjectResult {

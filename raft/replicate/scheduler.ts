@@ -23,7 +23,9 @@ import type { FeedAnswer, FeedQuery } from "./feed/feed_protocol.ts";
 import type { ObjectMachine } from "./object_machine.ts";
 import type { ObjectCommand, ObjectResult } from "./object_protocol.ts";
 import { versionCounter } from "./program.ts";
-import { tables, timeOf } from "./system_area.ts";
+import { sweepDelayMs } from "../service/idempotency.ts";
+import { timeOf } from "../service/records.ts";
+import { tables } from "./system_area.ts";
 
 const thresholds = defineThresholds("scheduler", {
   /** Maximum number of timers in flight. */
@@ -35,8 +37,6 @@ const maxSleepMs = 1_000;
 /** Two pauses, in milliseconds: while entries of earlier terms are still being applied, and after a failure. */
 const catchUpMs = 10;
 const retryMs = 250;
-/** Delay before an expired idempotency key is removed, in milliseconds, so that one log entry removes many keys. */
-const sweepDelayMs = 1_000;
 
 /** The service of a `replicate()` node. */
 export type ObjectService = Service<ObjectCommand, ObjectResult, FeedQuery, FeedAnswer>;

@@ -17,7 +17,8 @@ import { writeCheck, writeInitial } from "./state/changes.ts";
 import { decodeOrdinary } from "./state/codec.ts";
 import { type Alteration, StateBrokenError, StateError } from "./state/copy.ts";
 import { detailsOf, stackOf } from "./error_details.ts";
-import { fingerprintOf, forgetExpired, recall, refusalIfFull, remember } from "./jobs/idempotency.ts";
+import { forgetExpired, forgottenPerKey, recordOf, remember } from "../service/idempotency.ts";
+import { fingerprintOfCall, refusalIfFull, storedResult } from "./jobs/idempotency.ts";
 import type { Invocation } from "./state/inherited.ts";
 import {
   encodedUndefined,
@@ -28,6 +29,7 @@ import {
   needsUpgrade,
   type ObjectCall,
   type ObjectCommand,
+  objectProtocol,
   type ObjectResult,
 } from "./object_protocol.ts";
 import { type Program, type ReplicatedContext, type Stored, versionCounter } from "./program.ts";
@@ -235,13 +237,14 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
   #call({ name, argument, key = "" }: ObjectCall, nowMs: number): ObjectResult {
     if (key === "") return this.#execute(name, argument, nowMs, copies.returned);
     if (!this.#hasSystemArea) return needsUpgrade;
-    const [program, fingerprint] = [this.#program, fingerprintOf(name, argument)];
-    const answer = recall(this.system, key, fingerprint) ?? refusalIfFull(this.system, program.maxResultsBytes);
+    const [program, fingerprint] = [this.#program, fingerprintOfCall(name, argument)];
+    forgetExpired(this.system, nowMs, forgottenPerKey);
+    const answer = storedResult(this.system, key, fingerprint) ?? refusalIfFull(this.system, program.maxResultsBytes);
     if (answer !== null) return answer;
     const result = this.#execute(name, argument, nowMs, copies.remembered);
     // Do not store the error for an unknown command, because a retry may reach a later leader that has the command.
     if (program.command(name) !== undefined) {
-      remember(this.system, key, fingerprint, result, nowMs + program.retentionMs);
+      remember(this.system, key, recordOf(fingerprint, result, objectProtocol.result), nowMs + program.retentionMs);
     }
     return result;
   }

@@ -15,16 +15,16 @@
  *
  * @module
  */
-import { OrderedMap } from "../collections/ordered_map.ts";
 import { CborError, type CborValue } from "../encoding/cbor.ts";
 import { CborReader } from "../encoding/cbor_reader.ts";
 import { CborWriter } from "../encoding/cbor_writer.ts";
-import { finishMix, mixText, mixWord } from "../encoding/checksums.ts";
 import { endFrame, frameOf, FrameReader } from "../encoding/snapshot_frames.ts";
 import { defineThresholds } from "../ports/thresholds.ts";
+import { idempotencyTables } from "../service/idempotency.ts";
+import { Records } from "../service/records.ts";
 import { bytesOfText, textOfBytes } from "./state/codec.ts";
 
-/** The first character of a key selects its table. Keys are well-formed strings, and values are Latin-1 strings. */
+/** The first character of a key selects its table; see `Records`. */
 export const tables = {
   /** Counters, by name. */
   numbers: "n",
@@ -38,9 +38,7 @@ export const tables = {
   effects: "e",
   timerKeys: "k",
   recurring: "r",
-  /** See `idempotency.ts`. */
-  results: "i",
-  expiries: "x",
+  ...idempotencyTables,
 } as const;
 
 /** One of {@link tables}. */
@@ -56,32 +54,13 @@ const writesCode = 23;
  */
 const snapshotMark = 0xff;
 
-/** Approximate memory of a record besides its key and value, in bytes. */
-const recordOverhead = 80;
-
 const thresholds = defineThresholds("systemArea", {
   /** Size at which a frame of a snapshot ends, in bytes. */
   frameBytes: { normal: 64 * 1024, tiny: 1 },
 });
 
-/** Encodes a time or a counter below 2^48 as a fixed-width string, so that the strings sort in numeric order. */
-export function sortable(number: number): string {
-  return number.toString(16).padStart(12, "0");
-}
-
-/** Returns the time in a key that starts with a table's character and a {@link sortable} time. */
-export function timeOf(key: string): number {
-  return parseInt(key.slice(1, 13), 16);
-}
-
-/** An ordered map of records, which can be copied in constant time. */
-export class SystemArea {
-  #records = new OrderedMap<string>();
-  /** Sum of the digests of all records, modulo 2^32. */
-  #digest = 0;
-  /** The number of records in each table, and their memory in bytes. The index is the table's character code. */
-  #counts: number[] = [];
-  #bytes: number[] = [];
+/** The records of the area. */
+export class SystemArea extends Records<Table> {
   /** The writes since the last {@link flush}; null unless this area comes from {@link speculativeCopy}. */
   #writes: Map<string, string | null> | null = null;
   #bufferedBytes = 0;
@@ -91,15 +70,8 @@ export class SystemArea {
     return this.#bufferedBytes;
   }
 
-  get(key: string): string | undefined {
-    return this.#records.get(key);
-  }
-
-  /** Stores a record, or deletes it if `value` is null. */
-  write(key: string, value: string | null): void {
-    const former = value === null ? this.#records.delete(key) : this.#records.set(key, value);
-    if (former !== undefined) this.#account(key, former, -1);
-    if (value !== null) this.#account(key, value, 1);
+  override write(key: string, value: string | null): void {
+    super.write(key, value);
     if (this.#writes === null) return;
     this.#writes.set(key, value);
     this.#bufferedBytes += 3 * key.length + (value?.length ?? 0) + 8;
@@ -114,42 +86,10 @@ export class SystemArea {
     this.write(tables.numbers + name, value === 0 ? null : String(value));
   }
 
-  /** Yields the records of a table in the order of their keys. The area must not change during the iteration. */
-  records(table: Table): IterableIterator<readonly [key: string, value: string]> {
-    return this.#records.range(table, String.fromCharCode(table.charCodeAt(0) + 1));
-  }
-
-  /** For a table that is sorted by time, returns up to `limit` keys whose time is at most `nowMs`, earliest first. */
-  due(table: Table, nowMs: number, limit: number): string[] {
-    const keys: string[] = [];
-    for (const [key] of this.records(table)) {
-      if (keys.length >= limit || timeOf(key) > nowMs) break;
-      keys.push(key);
-    }
-    return keys;
-  }
-
-  count(table: Table): number {
-    return this.#counts[table.charCodeAt(0)] ?? 0;
-  }
-
-  /** Returns the approximate memory of a table, in bytes. */
-  bytes(table: Table): number {
-    return this.#bytes[table.charCodeAt(0)] ?? 0;
-  }
-
-  /** Returns the digest of a state together with this area. */
-  digestWith(stateDigest: number): number {
-    return this.#records.size === 0 ? stateDigest : mixWord(stateDigest, this.#digest);
-  }
-
   /** Returns a copy for the leader's speculative execution. The copy also buffers its writes for {@link flush}. */
   speculativeCopy(): SystemArea {
     const copy = new SystemArea();
-    copy.#records = this.#records.copy();
-    copy.#digest = this.#digest;
-    copy.#counts = this.#counts.slice();
-    copy.#bytes = this.#bytes.slice();
+    copy.copyFrom(this);
     copy.#writes = new Map();
     return copy;
   }
@@ -173,14 +113,7 @@ export class SystemArea {
 
   /** Returns a snapshot of the area as it is now, followed by the slices of the state. */
   slicesBefore(state: Iterable<Uint8Array>): Iterable<Uint8Array> {
-    return this.#records.size === 0 ? state : slicesOf(this.#records.snapshotView().range(), state);
-  }
-
-  #account(key: string, value: string, sign: 1 | -1): void {
-    const table = key.charCodeAt(0);
-    this.#counts[table] = (this.#counts[table] ?? 0) + sign;
-    this.#bytes[table] = (this.#bytes[table] ?? 0) + sign * (key.length + value.length + recordOverhead);
-    this.#digest = (this.#digest + sign * finishMix(mixText(mixText(key.length, key), value))) | 0;
+    return this.size === 0 ? state : slicesOf(this.view().range(), state);
   }
 }
 

@@ -32,7 +32,8 @@ import type { ProgramOptions, ReplicatedCommand } from "../replicate/program.ts"
 import { type ReplicatedArgument, serveObject } from "../replicate/replicate.ts";
 import { jobAt } from "../replicate/jobs/schedule.ts";
 import { decodePlain } from "../replicate/state/state.ts";
-import { tables, timeOf } from "../replicate/system_area.ts";
+import { timeOf } from "../service/records.ts";
+import { tables } from "../replicate/system_area.ts";
 import { StateError } from "../replicate/state/copy.ts";
 import { CallError } from "../service/client/call_error.ts";
 import type { RepeatContext, ServedMachine } from "../service/served_machine.ts";

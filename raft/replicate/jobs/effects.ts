@@ -19,7 +19,8 @@ import { decodePlain } from "../state/codec.ts";
 import { withPrototypes } from "../state/copy.ts";
 import type { Program } from "../program.ts";
 import { type Job, jobAt } from "./schedule.ts";
-import { type SystemArea, tables, timeOf } from "../system_area.ts";
+import { timeOf } from "../../service/records.ts";
+import { type SystemArea, tables } from "../system_area.ts";
 
 const thresholds = defineThresholds("effects", {
   /** Maximum number of attempts in flight. */

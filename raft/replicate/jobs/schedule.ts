@@ -23,9 +23,11 @@ import { describeNumber } from "../../encoding/fields.ts";
 import type { Random } from "../../ports/clock.ts";
 import { bytesOfText, decodePlain, encodeArgument, encodeCopy, textOfBytes } from "../state/codec.ts";
 import { current, StateError } from "../state/copy.ts";
-import { encodedUndefined, keyProblem, maxResultBytes } from "../object_protocol.ts";
+import { keyProblem } from "../../service/idempotency.ts";
+import { sortable, timeOf } from "../../service/records.ts";
+import { encodedUndefined, maxResultBytes } from "../object_protocol.ts";
 import { maxDelayMs, type Program, type ReplicatedContext } from "../program.ts";
-import { sortable, type SystemArea, tables, timeOf } from "../system_area.ts";
+import { type SystemArea, tables } from "../system_area.ts";
 import { OptionsCheck } from "../../encoding/arguments.ts";
 
 /** Limits of the schedule: the number of jobs, their memory in bytes, and the size of one argument in bytes. */
