@@ -40,7 +40,7 @@ export {
   waitText,
   type WatchTarget,
 } from "./mod.ts";
-export { parseTransaction } from "./client/transaction_json.ts";
+export { parseTransaction, transactionResultToJson } from "./client/transaction_json.ts";
 export { maxKeyBytes, maxKeyTtlMs, maxTtlMs, minTtlMs } from "./limits.ts";
 export { backupGroup } from "./shards/config.ts";
 export { checkShardServer } from "./shards/server/server.ts";

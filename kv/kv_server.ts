@@ -9,15 +9,18 @@ import { MemoryPlatform } from "../raft/mod.ts";
 import { type Service, serviceKinds } from "../raft/service/server/server.ts";
 import { Clerk } from "./client/clerk.ts";
 import type { ClerkOptions } from "./client/options.ts";
+import { maxKeyTtlMs } from "./limits.ts";
 import type { KvAnswer } from "./operations/answers.ts";
 import type { Operation } from "./operations/mod.ts";
 import type { KvQuery } from "./operations/queries.ts";
 import { type KvStatus, kvStatusOf } from "./protocol.ts";
 import { type BackgroundTask, type KvServerOptions, type RunningKvService, startKvService } from "./server/server.ts";
+import { TestClock } from "./server/test_clock.ts";
 import { controllerClusterName } from "./shards/config.ts";
 import { controllerRole } from "./shards/controller/role.ts";
 import type { Outcome } from "./state/store.ts";
 import { type Kinds, OptionsCheck, tolerantNumber } from "../raft/encoding/arguments.ts";
+import { integerProblem } from "../raft/encoding/fields.ts";
 import { checks } from "./client/checks.ts";
 import { backupsKind } from "../raft/admin/scheduled_backups.ts";
 
@@ -85,13 +88,15 @@ export class KvServer implements AsyncDisposable {
   readonly service: Service<Operation, Outcome, KvQuery, KvAnswer>;
   readonly #options: KvServerOptions;
   readonly #tasks: readonly BackgroundTask[];
+  readonly #expireNow: () => Promise<void>;
 
-  private constructor(options: KvServerOptions, { service, tasks }: RunningKvService) {
+  private constructor(options: KvServerOptions, { service, tasks, expireNow }: RunningKvService) {
     this.id = service.id;
     this.address = service.address;
     this.service = service;
     this.#options = options;
     this.#tasks = tasks;
+    this.#expireNow = expireNow;
   }
 
   /**
@@ -125,7 +130,36 @@ export class KvServer implements AsyncDisposable {
     const rejection = memoryCheck.rejection("KvServer.inMemory()", options);
     if (rejection !== null) return rejection;
     const { clock = realPlatform.clock, random = realPlatform.random, ...rest } = options;
-    return KvServer.start({ ...rest, ...memoryServer, platform: new MemoryPlatform({ clock, random }) });
+    const platform = new MemoryPlatform({ clock: new TestClock(clock), random });
+    return KvServer.start({ ...rest, ...memoryServer, platform });
+  }
+
+  /**
+   * Moves the clock of an {@link inMemory} server and of its Clerks forward by `byMs` milliseconds. Resolves when the
+   * keys, leases and locks whose time has ended are gone. The clock jumps, as if the process had been suspended: calls in
+   * flight may time out, and a lock or lease that lasts less than `byMs` is lost even if a Clerk was renewing it.
+   *
+   * @example Testing an expiry without waiting for it
+   * ```ts
+   * import { KvServer } from "@balsa/balsa";
+   *
+   * await using server = await KvServer.inMemory();
+   * await using clerk = server.clerk();
+   * await clerk.put("code", "314159", { ttlMs: 600_000 });
+   * await server.advanceClock(600_000);
+   * console.log(await clerk.count()); // 0
+   * ```
+   */
+  async advanceClock(byMs: number): Promise<void> {
+    const clock = this.#options.platform?.clock;
+    if (!(clock instanceof TestClock)) {
+      throw new Error("Cannot advance the clock: this server uses real time; start it with KvServer.inMemory()");
+    }
+    const problem = integerProblem(byMs, { name: "the time", least: 0, most: maxKeyTtlMs });
+    if (problem !== null) throw new RangeError(`Cannot advance the clock: ${problem}`);
+    await this.service.caughtUp();
+    clock.advance(byMs);
+    await this.#expireNow();
   }
 
   /**
@@ -146,8 +180,13 @@ export class KvServer implements AsyncDisposable {
   }
 
   /** Stops the server: answers pending requests, then closes the port and the data directory. */
-  async [Symbol.asyncDispose](): Promise<void> {
+  async close(): Promise<void> {
     await Promise.all(this.#tasks.map((task) => task.close()));
     await this.service[Symbol.asyncDispose]();
+  }
+
+  /** Same as {@link close}. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
   }
 }

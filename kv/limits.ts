@@ -45,6 +45,25 @@ export const largestNumber = 2 ** 48;
 /** Maximum number of comparisons and writes in a transaction, counting both branches. Replicated. */
 export const maxTransactionOperations = 128;
 
+/** Maximum bytes of the keys and values that a transaction reads. Any single entry fits. Replicated. */
+export const maxResultBytes = 2 * 1024 * 1024;
+
+/** Maximum number of entries that the ranges of a transaction return together. Replicated. */
+export const maxResultEntries = 1_000;
+
+/** Maximum number of keys of a `getMany`. */
+export const maxManyKeys = 1_000;
+
+/** Default and maximum time for which an idempotency key is stored, in milliseconds. The maximum is replicated. */
+export const defaultRetentionMs = 60 * 60 * 1000;
+export const maxRetentionMs = 31 * 24 * 60 * 60 * 1000;
+
+/** Memory overhead of an idempotency key, in addition to the bytes of its record. Replicated. */
+export const idempotencyOverheadBytes = 256;
+
+/** How far the idempotency keys of deletes, locks and leases may exceed the quota, in bytes. Replicated. */
+export const idempotencyReserveBytes = 1024 * 1024;
+
 /**
  * Maximum number of keys that one command deletes. With this limit, a command takes at most a few milliseconds.
  * Replicated.

@@ -35,19 +35,27 @@ export type {
   ClerkOptions,
   CountOptions,
   GetOptions,
+  IncrementOptions,
   KeyAndVersion,
   KeyRange,
   LeaseOptions,
+  Listing,
+  ListOptions,
   Page,
   PutIfVersionResult,
   PutOptions,
   RangeOptions,
   SizesOptions,
   SnapshotOptions,
+  StepValue,
   Transaction,
   TransactionComparison,
+  TransactionStep,
   TransactionWrite,
   TtlOptions,
+  TxnOptions,
+  UpdateOptions,
+  WriteOptions,
 } from "./client/options.ts";
 export { HeldLease, type LeaseClerk, RenewedLease } from "./client/renewed_lease.ts";
 export { type AcquireOptions, HeldLock, Lock, type LockClerk, type LockOptions } from "./client/lock.ts";
@@ -71,9 +79,10 @@ export type { BackupSchedule } from "../raft/admin/scheduled_backups.ts";
 export { type BackupContents, contentsOf, entriesOf } from "./machine/machine.ts";
 export type { KvStatus } from "./protocol.ts";
 export type { LeaseState, LockState, PrefixSize, RangeEntry, SnapshotEntry } from "./operations/answers.ts";
-export type { KeyWrite } from "./operations/transaction.ts";
+export type { KeyWrite } from "./operations/steps.ts";
 export type { Append, Delete, Increment, Put, PutWithLease } from "./operations/keys.ts";
 export type { PutWithTtl } from "./operations/ttl.ts";
+export type { StepResult, TransactionResult } from "./state/results.ts";
 export type { ReadResult } from "./state/store.ts";
 export type { Value } from "./values.ts";
 export { maxKeyBytes, maxValueBytes } from "./limits.ts";
@@ -88,7 +97,7 @@ export {
 export type { FoundStore } from "./shards/client/controller_choice.ts";
 export { ShardTokens } from "./shards/client/tokens.ts";
 export { ShardClerk } from "./shards/client/clerk.ts";
-export { ShardsLease, type ShardsLeaseOptions } from "./shards/client/clerk.ts";
+export { ShardsLease, type ShardsLeaseOptions } from "./shards/client/lease.ts";
 export { ShardServer, type ShardServerOptions } from "./shards/server/server.ts";
 export { type GroupReport, type GroupWait, waitsOf, waitText } from "./shards/machine/status.ts";
 export type { ShardLoss } from "./shards/machine/status.ts";

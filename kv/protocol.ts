@@ -21,7 +21,7 @@
  * | append | `[2, key, value]` | the key's new version |
  * | putIfVersion | `[3, key, value, version]`; version 0 expects a missing key | the key's new version |
  * | delete | `[4, key]` | 1 if the key existed, otherwise 0 |
- * | transaction | `[5, [comparison, …], [command, …], [command, …]]`; each command is a put, append, delete, increment, putWithLease or putWithTtl | 1 if all comparisons held, otherwise 0 |
+ * | transaction | `[5, [comparison, …], [command, …], [command, …]]`; each command is a step of a txn that writes | 1 if all comparisons held, otherwise 0 |
  * | deletePrefix | `[7, prefix, limit]`; `limit` is 1 to 10,000 | the number of deleted keys |
  * | increment | `[8, key, by]` | the sum |
  * | acquireLock | `[9, name, leaseMs]`; `leaseMs` is 100 ms to an hour | the lock's fencing token |
@@ -44,6 +44,28 @@
  * | putWithTtl | `[26, key, value, ttlMs]`; `ttlMs` is 1 ms to 3,650 days; since cluster version 7 | the key's new version |
  * | putIfVersionWithTtl | `[27, key, value, version, ttlMs]`; since cluster version 7 | the key's new version |
  * | expireKeys | `[28, limit]`; only the leader may propose it | the number of deleted keys |
+ * | idempotent | `[33, owner, id, fingerprint, retentionMs, usesReserve, isAttempt, [command]]`; see below; since cluster version 8 | the command's result, or `[12, record]` |
+ * | expireIdempotencyKeys | `[34, limit]`; only the leader may propose it; since cluster version 8 | the number of removed idempotency keys |
+ * | txn | `[35, [comparison, …], [step, …], [step, …], hasFallback]`; with `hasFallback`, an older cluster refuses it instead of raising its version; since cluster version 8 | `[10, succeeded, [result of a step, …]]` |
+ * | expire | `[36, key, ttlMs]`; since cluster version 8 | 1 if the key exists, otherwise 0 |
+ * | persist | `[37, key]`; removes the key's TTL or lease; since cluster version 8 | 1 if the key exists, otherwise 0 |
+ * | incrementWithTtl | `[38, key, by, ttlMs]`; only a key that it creates gets the TTL; since cluster version 8 | the sum |
+ * | putKeepingTtl | `[39, key, value]`; since cluster version 8 | the key's new version |
+ *
+ * | step of a txn | its result |
+ * |---|---|
+ * | put, putWithLease, putWithTtl, putKeepingTtl | `[1, version]` |
+ * | append | `[2, version]` |
+ * | increment, incrementWithTtl | `[3, sum, version]` |
+ * | delete | `[4, existed]` |
+ * | expire, persist | `[5, existed]` |
+ * | get, `[40, key]` | `[6, value, version]` |
+ * | range, `[41, …]` with the fields of the query `range` | `[7, [[key, version, value], …], cursor \| null]` |
+ *
+ * In `idempotent`, `owner` is the name of the client's access token, or "". `id` and `fingerprint` are byte strings of 16
+ * bytes that identify the idempotency key and the request; `kv/client/idempotency.ts` shows how a Clerk derives them,
+ * and `kv/operations/idempotent.ts` explains the other fields. A repeated request returns `[12, record]`, where `record`
+ * is a byte string: the fingerprint, followed by the encoding of the first result.
  *
  * | comparison | bytes |
  * |---|---|
@@ -64,6 +86,8 @@
  * | the lock is not held under this token, or the waiter is gone | `[6]` |
  * | a check of a connectWrite did not hold | `[7]` |
  * | a connectWrite or an enqueueLock was rejected | `[8, message]` |
+ * | the reads of a txn exceed 2 MiB or 1,000 entries | `[11, position]` |
+ * | the idempotency key was used with another fingerprint | `[13]` |
  *
  * | reason | meaning |
  * |---|---|
@@ -78,6 +102,8 @@
  * | query | bytes | answer |
  * |---|---|---|
  * | get | `[1, key]` | `[value, version]`; `["", 0]` for a missing key |
+ * | getMany | `[13, [[key], …]]`; at most 1,000 keys | `[11, [[value, version], …]]`; ends early at 4 MiB |
+ * | list | `[14, prefix, separator, cursor \| null, limit, keysOnly]` | as for `range`; an entry with version 0 is a folder, which stands for all keys that start with it |
  * | range | `[2, prefix, from, to \| null, cursor \| null, limit, reverse, keysOnly]` | `[1, [[key, version, value], …], cursor \| null, index]` |
  * | rangeWithTtls | `[12, …]`, with the fields of `range` | `[10, [[key, version, value, ttlMs], …], cursor \| null, index]`; `ttlMs` is the key's remaining TTL, or the full TTL of its lease, or 0 if the key does not expire |
  * | ttl | `[11, key]` | `[9, remainingMs]`: the time until the key's TTL or lease ends; 0 if the key is missing or does not expire |
@@ -114,10 +140,18 @@
  */
 import { type Outcome, outcomeShape } from "./state/store.ts";
 import { answerShape, type KvAnswer } from "./operations/answers.ts";
-import { hasFallback, type Operation, operations, returnsValue, scopeOfOperation } from "./operations/mod.ts";
+import {
+  hasFallback,
+  type Operation,
+  operations,
+  returnsValue,
+  scopeOfOperation,
+  unwrapped,
+} from "./operations/mod.ts";
 import { isQuery, type KvQuery, queries } from "./operations/queries.ts";
 import type { Protocol } from "../raft/service/served_machine.ts";
 import type { ServiceStatus } from "../raft/service/status.ts";
+import type { Token } from "../raft/service/tokens.ts";
 
 /** The encoding of the store's commands, results, queries and answers. */
 export const kvProtocol: Protocol<Operation, Outcome, KvQuery, KvAnswer> = {
@@ -128,8 +162,9 @@ export const kvProtocol: Protocol<Operation, Outcome, KvQuery, KvAnswer> = {
   // A long-running operation gets a log entry of its own. `deletePrefix` is one, because deleting 1,000 keys takes a
   // millisecond. An operation that returns a value also gets its own entry, because the value can fill a whole reply.
   // If it were part of a batch, the client would have to resend the rest of the batch to get the remaining results.
-  isLong: (operation) => operation.kind === "deletePrefix" || returnsValue(operation),
+  isLong: (operation) => unwrapped(operation).kind === "deletePrefix" || returnsValue(operation),
   scopeOf,
+  denialOf,
   sinceOf: (operation) => operations.sinceOf(operation),
   hasFallback,
   waitsAtLeader: (query) => query.kind === "lockGrant",
@@ -145,6 +180,14 @@ function scopeOf(item: Operation | KvQuery): readonly string[] {
   if (!isQuery(item)) return scopeOfOperation(item);
   if ("prefix" in item) return [item.prefix];
   return item.kind === "watch" ? [item.key] : queries.keysOf(item);
+}
+
+/** Returns why a token that may write an operation's keys still does not allow the operation, or null. */
+function denialOf(operation: Operation, { name, read }: Token): string | null {
+  if (operation.kind === "idempotent" && operation.owner !== name) {
+    return `the token ${name} cannot use the idempotency keys of another token`;
+  }
+  return read || !returnsValue(operation) ? null : `the token ${name} lacks the right read`;
 }
 
 /** The status of a server. */

@@ -28,3 +28,12 @@ export const hashTagsSince = 7;
 
 /** A new shard starts at `firstShardSequence`; see `kv/shards/store_identity.ts`. */
 export const scopedShardsSince = 7;
+
+/** Writes can have an idempotency key. */
+export const idempotencyKeysSince = 8;
+
+/** Transactions can read, and return a result for each step. */
+export const txnSince = 8;
+
+/** A key's TTL and its value can be changed independently, and an increment can give a new key a TTL. */
+export const separateTtlsSince = 8;

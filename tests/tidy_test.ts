@@ -175,6 +175,12 @@ const mayImport: ImportRules = {
     "raft/ports/thresholds.ts",
     "raft/ports/work.ts",
   ],
+  "kv/state/idempotency.ts": [
+    "kv/limits.ts",
+    "raft/encoding/",
+    "raft/service/idempotency.ts",
+    "raft/service/records.ts",
+  ],
   "kv/state/open_kv/": [
     "kv/limits.ts",
     "raft/collections/",
@@ -190,6 +196,7 @@ const mayImport: ImportRules = {
     "kv/values.ts",
     "kv/version.ts",
     "raft/encoding/",
+    "raft/service/idempotency.ts",
     "raft/service/protocol.ts",
     "raft/service/served_machine.ts",
   ],

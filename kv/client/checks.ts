@@ -17,11 +17,14 @@ import type {
   GetOptions,
   KeyRange,
   LeaseOptions,
+  ListOptions,
   PutOptions,
   RangeOptions,
   SizesOptions,
   SnapshotOptions,
   TtlOptions,
+  TxnOptions,
+  WriteOptions,
 } from "./options.ts";
 import {
   type Kinds,
@@ -49,6 +52,7 @@ export const clerkKinds: Kinds<ClerkOptions> = {
   clusterName: "string",
   attemptTimeoutMs: "number",
   sessions: tolerantBoolean,
+  idempotency: checkOf<NonNullable<ClerkOptions["idempotency"]>>({ retentionMs: "number" }),
   signal: "signal",
   onWaiting: "function",
   network: "object",
@@ -60,19 +64,32 @@ export const clerkKinds: Kinds<ClerkOptions> = {
 /** The expected type of each of the {@link CallOptions}. */
 export const callKinds: Kinds<CallOptions> = { ...serviceCallKinds, timeoutMs: "unchecked" };
 
+const writeKinds: Kinds<WriteOptions> = {
+  ...callKinds,
+  idempotencyKey: "unchecked",
+  onReplay: "function",
+  idempotencyPart: "number",
+  attemptOf: "string",
+};
 const getKinds: Kinds<GetOptions> = { ...callKinds, consistency: consistencies };
 const keyRangeKinds: Kinds<KeyRange> = { prefix: "string", from: "string", to: "string" };
 
 const conditional = "to write conditionally, use putIfVersion, compareAndSet or the compare of a transaction";
 const conditions = { version: conditional, absent: conditional, compare: conditional };
-const expiring = "to make a key expire, give the option to put";
-const leasing = 'use a transaction with a comparison and a "putWithLease"';
+const expiring = "to make a key expire, use expire, or give the option to put";
+const leasing = 'use a transaction with a comparison and a "put" that has the lease';
+const onlyRange = "only range, keys and scan have this option";
 const wholePrefix = "this call deletes every key with the prefix; to delete only some, use scan and delete";
 
 /** Whether an option sets the lifetime of a key, a lease or a lock. Programs often pass these to other calls too. */
 export function isLifetimeOption(name: string): boolean {
   return name === "ttlMs" || name === "lease" || name === "leaseMs";
 }
+
+const valueRules: OptionRules = {
+  rejected: { ...conditions, ttlMs: expiring, lease: expiring },
+  tolerates: isLifetimeOption,
+};
 
 const isLockOption = (name: string): boolean => name === "leaseMs";
 
@@ -81,7 +98,9 @@ export const checks = {
   clerk: checkOf<ClerkOptions>(clerkKinds, { ignored: platformNames }),
   /** Any call that has no options of its own. */
   call: checkOf<CallOptions>(callKinds),
-  put: checkOf<PutOptions>({ ttlMs: "unchecked", lease: "number", ...callKinds }, {
+  /** Any write that has no options of its own, and writes no value. */
+  keyed: checkOf<WriteOptions>(writeKinds),
+  put: checkOf<PutOptions>({ ttlMs: "unchecked", lease: "number", ...writeKinds }, {
     rejected: conditions,
     tolerates: isLockOption,
   }),
@@ -89,22 +108,24 @@ export const checks = {
    * `putIfVersion` and `compareAndSet`. These calls do not support `lease`, and they detach the key from any lease that
    * it has. Passing `lease` is an error, because ignoring the option would leave a key that never expires.
    */
-  replace: checkOf<TtlOptions>({ ttlMs: "unchecked", ...callKinds }, {
+  replace: checkOf<TtlOptions>({ ttlMs: "unchecked", ...writeKinds }, {
     rejected: { ...conditions, lease: leasing },
     tolerates: isLockOption,
   }),
   /** The other calls that write a value. */
-  write: checkOf<CallOptions>(callKinds, {
-    rejected: { ...conditions, ttlMs: expiring, lease: expiring },
-    tolerates: isLifetimeOption,
+  write: checkOf<WriteOptions>(writeKinds, valueRules),
+  txn: checkOf<TxnOptions>({ ...writeKinds, fallback: "boolean" }, valueRules),
+  increment: checkOf<TtlOptions>({ ttlMs: "unchecked", ...writeKinds }, {
+    ...valueRules,
+    rejected: { ...conditions, lease: "to make a key expire, give ttlMs" },
   }),
-  delete: checkOf<CallOptions>(callKinds, {
+  delete: checkOf<WriteOptions>(writeKinds, {
     rejected: { ...conditions, prefix: "use deletePrefix" },
     // A string `prefix` only causes a warning: the caller probably found the key with `range()` and is reusing that
     // call's options.
     tolerates: (name, value) => name === "prefix" && typeof value === "string",
   }),
-  deletePrefix: checkOf<CallOptions>(callKinds, {
+  deletePrefix: checkOf<WriteOptions>(writeKinds, {
     rejected: { from: wholePrefix, to: wholePrefix, limit: wholePrefix },
     // `limit` only causes a warning if `prefix` is also set. The caller is then probably reusing the options of
     // `range()`, where `limit` is just the page size.
@@ -119,6 +140,14 @@ export const checks = {
     cursor: "string",
     ...getKinds,
   }),
+  list: checkOf<ListOptions>({
+    prefix: "string",
+    separator: "string",
+    limit: "unchecked",
+    cursor: "string",
+    values: "boolean",
+    ...getKinds,
+  }, { rejected: { from: onlyRange, to: onlyRange, reverse: onlyRange, delimiter: 'use "separator"' } }),
   sizes: checkOf<SizesOptions>({ prefix: "string", separators: "string", ...getKinds }),
   snapshot: checkOf<SnapshotOptions>({
     prefix: "string",

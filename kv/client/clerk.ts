@@ -6,6 +6,7 @@
 import { checks } from "./checks.ts";
 import { Election } from "./election.ts";
 import { callFailure, ClerkError, type ClerkErrorCode } from "./errors.ts";
+import { hasKey, IdempotencyKeys, withoutKey } from "./idempotency.ts";
 import { KeyCalls } from "./key_calls.ts";
 import { type AcquireOptions, type HeldLock, lock, type LockOptions } from "./lock.ts";
 import { done, expectAnswer, numberOf, type ToResult } from "./results.ts";
@@ -23,6 +24,7 @@ import {
   type RangeOptions,
   selectionOf,
   type SnapshotOptions,
+  type WriteOptions,
 } from "./options.ts";
 import { isRenewal, sendRenewal } from "./renewals.ts";
 import { HeldLease } from "./renewed_lease.ts";
@@ -54,7 +56,8 @@ import type { BodyWriter } from "../../raft/wire/rpc.ts";
 import { isWrongAddress } from "../../raft/wire/rpc_client.ts";
 
 /** The options of a Clerk, with all defaults filled in. */
-export interface StoreCallsOptions extends Pick<ClerkOptions, "connect" | "onWaiting" | "sessions" | "token"> {
+export interface StoreCallsOptions
+  extends Pick<ClerkOptions, "connect" | "idempotency" | "onWaiting" | "sessions" | "token"> {
   /** See {@link ClerkOptions}. */
   readonly clusterName: string;
   /** See {@link ClerkOptions}. */
@@ -75,12 +78,18 @@ export interface StoreCallsOptions extends Pick<ClerkOptions, "connect" | "onWai
   readonly connectSpare?: Connect | undefined;
 }
 
+/** The operations that a Clerk without sessions may resend. */
+const safeWithoutSession = new Set<Operation["kind"]>(["putIfVersion", "putIfVersionWithTtl", "idempotent"]);
+
 /** The client methods for one replicated store, which is either a whole cluster or a single shard. */
 export class StoreCalls extends KeyCalls {
   /** This client's clock. */
   readonly clock: Clock;
   /** This client's source of random numbers. */
   readonly random: Random;
+  /** @internal */
+  protected readonly defaultTimeoutMs: number;
+  readonly #idempotency: IdempotencyKeys;
   readonly #service: ServiceClient<Operation, Outcome, KvQuery, KvAnswer>;
   readonly #hasSessions: boolean;
 
@@ -90,6 +99,8 @@ export class StoreCalls extends KeyCalls {
     const { clusterName, network, clock, random, timeoutMs, attemptTimeoutMs, connect, onWaiting, token } = options;
     this.clock = clock;
     this.random = random;
+    this.defaultTimeoutMs = timeoutMs;
+    this.#idempotency = new IdempotencyKeys(options);
     this.#hasSessions = options.sessions ?? true;
     this.#service = new ServiceClient(addresses, kvProtocol, {
       clusterName,
@@ -113,14 +124,14 @@ export class StoreCalls extends KeyCalls {
    * deleted atomically. The caller must renew the lease with {@link keepLeaseAlive}, or use {@link lease}, which renews
    * automatically.
    */
-  grantLease(ttlMs: number, options: CallOptions = {}): Promise<number> {
-    return checks.call.rejection("grantLease()", options) ??
+  grantLease(ttlMs: number, options: WriteOptions = {}): Promise<number> {
+    return checks.keyed.rejection("grantLease()", options) ??
       this.execute({ kind: "grantLease", ttlMs }, options, numberOf);
   }
 
   /** Renews a lease. Fails with "unknownLease" if it does not exist, has expired or was revoked. */
-  keepLeaseAlive(lease: number, options: CallOptions = {}): Promise<void> {
-    return checks.call.rejection("keepLeaseAlive()", options) ??
+  keepLeaseAlive(lease: number, options: WriteOptions = {}): Promise<void> {
+    return checks.keyed.rejection("keepLeaseAlive()", options) ??
       this.execute({ kind: "keepLeaseAlive", lease }, options, done);
   }
 
@@ -128,8 +139,8 @@ export class StoreCalls extends KeyCalls {
    * Revokes a lease, deletes its keys and returns the number of deleted keys. Fails with "unknownLease" if the lease
    * does not exist, has expired or was revoked.
    */
-  revokeLease(lease: number, options: CallOptions = {}): Promise<number> {
-    return checks.call.rejection("revokeLease()", options) ??
+  revokeLease(lease: number, options: WriteOptions = {}): Promise<number> {
+    return checks.keyed.rejection("revokeLease()", options) ??
       this.execute({ kind: "revokeLease", lease }, options, numberOf);
   }
 
@@ -185,7 +196,7 @@ export class StoreCalls extends KeyCalls {
     const { ttlMs = defaultTtlMs, ...limits } = options;
     const sentAtMs = this.clock.monotonicMs();
     const scope = new ClusterScope();
-    return new HeldLease(this, await this.grantLease(ttlMs, { ...limits, scope }), ttlMs, sentAtMs, scope);
+    return new HeldLease(this, await this.grantLease(ttlMs, withoutKey({ ...limits, scope })), ttlMs, sentAtMs, scope);
   }
 
   /**
@@ -233,10 +244,11 @@ export class StoreCalls extends KeyCalls {
   /** @internal */
   protected override execute<Result>(
     operation: Operation,
-    options: CallOptions,
+    options: WriteOptions,
     toResult: ToResult<Result>,
   ): Promise<Result> {
-    if (!this.#hasSessions && operation.kind !== "putIfVersion" && operation.kind !== "putIfVersionWithTtl") {
+    if (hasKey(options)) return this.#idempotency.execute(operation, options, toResult, this.execute.bind(this));
+    if (!this.#hasSessions && !safeWithoutSession.has(operation.kind)) {
       const reason = "a Clerk without sessions can only read and call putIfVersion; create a Clerk with sessions";
       return Promise.reject(new ClerkError("invalid", `Cannot ${operationText(operation)}: ${reason}`));
     }
@@ -407,8 +419,8 @@ export class Clerk extends StoreCalls implements AsyncDisposable {
    * One call can write at most 1,000 entries and 800 KiB. Use this method to import the entries that {@link snapshot}
    * passes to `onOpenKvEntry`.
    */
-  putOpenKvEntries(entries: readonly OpenKvEntry[], options: CallOptions = {}): Promise<void> {
-    const rejection = checks.call.rejection("putOpenKvEntries()", options, { entries: [entries, "array"] });
+  putOpenKvEntries(entries: readonly OpenKvEntry[], options: WriteOptions = {}): Promise<void> {
+    const rejection = checks.keyed.rejection("putOpenKvEntries()", options, { entries: [entries, "array"] });
     if (rejection !== null) return rejection;
     const mutations = entries.map(setMutationOf);
     return this.execute({ kind: "connectWrite", checks: [], mutations }, options, (outcome, operation) => {

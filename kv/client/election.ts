@@ -228,8 +228,8 @@ export class Leadership implements AsyncDisposable {
    */
   async proclaim(value: string, options: CallOptions = {}): Promise<void> {
     checks.call.assert("proclaim()", options);
-    // The caller may reuse the options of another call. Drop `ttlMs` and `lease`, so that the key does not expire.
-    const limits = { ...options, ttlMs: undefined, lease: undefined };
+    // The caller may reuse the options of another call. The key must not expire, and the attempts differ.
+    const limits = { ...options, ttlMs: undefined, lease: undefined, idempotencyKey: undefined };
     checkProclamation(this.#name, value);
     const key = electionKey(this.#name);
     for (;;) {

@@ -3,11 +3,11 @@
  *
  * @module
  */
-import { maxLeases, maxLocks, maxWaitingWatches } from "../limits.ts";
+import { maxLeases, maxLocks, maxResultEntries, maxWaitingWatches } from "../limits.ts";
 import type { Outcome, WriteFailure } from "../state/store.ts";
 import { type Operation, operationText } from "../operations/mod.ts";
 import { isQuery, type KvQuery, queryText } from "../operations/queries.ts";
-import { type CallError, isUnknownKind } from "../../raft/service/client/call_error.ts";
+import { type CallError, isPremature, isUnknownKind } from "../../raft/service/client/call_error.ts";
 import { replacedMessage } from "../../raft/service/client/cluster_scope.ts";
 
 /** A machine-readable reason why a call failed. */
@@ -20,7 +20,7 @@ export type ClerkErrorCode =
   | "closed"
   /** The call timed out because the leader's disk is full. The write was not executed and never will be. */
   | "diskFull"
-  /** The write may have been executed, or may be executed later. Retrying may execute it twice. */
+  /** The write may have been executed, or may be executed later. Without an idempotency key, a retry may repeat it. */
   | "unknown"
   /**
    * The key holds the wrong type: bytes instead of a string, a string instead of bytes, or a string that is not JSON.
@@ -34,6 +34,10 @@ export type ClerkErrorCode =
   | "notANumber"
   /** Not executed: the absolute value of the incremented number would exceed 2^48. */
   | "outOfRange"
+  /** Not executed: the values that a transaction or `getMany` reads exceed the limit. */
+  | "resultTooLarge"
+  /** Not executed: the idempotency key was used for a different request. */
+  | "idempotencyKeyReused"
   /** Not sent to a server: the keys of the transaction belong to different shards. */
   | "crossShard"
   /**
@@ -127,6 +131,10 @@ export function operationError(failure: Exclude<Outcome, number>, operation: Ope
       const { position, reason } = failure;
       return new ClerkError(reason, `${attempt}: operation ${position}: ${failureMessages[reason]}`);
     }
+    case "resultTooLarge": {
+      const problem = `the reads exceed 2 MiB or ${maxResultEntries} entries; read less in one transaction`;
+      return new ClerkError("resultTooLarge", `${attempt}: operation ${failure.position}: ${problem}`);
+    }
     default:
       return new ClerkError(
         "invalid",
@@ -136,6 +144,12 @@ export function operationError(failure: Exclude<Outcome, number>, operation: Ope
 }
 
 const upgradeHint = "; it probably runs an older release, so upgrade it";
+
+/** Returns whether a call was refused because the cluster's version, or its leader's release, is too old for it. */
+export function needsNewerCluster(error: unknown): boolean {
+  return error instanceof ClerkError && error.code === "invalid" &&
+    (isUnknownKind(error.message) || isPremature(error.message));
+}
 
 /** Converts a {@link CallError} to the {@link ClerkError} that the caller receives. */
 export function callFailure({ outcome, reason, message, cause }: CallError, item: unknown): ClerkError {
@@ -153,9 +167,10 @@ export function callFailure({ outcome, reason, message, cause }: CallError, item
       options,
     );
   }
+  const advice = call.kind === "idempotent" ? "repeat it with the same idempotency key" : "read the data to find out";
   return new ClerkError(
     "unknown",
-    `Cannot tell whether the call to ${text} was executed: ${message}; read the data to find out`,
+    `Cannot tell whether the call to ${text} was executed: ${message}; ${advice}`,
     options,
   );
 }

@@ -4,16 +4,19 @@
  * @module
  */
 import { checks } from "./checks.ts";
-import { ClerkError } from "./errors.ts";
+import { ClerkError, needsNewerCluster } from "./errors.ts";
 import { follow } from "./follow.ts";
+import { hasKey } from "./idempotency.ts";
 import { fromJson, toJson } from "./json.ts";
 import { LockQueue } from "./lock_queue.ts";
 import {
   type AcquireResult,
-  type CallOptions,
   type CountOptions,
   type GetOptions,
+  type IncrementOptions,
   type KeyAndVersion,
+  type Listing,
+  type ListOptions,
   type Page,
   type PutIfVersionResult,
   type PutOptions,
@@ -21,7 +24,12 @@ import {
   selectionOf,
   type SizesOptions,
   type Transaction,
+  type TransactionStep,
+  type TransactionWrite,
   type TtlOptions,
+  type TxnOptions,
+  type UpdateOptions,
+  type WriteOptions,
 } from "./options.ts";
 import {
   acquireResult,
@@ -31,27 +39,45 @@ import {
   isOne,
   keyExisted,
   numberOf,
+  pageOf,
   putIfVersionResult,
   readResult,
+  textOf,
   type ToResult,
+  transactionResult,
 } from "./results.ts";
-import { transactionOf } from "./transaction.ts";
+import { branchesOf, onlyWrites, stepOf, transactionOf } from "./transaction.ts";
+import { update } from "./update.ts";
 import { Watch, type WatchOptions, type WatchSource, type WatchTarget } from "./watch.ts";
 import { defaultPageKeys, deletedKeysPerCommand } from "../limits.ts";
+import type { TransactionResult } from "../state/results.ts";
 import type { ReadResult } from "../state/store.ts";
 import type { WatchSelection } from "../state/watches.ts";
 import { type KvAnswer, type LockState, mergedSizes, type PrefixSize, type RangeEntry } from "../operations/answers.ts";
 import type { Operation } from "../operations/mod.ts";
 import type { KvQuery } from "../operations/queries.ts";
-import type { Clock } from "../../raft/ports/clock.ts";
+import type { Clock, Random } from "../../raft/ports/clock.ts";
 import type { ServiceWaitOptions } from "../../raft/service/client/options.ts";
 import { warnAbout } from "../../raft/encoding/arguments.ts";
+import { describeType } from "../../raft/encoding/fields.ts";
 import { quote } from "../../raft/encoding/truncate.ts";
+
+/** After the cluster has refused a `txn` that has a fallback, how long the fallback is used at once, in milliseconds. */
+const fallbackMs = 10_000;
 
 /** Calls for keys and locks. */
 export abstract class KeyCalls {
   /** This client's clock. */
   abstract readonly clock: Clock;
+  /** This client's source of random numbers. */
+  abstract readonly random: Random;
+  /**
+   * The default timeout of a call, in milliseconds.
+   *
+   * @internal
+   */
+  protected abstract readonly defaultTimeoutMs: number;
+  #fallbackUntilMs = -Infinity;
 
   /**
    * Lets a `Lock` wait in the lock's queue.
@@ -71,7 +97,7 @@ export abstract class KeyCalls {
    */
   protected abstract execute<Result>(
     operation: Operation,
-    options: CallOptions,
+    options: WriteOptions,
     toResult: ToResult<Result>,
   ): Promise<Result>;
 
@@ -152,14 +178,87 @@ export abstract class KeyCalls {
    * ```
    */
   async putJson(key: string, value: unknown, options: PutOptions = {}): Promise<void> {
+    checks.put.assert("putJson()", options);
     await this.put(key, toJson(key, value), options);
+  }
+
+  /**
+   * Executes a put or an append, and returns the key's new version. Unlike {@link txn}, it works in every cluster version.
+   *
+   * @internal
+   */
+  async write(
+    step: TransactionWrite & { readonly kind: "put" | "append" },
+    options: WriteOptions = {},
+  ): Promise<number> {
+    return await this.execute(stepOf("write()", step) as Operation, options, numberOf);
+  }
+
+  /**
+   * Replaces the string value of a key with the result of `change`, and returns that result. Null stands for a missing
+   * key, so returning null deletes the key. If another client writes the key meanwhile, `change` is called again with
+   * the new value, until the call times out. Only one of its results is written. If it throws, nothing is written. Fails
+   * with "wrongType" if the key holds bytes. Needs cluster version 8.
+   */
+  async update(
+    key: string,
+    change: (value: string | null) => string | null | Promise<string | null>,
+    options: UpdateOptions = {},
+  ): Promise<string | null> {
+    checks.replace.assert("update()", options, { change: [change, "function"] });
+    const written = await update(this, key, async (current) => {
+      const value = await change(current.version === 0 ? null : textOf(key, current));
+      if (typeof value === "string" || value === null) return value;
+      const problem = `the function returned ${describeType(value)}; return a string, or null to delete the key`;
+      throw new ClerkError("invalid", `Cannot update ${quote(key)}: ${problem}`);
+    }, { ...options, timeoutMs: options.timeoutMs ?? this.defaultTimeoutMs });
+    return written as string | null;
+  }
+
+  /**
+   * Like {@link update}, for a value that is stored as JSON; see {@link putJson}.
+   *
+   * @example Adding to a list without lost updates
+   * ```ts
+   * import { KvServer } from "@balsa/balsa";
+   *
+   * await using server = await KvServer.inMemory();
+   * await using clerk = server.clerk();
+   *
+   * const add = (tag: string) => clerk.updateJson<string[]>("tags", (tags) => [...tags ?? [], tag].sort());
+   * await Promise.all([add("red"), add("blue")]);
+   * console.log(await clerk.getJson("tags")); // [ "blue", "red" ]
+   * ```
+   */
+  async updateJson<Type = unknown>(
+    key: string,
+    change: (value: Type | null) => Type | null | Promise<Type | null>,
+    options: UpdateOptions = {},
+  ): Promise<Type | null> {
+    checks.replace.assert("updateJson()", options, { change: [change, "function"] });
+    const written = await update(this, key, async (current) => {
+      const value = await change(fromJson(key, current));
+      if (value !== undefined) return value === null ? null : toJson(key, value);
+      const problem = "the function returned undefined; return the new value, or null to delete the key";
+      throw new ClerkError("invalid", `Cannot update ${quote(key)}: ${problem}`);
+    }, { ...options, timeoutMs: options.timeoutMs ?? this.defaultTimeoutMs });
+    return written === null ? null : fromJson(key, { value: written, version: 1 });
+  }
+
+  /**
+   * Replaces the TTL or lease of a key with a TTL of `ttlMs` from now, or with none if `ttlMs` is null. Returns whether
+   * the key exists. The value and the version do not change, and watches see nothing. Needs cluster version 8.
+   */
+  expire(key: string, ttlMs: number | null, options: WriteOptions = {}): Promise<boolean> {
+    return checks.keyed.rejection("expire()", options) ??
+      this.execute(ttlMs === null ? { kind: "persist", key } : { kind: "expire", key, ttlMs }, options, isOne);
   }
 
   /**
    * Appends to a key's value; a missing key counts as empty. Fails with "wrongType" when appending a string to bytes or
    * bytes to a string.
    */
-  append(key: string, value: string | Uint8Array, options: CallOptions = {}): Promise<void> {
+  append(key: string, value: string | Uint8Array, options: WriteOptions = {}): Promise<void> {
     return checks.write.rejection("append()", options) ?? this.execute({ kind: "append", key, value }, options, done);
   }
 
@@ -212,7 +311,7 @@ export abstract class KeyCalls {
    * Atomically moves the value of `key` to the key `to`, and deletes `key`. Any existing value of `to` is overwritten.
    * A TTL or a lease moves with the value. Returns whether `key` existed.
    */
-  rename(key: string, to: string, options: CallOptions = {}): Promise<boolean> {
+  rename(key: string, to: string, options: WriteOptions = {}): Promise<boolean> {
     return checks.write.rejection("rename()", options) ??
       this.execute({ kind: "rename", key, to }, options, keyExisted);
   }
@@ -221,20 +320,25 @@ export abstract class KeyCalls {
    * Deletes a key and returns whether it existed. If the key is created again, its new version is higher than the
    * version that it had before.
    */
-  delete(key: string, options: CallOptions = {}): Promise<boolean> {
+  delete(key: string, options: WriteOptions = {}): Promise<boolean> {
     return checks.delete.rejection("delete()", options) ?? this.execute({ kind: "delete", key }, options, isOne);
   }
 
   /**
    * Deletes all keys that start with `prefix`, and returns the number of deleted keys. Deletes in batches of 1,000
    * keys. Each batch is atomic and executed exactly once, but other clients may read and write between batches. If the
-   * call fails, some keys may already have been deleted.
+   * call fails, some keys may already have been deleted. With an idempotency key, a repeat continues after the last
+   * completed batch, and returns the total.
    */
-  async deletePrefix(prefix: string, options: CallOptions = {}): Promise<number> {
+  async deletePrefix(prefix: string, options: WriteOptions = {}): Promise<number> {
     checks.deletePrefix.assert("deletePrefix()", options);
     const limit = deletedKeysPerCommand;
-    for (let total = 0;;) {
-      const deleted = await this.execute({ kind: "deletePrefix", prefix, limit }, options, numberOf);
+    for (let total = 0, { idempotencyPart = 0 } = options;; idempotencyPart++) {
+      const deleted = await this.execute(
+        { kind: "deletePrefix", prefix, limit },
+        { ...options, idempotencyPart },
+        numberOf,
+      );
       total += deleted;
       if (deleted < limit) return total;
     }
@@ -245,9 +349,12 @@ export abstract class KeyCalls {
    * Fails with "notANumber" if the key holds anything else, and with "outOfRange" if the absolute value of the sum
    * would exceed 2^48.
    */
-  increment(key: string, by = 1, options: CallOptions = {}): Promise<number> {
-    return checks.write.rejection("increment()", options) ??
-      this.execute({ kind: "increment", key, by }, options, numberOf);
+  increment(key: string, by = 1, options: IncrementOptions = {}): Promise<number> {
+    const rejection = checks.increment.rejection("increment()", options);
+    if (rejection !== null) return rejection;
+    const { ttlMs = null } = options;
+    if (ttlMs !== null) return this.execute({ kind: "incrementWithTtl", key, by, ttlMs }, options, numberOf);
+    return this.execute({ kind: "increment", key, by }, options, numberOf);
   }
 
   /**
@@ -271,7 +378,7 @@ export abstract class KeyCalls {
   /**
    * Atomically executes the writes in `then` if all comparisons hold, and the writes in `else` otherwise. Returns
    * whether the comparisons held. If one of the writes fails, for example with "wrongType", the transaction fails with
-   * the same code and changes nothing.
+   * the same code and changes nothing. To read in a transaction, or to get the results of its writes, use {@link txn}.
    *
    * @example Moving a coin from one account to another, if the balance allows
    * ```ts
@@ -291,9 +398,45 @@ export abstract class KeyCalls {
    * console.log(await clerk.get("alice"), await clerk.get("bob")); // 0 1
    * ```
    */
-  async transaction(transaction: Transaction, options: CallOptions = {}): Promise<boolean> {
+  async transaction(transaction: Transaction, options: WriteOptions = {}): Promise<boolean> {
     checks.write.assert("transaction()", options);
     return await this.execute(transactionOf(transaction), options, isOne);
+  }
+
+  /**
+   * Like {@link transaction}, but steps can also read, and the call returns a result for each step that ran. The reads
+   * return at most 2 MiB and 1,000 entries together. A range that reaches a limit ends early, with a cursor. If a `get`
+   * or the first entry of a range does not fit, the call fails with "resultTooLarge". Needs cluster version 8.
+   *
+   * @example Creating a key, or else reading its value
+   * ```ts
+   * import { KvServer } from "@balsa/balsa";
+   *
+   * await using server = await KvServer.inMemory();
+   * await using clerk = server.clerk();
+   *
+   * await clerk.put("owner", "ann");
+   * const { succeeded, results } = await clerk.txn({
+   *   compare: [{ key: "owner", absent: true }],
+   *   then: [{ kind: "put", key: "owner", value: "bob" }],
+   *   else: [{ kind: "get", key: "owner" }],
+   * });
+   * console.log(succeeded, results); // false [ { kind: "get", value: "ann", version: 1 } ]
+   * ```
+   */
+  async txn(transaction: Transaction<TransactionStep>, options: TxnOptions = {}): Promise<TransactionResult> {
+    checks.txn.assert("txn()", options);
+    const branches = branchesOf("txn()", transaction);
+    const run = (hasFallback: boolean): Promise<TransactionResult> =>
+      this.execute({ kind: "txn", ...branches, hasFallback }, options, transactionResult);
+    if (!options.fallback || hasKey(options) || !onlyWrites(branches)) return await run(false);
+    try {
+      if (this.clock.monotonicMs() >= this.#fallbackUntilMs) return await run(true);
+    } catch (error) {
+      if (!needsNewerCluster(error)) throw error;
+      this.#fallbackUntilMs = this.clock.monotonicMs() + fallbackMs;
+    }
+    return { succeeded: await this.execute({ kind: "transaction", ...branches }, options, isOne), results: [] };
   }
 
   /**
@@ -321,6 +464,27 @@ export abstract class KeyCalls {
       if (page.cursor === null) return;
       cursor = page.cursor;
     }
+  }
+
+  /**
+   * Returns a page of the keys directly under `prefix`, like a directory listing. Keys that contain the separator after
+   * the prefix are left out, and their folder is listed instead: under "a/", the key "a/b/c" is in the folder "a/b/".
+   */
+  async list(options: ListOptions = {}): Promise<Listing> {
+    checks.list.assert("list()", options);
+    const { entries, cursor, index } = await this.listPage(options);
+    const folders = entries.filter(({ version }) => version === 0).map(({ key }) => key);
+    return { entries: entries.filter(({ version }) => version !== 0), folders, cursor, index };
+  }
+
+  /**
+   * Returns a page for {@link list}. Its entries with version 0 are folders.
+   *
+   * @internal
+   */
+  protected listPage(options: ListOptions): Promise<Page<RangeEntry>> {
+    const { prefix = "", separator = "/", limit = defaultPageKeys, cursor = null, values = true } = options;
+    return this.ask({ kind: "list", prefix, separator, cursor, limit, keysOnly: !values }, options, pageOf);
   }
 
   /** Returns the number of keys. */
@@ -371,20 +535,20 @@ export abstract class KeyCalls {
    * "unknown", the lock may have been acquired without the caller learning the fencing token. The lock then stays held
    * until its lease expires.
    */
-  acquireLock(name: string, leaseMs: number, options: CallOptions = {}): Promise<AcquireResult> {
-    return checks.call.rejection("acquireLock()", options) ??
+  acquireLock(name: string, leaseMs: number, options: WriteOptions = {}): Promise<AcquireResult> {
+    return checks.keyed.rejection("acquireLock()", options) ??
       this.execute({ kind: "acquireLock", name, leaseMs }, options, acquireResult);
   }
 
   /** Renews a lock's lease; returns false if the lock is not held under this token. */
-  renewLock(name: string, token: number, options: CallOptions = {}): Promise<boolean> {
-    return checks.call.rejection("renewLock()", options) ??
+  renewLock(name: string, token: number, options: WriteOptions = {}): Promise<boolean> {
+    return checks.keyed.rejection("renewLock()", options) ??
       this.execute({ kind: "renewLock", name, token }, options, isHeld);
   }
 
   /** Releases a lock; returns false if it is not held under this token. */
-  releaseLock(name: string, token: number, options: CallOptions = {}): Promise<boolean> {
-    return checks.call.rejection("releaseLock()", options) ??
+  releaseLock(name: string, token: number, options: WriteOptions = {}): Promise<boolean> {
+    return checks.keyed.rejection("releaseLock()", options) ??
       this.execute({ kind: "releaseLock", name, token }, options, isHeld);
   }
 
@@ -407,14 +571,26 @@ export abstract class KeyCalls {
 
   /** Same as {@link getValue}. */
   getWithVersion(key: string, options: GetOptions = {}): Promise<ReadResult> {
-    return this.getValue(key, options);
+    return checks.get.rejection("getWithVersion()", options) ?? this.getValue(key, options);
+  }
+
+  /**
+   * Returns the value and version of up to 1,000 keys, in the order of `keys`, all from one state of the store. A
+   * missing key has the value "" and version 0. Fails with "resultTooLarge" if the values exceed 4 MiB.
+   */
+  async getMany(keys: readonly string[], options: GetOptions = {}): Promise<ReadResult[]> {
+    checks.get.assert("getMany()", options, { keys: [keys, "strings"] });
+    if (keys.length === 0) return [];
+    return await this.ask({ kind: "getMany", keys: keys.map((key) => ({ key })) }, options, (answer) => {
+      const { values } = expectAnswer("values", answer);
+      if (values.length === keys.length) return [...values];
+      throw new ClerkError("resultTooLarge", "Cannot get the keys: their values exceed 4 MiB; get fewer at a time");
+    });
   }
 
   /** Returns the string value of a key, or "" if it is missing. Fails with "wrongType" if the key holds bytes. */
   async get(key: string, options: GetOptions = {}): Promise<string> {
-    const { value } = await this.getValue(key, options);
-    if (typeof value === "string") return value;
-    throw new ClerkError("wrongType", `Cannot get ${quote(key)} as text: it holds bytes; use getBytes`);
+    return textOf(key, await this.getValue(key, options));
   }
 
   /**
@@ -422,6 +598,7 @@ export abstract class KeyCalls {
    * value is a `Type`. Fails with "wrongType" if the key holds bytes, or a string that is not JSON.
    */
   async getJson<Type = unknown>(key: string, options: GetOptions = {}): Promise<Type | null> {
+    checks.get.assert("getJson()", options);
     return fromJson(key, await this.getValue(key, options));
   }
 
@@ -429,6 +606,7 @@ export abstract class KeyCalls {
    * Returns the bytes of a key, or an empty array if it is missing. Fails with "wrongType" if the key holds a string.
    */
   async getBytes(key: string, options: GetOptions = {}): Promise<Uint8Array> {
+    checks.get.assert("getBytes()", options);
     const { value, version } = await this.getValue(key, options);
     if (typeof value !== "string") return value;
     if (version === 0) return new Uint8Array();
@@ -516,9 +694,6 @@ export abstract class KeyCalls {
   #page(options: RangeOptions, keysOnly: boolean): Promise<Page<RangeEntry>> {
     const { limit = defaultPageKeys, reverse = false, cursor = null } = options;
     const query = { kind: "range", ...selectionOf(options), cursor, limit, reverse, keysOnly } as const;
-    return this.ask(query, options, (answer) => {
-      const { entries, cursor, index } = expectAnswer("range", answer);
-      return { entries, cursor, index };
-    });
+    return this.ask(query, options, pageOf);
   }
 }

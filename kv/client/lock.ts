@@ -16,6 +16,7 @@
  */
 import { callKinds, checkOf, checks, isLifetimeOption } from "./checks.ts";
 import { ClerkError } from "./errors.ts";
+import { withoutKey } from "./idempotency.ts";
 import type { KeyCalls } from "./key_calls.ts";
 import type { AcquireResult, CallOptions } from "./options.ts";
 import { RenewedLease } from "./renewed_lease.ts";
@@ -116,7 +117,7 @@ export class Lock {
   /** Takes the lock if it is free; returns null if another client holds it or waits for it. */
   async tryAcquire(options: CallOptions = {}): Promise<HeldLock | null> {
     checks.call.assert("tryAcquire()", options);
-    const attempt = await this.#attempt(options);
+    const attempt = await this.#attempt(withoutKey(options));
     return attempt instanceof HeldLock ? attempt : null;
   }
 

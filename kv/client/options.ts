@@ -6,9 +6,9 @@
  */
 import { ClerkError } from "./errors.ts";
 import type { OpenKvEntry } from "../state/open_kv/table.ts";
-import type { Put } from "../operations/keys.ts";
-import type { KeySelection } from "../operations/queries.ts";
-import type { KeyWrite } from "../operations/transaction.ts";
+import type { RangeEntry } from "../operations/answers.ts";
+import type { KeySelection } from "../operations/pages.ts";
+import type { KeyWrite } from "../operations/steps.ts";
 import { describeNumber } from "../../raft/encoding/fields.ts";
 import type { Consistency } from "../../raft/embed/replicated_state_machine.ts";
 import type { Clock, Random } from "../../raft/ports/clock.ts";
@@ -43,11 +43,16 @@ export interface ClerkOptions {
   readonly attemptTimeoutMs?: number;
   /**
    * Whether writes use a session, so that each is executed exactly once; true by default. A Clerk without sessions
-   * leaves no state on the servers. It can only read and call `putIfVersion`. If a retry of `putIfVersion` finds an
-   * unexpected key version, the result is "maybe", because the first attempt may have succeeded and changed the
-   * version.
+   * leaves no state on the servers. It can only read, call `putIfVersion`, and write with an idempotency key. If a
+   * retry of `putIfVersion` finds an unexpected key version, the result is "maybe", because the first attempt may have
+   * succeeded and changed the version.
    */
   readonly sessions?: boolean;
+  /** Settings of the writes that have an `idempotencyKey`. */
+  readonly idempotency?: {
+    /** How long the cluster stores a result, in milliseconds: at most 31 days; 1 hour by default. */
+    readonly retentionMs?: number | undefined;
+  } | undefined;
   /** Closes the Clerk when aborted. */
   readonly signal?: AbortSignal | undefined;
   /**
@@ -95,8 +100,59 @@ export interface CallOptions {
   readonly scope?: ClusterScope | undefined;
 }
 
+/** Settings of one write. */
+export interface WriteOptions extends CallOptions {
+  /**
+   * Identifies a request across processes and retries: 1 to 256 characters, or null for none. A later call with the
+   * same key and access token is not executed, and gets the first call's result or error. If its arguments differ, it
+   * fails with "idempotencyKeyReused". See `ClerkOptions.idempotency`. Needs cluster version 8.
+   */
+  readonly idempotencyKey?: string | null | undefined;
+  /** Called before the call settles, if its result is the stored result of an earlier call. Must not throw. */
+  readonly onReplay?: (() => void) | undefined;
+  /**
+   * Numbers the operations of a request that has several; 0 by default. Each part has its own stored result.
+   *
+   * @internal
+   */
+  readonly idempotencyPart?: number | undefined;
+  /**
+   * Describes the request of which this transaction is one attempt. The description replaces the transaction in the
+   * fingerprint, and the result is stored only if the comparisons hold.
+   *
+   * @internal
+   */
+  readonly attemptOf?: string | undefined;
+}
+
+/** Settings of `Clerk.txn`. */
+export interface TxnOptions extends WriteOptions {
+  /**
+   * Below cluster version 8, runs a transaction without reads as `transaction` does, and returns no results. The cluster
+   * version is then not raised, so a downgrade stays possible.
+   *
+   * @internal
+   */
+  readonly fallback?: boolean;
+}
+
+/** Settings of an increment. */
+export interface IncrementOptions extends WriteOptions {
+  /**
+   * If the call creates the key, the key is deleted after this many milliseconds. An existing key keeps its TTL, or
+   * stays without one. Needs cluster version 8.
+   */
+  readonly ttlMs?: number | undefined;
+}
+
+/** Settings of `Clerk.update` and `Clerk.updateJson`. */
+export interface UpdateOptions extends WriteOptions {
+  /** Deletes the key after this many milliseconds. Without this option, the key keeps its TTL or lease. */
+  readonly ttlMs?: number | undefined;
+}
+
 /** Settings of a write that replaces a key's value. */
-export interface TtlOptions extends CallOptions {
+export interface TtlOptions extends WriteOptions {
   /**
    * Deletes the key after this many milliseconds: at least 1, and at most 10 years. Without this option, the key loses
    * any previous TTL. Needs cluster version 7.
@@ -190,6 +246,20 @@ export interface RangeOptions extends KeyRange, GetOptions {
   readonly cursor?: string | null;
 }
 
+/** Settings of `Clerk.list`. */
+export interface ListOptions extends Pick<RangeOptions, "prefix" | "limit" | "cursor">, GetOptions {
+  /** The string that ends the name of a folder; "/" by default. */
+  readonly separator?: string;
+  /** Whether to read the values; true by default. If false, every value is "". */
+  readonly values?: boolean;
+}
+
+/** A page of the keys and folders directly under a prefix. The `limit` of a page counts both. */
+export interface Listing extends Page<RangeEntry> {
+  /** The folders, in order. Each starts with the prefix and ends with the separator. */
+  readonly folders: readonly string[];
+}
+
 /** A key with its version. */
 export interface KeyAndVersion {
   /** The key. */
@@ -217,25 +287,52 @@ export type TransactionComparison =
   | { readonly key: string; readonly version: number }
   /** The key exists and has this value. A string never equals bytes. */
   | { readonly key: string; readonly value: string | Uint8Array }
+  /** The key exists and holds these bytes, given in hexadecimal. */
+  | { readonly key: string; readonly bytes: string }
   /** The key is missing. */
   | { readonly key: string; readonly absent: true }
   /** The lock with this name is held under this fencing token. Needs cluster version 7. */
   | { readonly lock: string; readonly token: number };
 
-/** A write of a transaction. A put may have a `ttlMs`; see {@link TtlOptions}. */
-export type TransactionWrite = KeyWrite | (Put & Pick<TtlOptions, "ttlMs">);
+/** The value of a write in a transaction. JSON has no bytes, so `bytes` takes them in hexadecimal. */
+export type StepValue = { readonly value: string | Uint8Array } | { readonly bytes: string };
+
+/** A write of a transaction. Each has the effect of the Clerk's method with the same name. */
+export type TransactionWrite =
+  | KeyWrite
+  /** A put can have one of `ttlMs`, `lease` and `keepTtl`. With `keepTtl`, the key keeps its TTL or lease. */
+  | StepValue & {
+    readonly kind: "put";
+    readonly key: string;
+    readonly ttlMs?: number | undefined;
+    readonly lease?: number | undefined;
+    readonly keepTtl?: boolean | undefined;
+  }
+  | StepValue & { readonly kind: "append"; readonly key: string }
+  | { readonly kind: "increment"; readonly key: string; readonly by?: number; readonly ttlMs?: number | undefined }
+  | { readonly kind: "expire"; readonly key: string; readonly ttlMs: number | null };
+
+/** A step of `Clerk.txn`. A read sees the writes of the steps before it. */
+export type TransactionStep =
+  | TransactionWrite
+  | { readonly kind: "get"; readonly key: string }
+  /** `limit` is at most 1,000; 100 by default. With `keysOnly`, every value is "". */
+  | KeyRange & Pick<RangeOptions, "limit" | "reverse" | "cursor"> & {
+    readonly kind: "range";
+    readonly keysOnly?: boolean;
+  };
 
 /**
- * A transaction consists of comparisons and two branches of writes. It may have at most 128 comparisons and writes in
+ * A transaction consists of comparisons and two branches of steps. It may have at most 128 comparisons and steps in
  * total.
  */
-export interface Transaction {
+export interface Transaction<Step extends TransactionStep = TransactionWrite> {
   /** The conditions; none by default. */
   readonly compare?: readonly TransactionComparison[];
-  /** Writes to execute in this order if all comparisons hold. */
-  readonly then?: readonly TransactionWrite[];
-  /** Writes to execute in this order if any comparison fails. */
-  readonly else?: readonly TransactionWrite[];
+  /** Steps to execute in this order if all comparisons hold. */
+  readonly then?: readonly Step[];
+  /** Steps to execute in this order if any comparison fails. */
+  readonly else?: readonly Step[];
 }
 
 /** The result of an attempt to acquire a lock. */

@@ -5,10 +5,12 @@
  * @module
  */
 import { ClerkError, operationError } from "./errors.ts";
-import type { AcquireResult, PutIfVersionResult } from "./options.ts";
+import type { AcquireResult, Page, PutIfVersionResult } from "./options.ts";
+import type { TransactionResult } from "../state/results.ts";
 import type { Outcome, ReadResult } from "../state/store.ts";
-import type { KvAnswer } from "../operations/answers.ts";
+import type { KvAnswer, RangeEntry } from "../operations/answers.ts";
 import { type Operation, operationText } from "../operations/mod.ts";
+import { quote } from "../../raft/encoding/truncate.ts";
 
 /**
  * Converts an operation's outcome to the caller's result, or throws. `isRepeated` is true if the operation was resent
@@ -34,6 +36,15 @@ export function valueOf(outcome: Outcome, operation: Operation): ReadResult {
   }
   if (outcome.kind !== "value") throw operationError(outcome, operation);
   return { value: outcome.value, version: outcome.version };
+}
+
+/** Converts the outcome of a `txn`. */
+export function transactionResult(outcome: Outcome, operation: Operation): TransactionResult {
+  if (typeof outcome === "number") {
+    throw new ClerkError("invalid", `Cannot ${operationText(operation)}: the server returned a number, not results`);
+  }
+  if (outcome.kind !== "results") throw operationError(outcome, operation);
+  return { succeeded: outcome.succeeded, results: outcome.results };
 }
 
 /** Converts the outcome of a write that returns 1 for true and 0 for false. */
@@ -71,6 +82,18 @@ export function putIfVersionResult(outcome: Outcome, operation: Operation, isRep
 export function readResult(answer: KvAnswer): ReadResult {
   if (!("kind" in answer)) return answer;
   throw new ClerkError("invalid", `Cannot get the key: the server sent an unexpected answer of kind ${answer.kind}`);
+}
+
+/** Returns the value of a key as a string. Throws if the key holds bytes. */
+export function textOf(key: string, { value }: ReadResult): string {
+  if (typeof value === "string") return value;
+  throw new ClerkError("wrongType", `Cannot get ${quote(key)} as text: it holds bytes; use getBytes`);
+}
+
+/** Converts the answer to a query for a page. */
+export function pageOf(answer: KvAnswer): Page<RangeEntry> {
+  const { entries, cursor, index } = expectAnswer("range", answer);
+  return { entries, cursor, index };
 }
 
 /** Every answer except the answer to a `get` query, which has no `kind`. */

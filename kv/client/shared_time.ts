@@ -4,6 +4,7 @@
  * @module
  */
 import { ClerkError } from "./errors.ts";
+import { withoutKey } from "./idempotency.ts";
 import { type CallOptions, checkedTimeout } from "./options.ts";
 import { Backoff, type Clock, type Random, sleep } from "../../raft/ports/clock.ts";
 
@@ -47,7 +48,8 @@ export async function poll<Found>(
   { attempt, timeoutReason, nextMs = () => Infinity, ...options }: PollOptions,
   check: (limits: SharedDeadline<CallOptions>) => Promise<Found | undefined>,
 ): Promise<Found> {
-  const limits = sharedDeadline(options, clock);
+  // The attempts are different requests, so they must not share an idempotency key.
+  const limits = sharedDeadline(withoutKey(options), clock);
   const { signal, sinceMs, timeoutMs } = limits;
   const pauses = new Backoff(minPauseMs, maxPauseMs, random);
   for (;;) {

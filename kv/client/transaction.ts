@@ -3,12 +3,15 @@
  *
  * @module
  */
+import { Buffer } from "node:buffer";
 import { checkOf } from "./checks.ts";
 import { ClerkError } from "./errors.ts";
-import type { Transaction, TransactionComparison, TransactionWrite, TtlOptions } from "./options.ts";
-import type { Comparison, KeyWrite, Transaction as TransactionOperation } from "../operations/transaction.ts";
+import { selectionOf, type Transaction, type TransactionComparison, type TransactionStep } from "./options.ts";
+import { isRead, type Step, type WriteStep } from "../operations/steps.ts";
+import type { Branches, Comparison, Transaction as TransactionOperation } from "../operations/transaction.ts";
+import type { Value } from "../values.ts";
 import { type Kinds, type OptionsCheck, warnAbout } from "../../raft/encoding/arguments.ts";
-import { describeType } from "../../raft/encoding/fields.ts";
+import { describeType, formatValue } from "../../raft/encoding/fields.ts";
 import { quote } from "../../raft/encoding/truncate.ts";
 
 const transactionKinds: Kinds<Transaction> = { compare: "unchecked", then: "unchecked", else: "unchecked" };
@@ -20,6 +23,7 @@ const comparisonCheck = checkOf<TransactionComparison>(
     key: "unchecked",
     version: "unchecked",
     value: "unchecked",
+    bytes: "unchecked",
     absent: "boolean",
     lock: "unchecked",
     token: "unchecked",
@@ -30,23 +34,55 @@ const comparisonCheck = checkOf<TransactionComparison>(
   },
 );
 
-const permanent = { rejected: { lease: 'use the kind "putWithLease"', ttlMs: 'give "ttlMs" to the kind "put"' } };
+const permanent = { rejected: { lease: 'give "lease" to the kind "put"', ttlMs: 'give "ttlMs" to the kind "put"' } };
 const keyKinds = { kind: "unchecked", key: "unchecked" } as const;
-const writeChecks: Readonly<Record<KeyWrite["kind"], OptionsCheck<unknown>>> = {
-  put: checkOf<WriteOf<"put">>({ ...keyKinds, value: "unchecked", ttlMs: "unchecked" }, permanent),
-  append: checkOf<WriteOf<"append">>({ ...keyKinds, value: "unchecked" }, permanent),
-  increment: checkOf<WriteOf<"increment">>({ ...keyKinds, by: "unchecked" }, permanent),
-  delete: checkOf<WriteOf<"delete">>(keyKinds, {
+const valueKinds = { ...keyKinds, value: "unchecked", bytes: "unchecked" } as const;
+const stepChecks: Readonly<Record<TransactionStep["kind"], OptionsCheck<unknown>>> = {
+  put: checkOf<StepOf<"put">>({ ...valueKinds, ttlMs: "unchecked", lease: "unchecked", keepTtl: "boolean" }),
+  append: checkOf<StepOf<"append">>(valueKinds, permanent),
+  delete: checkOf<StepOf<"delete">>(keyKinds, {
     rejected: { prefix: "a transaction deletes single keys; use deletePrefix" },
   }),
-  putWithTtl: checkOf<WriteOf<"putWithTtl">>({ ...keyKinds, value: "unchecked", ttlMs: "unchecked" }, permanent),
-  putWithLease: checkOf<WriteOf<"putWithLease">>({ ...keyKinds, value: "unchecked", lease: "unchecked" }),
+  increment: checkOf<StepOf<"increment">>({ ...keyKinds, by: "unchecked", ttlMs: "unchecked" }, permanent),
+  expire: checkOf<StepOf<"expire">>({ ...keyKinds, ttlMs: "unchecked" }, permanent),
+  get: checkOf<StepOf<"get">>(keyKinds, { rejected: { prefix: 'use the kind "range"' } }),
+  range: checkOf<StepOf<"range">>({
+    kind: "unchecked",
+    prefix: "string",
+    from: "string",
+    to: "string",
+    cursor: "string",
+    limit: "unchecked",
+    reverse: "boolean",
+    keysOnly: "boolean",
+  }, { rejected: { key: 'use "prefix", or the kind "get"' } }),
+  putWithLease: checkOf<StepOf<"putWithLease"> & { bytes: never }>({ ...valueKinds, lease: "unchecked" }),
+  putWithTtl: checkOf<StepOf<"putWithTtl"> & { bytes: never }>({ ...valueKinds, ttlMs: "unchecked" }, permanent),
 };
 
-type WriteOf<Kind> = Extract<TransactionWrite, { readonly kind: Kind }>;
+type StepOf<Kind> = Extract<TransactionStep, { readonly kind: Kind }>;
 
-/** Converts a transaction to its operation. Throws a {@link ClerkError} if it is malformed. */
+/** Default number of entries of a range in a transaction. */
+const defaultRangeEntries = 100;
+
+function invalid(problem: string): ClerkError {
+  return new ClerkError("invalid", `Cannot run the transaction: ${problem}`);
+}
+
+/** Converts a transaction that must not read. Throws a {@link ClerkError} if it does, or is malformed. */
 export function transactionOf(transaction: Transaction): TransactionOperation {
+  const branches = branchesOf("transaction()", transaction);
+  if (onlyWrites(branches)) return { kind: "transaction", ...branches };
+  throw invalid("transaction() returns no results; use txn() to read");
+}
+
+/** Returns whether no step of a transaction reads. */
+export function onlyWrites(branches: Branches<Step>): branches is Branches<WriteStep> {
+  return !branches.then.some(isRead) && !branches.else.some(isRead);
+}
+
+/** Converts a transaction to the parts of its operation. Throws a {@link ClerkError} if it is malformed. */
+export function branchesOf(call: string, transaction: Transaction<TransactionStep>): Branches<Step> {
   const isObject = (item: unknown): boolean => typeof item === "object" && item !== null;
   if (!isObject(transaction)) {
     const given = describeType(transaction);
@@ -55,7 +91,7 @@ export function transactionOf(transaction: Transaction): TransactionOperation {
       `Cannot run the transaction: it is ${given}; give an object with the fields compare and then`,
     );
   }
-  transactionCheck.assert("transaction()", transaction);
+  transactionCheck.assert(call, transaction);
   for (const [name, part] of Object.entries(transaction)) {
     // If an unknown field holds an array or an object, it probably contains comparisons or writes under a wrong name.
     // Reject the field, so that its contents are not silently dropped.
@@ -75,31 +111,73 @@ export function transactionOf(transaction: Transaction): TransactionOperation {
       `Cannot run the transaction: ${name} is ${describeType(part)}; give an array of objects`,
     );
   }
+  const convert = (step: TransactionStep, position: number): Step => {
+    if (Object.hasOwn(stepChecks, step.kind)) return stepOf(call, step);
+    const kinds = "put, append, delete, increment, expire, get or range";
+    throw invalid(`operation ${position}: its kind is ${formatValue(step.kind)}; use ${kinds}`);
+  };
   return {
-    kind: "transaction",
-    comparisons: compare.map(comparisonOf),
-    then: then.map(writeOf),
-    else: otherwise.map(writeOf),
+    comparisons: compare.map((comparison) => comparisonOf(call, comparison)),
+    then: then.map(convert),
+    else: otherwise.map(convert),
   };
 }
 
-function writeOf(write: TransactionWrite): KeyWrite {
-  if ((write.kind === "append" || write.kind === "increment") && "ttlMs" in write && write.ttlMs !== undefined) {
-    throw new ClerkError("invalid", "Cannot run the transaction: only a put without a lease can have a ttlMs");
+/** Converts a step. Throws a {@link ClerkError} if it is malformed. */
+export function stepOf(call: string, step: TransactionStep): Step {
+  if (step.kind === "append" && "ttlMs" in step && step.ttlMs !== undefined) {
+    throw invalid("only a put without a lease, or an increment, can have a ttlMs");
   }
-  // An unknown kind is rejected when the transaction is encoded.
-  if (Object.hasOwn(writeChecks, write.kind)) writeChecks[write.kind].assert("transaction()", write);
-  if (write.kind !== "put") return write;
-  const { key, value, ttlMs }: WriteOf<"put"> & Pick<TtlOptions, "ttlMs"> = write;
-  return ttlMs === undefined ? write : { kind: "putWithTtl", key, value, ttlMs };
+  stepChecks[step.kind].assert(call, step);
+  switch (step.kind) {
+    case "put":
+      return putOf(step);
+    case "append":
+    case "putWithLease":
+    case "putWithTtl":
+      return { ...step, value: valueOf(step) };
+    case "increment": {
+      const { key, by = 1, ttlMs }: { key: string; by?: number; ttlMs?: number | undefined } = step;
+      return ttlMs === undefined ? { kind: "increment", key, by } : { kind: "incrementWithTtl", key, by, ttlMs };
+    }
+    case "expire":
+      return step.ttlMs === null ? { kind: "persist", key: step.key } : { ...step, ttlMs: step.ttlMs };
+    case "range": {
+      const { limit = defaultRangeEntries, reverse = false, cursor = null, keysOnly = false } = step;
+      return { kind: "range", ...selectionOf(step), cursor, limit, reverse, keysOnly };
+    }
+    default:
+      return step;
+  }
+}
+
+function putOf(step: StepOf<"put">): WriteStep {
+  const { key, ttlMs, lease, keepTtl }: Extract<StepOf<"put">, { keepTtl?: unknown }> = step;
+  const value = valueOf(step);
+  const hasLease = lease !== undefined && lease !== null && lease as unknown !== false;
+  if (Number(ttlMs !== undefined) + Number(hasLease) + Number(keepTtl === true) > 1) {
+    throw invalid('a put can have only one of "ttlMs", "lease" and "keepTtl"');
+  }
+  if (hasLease) return { kind: "putWithLease", key, value, lease };
+  if (ttlMs !== undefined) return { kind: "putWithTtl", key, value, ttlMs };
+  return { kind: keepTtl ? "putKeepingTtl" : "put", key, value };
+}
+
+/** Returns `value`, or else decodes `bytes`. A missing or invalid value is rejected when the step is encoded. */
+function valueOf({ value, bytes }: { readonly value?: Value; readonly bytes?: string }): Value {
+  if (value !== undefined || bytes === undefined) return value as Value;
+  if (typeof bytes !== "string" || bytes.length % 2 !== 0 || /[^\da-f]/i.test(bytes)) {
+    throw invalid('"bytes" must be a string of hexadecimal digits, two for each byte');
+  }
+  return new Uint8Array(Buffer.from(bytes, "hex"));
 }
 
 /**
  * Converts a comparison. If it has several conditions, only one is checked, as in release 0.1: `value` takes precedence
  * over `version`, and `version` over `absent`.
  */
-function comparisonOf(comparison: TransactionComparison): Comparison {
-  comparisonCheck.assert("transaction()", comparison);
+function comparisonOf(call: string, comparison: TransactionComparison): Comparison {
+  comparisonCheck.assert(call, comparison);
   if ("lock" in comparison || "token" in comparison) {
     if (!("key" in comparison)) return { kind: "lock", lock: comparison.lock, token: comparison.token };
     const problem =
@@ -114,6 +192,7 @@ function comparisonOf(comparison: TransactionComparison): Comparison {
   }
   if ("value" in comparison) return { kind: "value", key, value: comparison.value };
   if ("version" in comparison) return { kind: "version", key, version: comparison.version };
+  if ("bytes" in comparison) return { kind: "value", key, value: valueOf(comparison) };
   if (absent) return { kind: "version", key, version: 0 };
   const advice = "give version, value or absent: true";
   // The comparison has no condition. A bare `{ key }` is treated as "the key is missing". But with any further field,

@@ -1,32 +1,54 @@
 /**
- * The JSON form of a transaction, which `balsa txn` and the HTTP API take. In this form, the values of keys are always
- * strings, never bytes.
+ * The JSON form of a transaction and of its result, which `balsa txn` and the HTTP API use. It is the form that a Clerk
+ * takes, but is checked more strictly. A binary value is written as `"bytes"`, in hexadecimal, instead of `"value"`.
  *
  * @module
  */
+import { Buffer } from "node:buffer";
 import { ClerkError } from "./errors.ts";
-import type { Transaction, TransactionComparison } from "./options.ts";
-import type { KeyWrite } from "../operations/transaction.ts";
+import type { StepValue, Transaction, TransactionComparison, TransactionStep } from "./options.ts";
+import type { TransactionResult } from "../state/results.ts";
+import type { Value } from "../values.ts";
 
 const transactionExample =
   '{"compare":[{"key":"a","value":"1"}],"then":[{"kind":"put","key":"a","value":"2"}],"else":[]}';
 
-/** The allowed fields of a transaction, of a comparison, and of each kind of operation. */
+/** The allowed fields of a transaction and of a comparison. */
 const known = {
   transaction: ["compare", "then", "else"],
-  comparison: ["key", "value", "version", "absent"],
+  comparison: ["key", "value", "bytes", "version", "absent"],
   lockComparison: ["lock", "token"],
-  put: ["kind", "key", "value", "lease", "ttlMs"],
-  append: ["kind", "key", "value"],
-  delete: ["kind", "key"],
-  increment: ["kind", "key", "by"],
 } as const;
+
+/** The allowed fields of each kind of step, besides `kind`. */
+const stepFields: Readonly<Record<TransactionStep["kind"], readonly string[]>> = {
+  put: ["key", "value", "bytes", "lease", "ttlMs", "keepTtl"],
+  append: ["key", "value", "bytes"],
+  delete: ["key"],
+  increment: ["key", "by", "ttlMs"],
+  expire: ["key", "ttlMs"],
+  get: ["key"],
+  range: ["prefix", "from", "to", "cursor", "limit", "reverse", "keysOnly"],
+  putWithLease: ["key", "value", "bytes", "lease"],
+  putWithTtl: ["key", "value", "bytes", "ttlMs"],
+};
+
+/** The types of the fields of steps that are not strings. */
+const fieldTypes: Readonly<Record<string, string>> = {
+  lease: "number",
+  ttlMs: "number",
+  by: "number",
+  limit: "number",
+  keepTtl: "boolean",
+  reverse: "boolean",
+  keysOnly: "boolean",
+};
 
 /** Returns a suggestion for a misspelt name, such as ` did you mean "key"?`, or "". */
 type Suggest = (name: string, known: readonly string[]) => string;
 
 /** Parses a transaction. Throws a {@link ClerkError} if it is malformed or has an unknown field. */
-export function parseTransaction(text: string, suggest: Suggest = () => ""): Transaction {
+export function parseTransaction(text: string, suggest: Suggest = () => ""): Transaction<TransactionStep> {
   let parsed: unknown;
   try {
     parsed = JSON.parse(text);
@@ -35,11 +57,24 @@ export function parseTransaction(text: string, suggest: Suggest = () => ""): Tra
   }
   const members = new Members(parsed, "it", suggest);
   members.check(known.transaction, "a transaction");
-  const writeOf = (given: unknown): KeyWrite => readWrite(new Members(given, "an operation", suggest));
+  const stepOf = (given: unknown): TransactionStep => readStep(new Members(given, "an operation", suggest));
   return {
     compare: members.list("compare").flatMap((given) => readComparison(new Members(given, "a comparison", suggest))),
-    then: members.list("then").map(writeOf),
-    else: members.list("else").map(writeOf),
+    then: members.list("then").map(stepOf),
+    else: members.list("else").map(stepOf),
+  };
+}
+
+/** Returns the result of a transaction as an object that `JSON.stringify` can write. */
+export function transactionResultToJson({ succeeded, results }: TransactionResult): object {
+  const withValue = ({ value, ...rest }: { readonly value: Value }): object =>
+    typeof value === "string" ? { ...rest, value } : { ...rest, bytes: Buffer.from(value).toString("hex") };
+  return {
+    succeeded,
+    results: results.map((result) => {
+      if (result.kind === "range") return { ...result, entries: result.entries.map(withValue) };
+      return result.kind === "get" ? withValue(result) : result;
+    }),
   };
 }
 
@@ -53,7 +88,7 @@ function readComparison(members: Members): TransactionComparison[] {
   const key = members.text("key");
   const expected: TransactionComparison[] = [
     ...(members.has("version") ? [{ key, version: members.number("version") }] : []),
-    ...(members.has("value") ? [{ key, value: members.text("value") }] : []),
+    ...(members.has("value") || members.has("bytes") ? [{ key, ...members.value() }] : []),
   ];
   if (members.has("absent")) {
     if (members.get("absent") === true && expected.length === 0) return [{ key, absent: true }];
@@ -65,31 +100,24 @@ function readComparison(members: Members): TransactionComparison[] {
   throw parseError(`the comparison of ${JSON.stringify(key)} has neither "value" nor "version" nor "absent":true`);
 }
 
-function readWrite(members: Members): KeyWrite {
-  const kind = members.get("kind");
-  if (kind !== "put" && kind !== "append" && kind !== "delete" && kind !== "increment") {
-    throw parseError('the "kind" of an operation must be put, append, delete or increment');
+function readStep(members: Members): TransactionStep {
+  const kind = members.get("kind") as TransactionStep["kind"];
+  if (typeof kind !== "string" || !Object.hasOwn(stepFields, kind)) {
+    throw parseError('the "kind" of an operation must be put, append, delete, increment, expire, get or range');
   }
-  members.check(known[kind], kind);
-  const key = members.text("key");
-  switch (kind) {
-    case "put": {
-      const value = members.text("value", kind);
-      if (members.has("ttlMs")) {
-        if (members.has("lease")) throw parseError('a put cannot have both "ttlMs" and "lease"');
-        return { kind: "putWithTtl", key, value, ttlMs: members.number("ttlMs") };
-      }
-      return members.has("lease")
-        ? { kind: "putWithLease", key, value, lease: members.number("lease") }
-        : { kind, key, value };
-    }
-    case "append":
-      return { kind, key, value: members.text("value", kind) };
-    case "delete":
-      return { kind, key };
-    case "increment":
-      return { kind, key, by: members.has("by") ? members.number("by") : 1 };
+  const names = stepFields[kind];
+  members.check(["kind", ...names], kind);
+  if (names.includes("key")) members.text("key");
+  if (names.includes("value")) members.value(kind);
+  if (members.has("ttlMs") && members.has("lease")) throw parseError('a put cannot have both "ttlMs" and "lease"');
+  if (kind === "expire" && !members.has("ttlMs")) throw parseError('expire needs "ttlMs", or "ttlMs":null for no TTL');
+  const fields = names.filter((name) => members.has(name)).map((name) => [name, members.get(name)] as const);
+  for (const [name, value] of fields) {
+    const [type, found] = [fieldTypes[name] ?? "string", typeof value];
+    const isNullable = name === "cursor" || kind === "expire";
+    if (found !== type && !(value === null && isNullable)) throw parseError(`"${name}" is not a ${type}`);
   }
+  return { kind, ...Object.fromEntries(fields) } as TransactionStep;
 }
 
 /** Typed access to the fields of a JSON object. */
@@ -135,6 +163,15 @@ class Members {
     const found = this.#members.get(name);
     if (typeof found === "string") return found;
     throw parseError(`${what} has no string field "${name}"`);
+  }
+
+  /** Returns the field "value" or "bytes". */
+  value(what: string = this.#what): StepValue {
+    if (!this.has("bytes")) return { value: this.text("value", what) };
+    if (this.has("value")) throw parseError(`${what} cannot have both "value" and "bytes"`);
+    const bytes = this.text("bytes", what);
+    if (bytes.length % 2 === 0 && !/[^\da-f]/i.test(bytes)) return { bytes };
+    throw parseError('"bytes" must consist of hexadecimal digits, two for each byte');
   }
 
   number(name: string): number {

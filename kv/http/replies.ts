@@ -69,6 +69,8 @@ const clerkStatuses: Readonly<Record<ClerkErrorCode, number>> = {
   compacted: 410,
   valueTooLarge: 413,
   crossShard: 422,
+  resultTooLarge: 422,
+  idempotencyKeyReused: 422,
   tooManyWatches: 429,
   timeout: 503,
   aborted: 503,

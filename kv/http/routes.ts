@@ -12,7 +12,7 @@ import { integer, invalid, type Query } from "./request.ts";
 import { watchResponse } from "./watch.ts";
 import { electionKey } from "../client/election.ts";
 import { defaultTtlMs } from "../client/options.ts";
-import { parseTransaction } from "../client/transaction_json.ts";
+import { parseTransaction, transactionResultToJson } from "../client/transaction_json.ts";
 import { quote } from "../../raft/encoding/truncate.ts";
 
 /** The description and the implementation of a route. */
@@ -165,7 +165,7 @@ export const routes: readonly Route[] = [{
   result: "TransactionResult",
   async run({ clerk, body }) {
     if (typeof body !== "string") throw invalid("the body is binary; send JSON in UTF-8");
-    return json({ succeeded: await clerk.transaction(parseTransaction(body)) });
+    return json(transactionResultToJson(await clerk.txn(parseTransaction(body), { fallback: true })));
   },
 }, {
   id: "watchKeys",

@@ -9,6 +9,7 @@ import type { Backup } from "../../raft/mod.ts";
 import { openSnapshot } from "../../raft/node/state_machine.ts";
 import { ConnectTable, TableReader, tableSlices } from "../state/open_kv/table.ts";
 import { ExpiryTable } from "../state/expiries.ts";
+import { IdempotencyTable } from "../state/idempotency.ts";
 import { LeaseTable, type LeaseTableOptions } from "../state/leases.ts";
 import { LockTable, type LockTableOptions } from "../state/locks.ts";
 import { type Outcome, Store, type StoreOptions } from "../state/store.ts";
@@ -16,7 +17,8 @@ import { WatchRegistry } from "../state/watch_registry.ts";
 import { WatchHistory, type WatchHistoryOptions } from "../state/watches.ts";
 import type { KvAnswer, SnapshotEntry } from "../operations/answers.ts";
 import { execute, type Operation } from "../operations/mod.ts";
-import { answerOf, boundsOf, type KvQuery, type ReadableState } from "../operations/queries.ts";
+import { boundsOf } from "../operations/pages.ts";
+import { answerOf, type KvQuery, type ReadableState } from "../operations/queries.ts";
 import { kvProtocol } from "../protocol.ts";
 import { withTtls } from "./leased_keys.ts";
 import { entriesIn, excerptSlices, ForeignStateError, SnapshotReader, snapshotSlices } from "./snapshot.ts";
@@ -90,7 +92,7 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
   /** The statistics from just before {@link discard}. They are reported until the restore has finished. */
   #discardedFigures: ReturnType<KvMachine["figures"]> | null = null;
   #restoredBytes = 0;
-  #hasRestoredTtls = false;
+  #restoredSince = 0;
 
   /** Creates an empty store. */
   constructor(options: KvMachineOptions = {}) {
@@ -117,9 +119,9 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
     return this.#restoredBytes;
   }
 
-  /** Whether the most recent restore has read a key with a TTL so far. */
-  get hasRestoredTtls(): boolean {
-    return this.#hasRestoredTtls;
+  /** The first cluster version whose members can read what the most recent restore has read so far. */
+  get restoredSince(): number {
+    return this.#restoredSince;
   }
 
   /** Executes an operation. */
@@ -175,9 +177,9 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
    * for memory corruption, and throws if it finds any.
    */
   digest(): number {
-    const { store, table } = this.#state;
+    const { store, table, idempotency } = this.#state;
     store.scrub(thresholds.keys, thresholds.bytes);
-    return table.size === 0 ? store.digest() : mixWord(store.digest(), table.digest);
+    return idempotency.digestWith(table.size === 0 ? store.digest() : mixWord(store.digest(), table.digest));
   }
 
   /**
@@ -202,9 +204,11 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
     readonly hash: string;
     /** Number of keys that were written through `Deno.openKv`. */
     readonly openKvKeys?: number;
+    /** Number of stored idempotency keys, if there are any. */
+    readonly idempotencyKeys?: number;
   } {
     if (this.#discardedFigures !== null) return this.#discardedFigures;
-    const { store, table } = this.#state;
+    const { store, table, idempotency } = this.#state;
     const { fitBytes } = this.#options;
     return {
       openKvKeys: table.size,
@@ -212,6 +216,7 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
       storeBytes: store.bytes,
       quotaBytes: store.quotaBytes,
       ...(fitBytes === undefined ? {} : { fitBytes }),
+      ...(idempotency.size === 0 ? {} : { idempotencyKeys: idempotency.size }),
       hash: store.hash(),
     };
   }
@@ -230,6 +235,7 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
       locks: locks.freeze(clusterTimeMs),
       leases: leases.freeze(),
       expiries: expiries.freeze(),
+      idempotency: this.#state.idempotency.freeze(),
       hash: store.hash(),
       quotaBytes: store.quotaBytes,
       deletedVersion: store.keepsVersions ? store.deletedVersion : null,
@@ -267,7 +273,7 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
       push: (bytes) => {
         reader.push(bytes);
         this.#restoredBytes = reader.memoryBytes;
-        this.#hasRestoredTtls = reader.hasExpiries;
+        this.#restoredSince = reader.since;
       },
       end: (sequence = 0) => {
         const { index, ...restored } = reader.end();
@@ -290,7 +296,8 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
    * expires.
    */
   nextExpiryMs(nowMs: number): number {
-    return Math.min(this.#nextLeaseExpiryMs(nowMs), this.#state.expiries.nextExpiryMs(nowMs));
+    const { expiries, idempotency } = this.#state;
+    return Math.min(this.#nextLeaseExpiryMs(nowMs), expiries.nextExpiryMs(nowMs), idempotency.nextSweepMs);
   }
 
   /** Like {@link nextExpiryMs}, but only for what `expireLeases` handles: leases, locks and keys of `Deno.openKv`. */
@@ -310,6 +317,9 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
     const limit = expiries.expired(nowMs, budget.keys).length;
     budget.keys -= limit;
     const operations: Operation[] = limit === 0 ? [] : [{ kind: "expireKeys", limit }];
+    if (this.#state.idempotency.nextSweepMs <= nowMs) {
+      operations.push({ kind: "expireIdempotencyKeys", limit: expiryThresholds.keys });
+    }
     if (expiries.nextExpiryMs(nowMs) <= nowMs && this.#nextLeaseExpiryMs(nowMs) > nowMs) return operations;
     operations.push({ kind: "expireLeases" });
     for (const name of this.#state.locks.grantable(nowMs)) {
@@ -320,9 +330,10 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
 
   /** Connects a new store to the history, and to the tables whose memory also counts towards the quota. */
   #connectStore(): void {
-    const { store, leases, expiries, table } = this.#state;
+    const { store, leases, expiries, table, idempotency } = this.#state;
     store.changes = this.history;
-    store.otherTablesBytes = () => leases.memoryBytes + expiries.memoryBytes + table.memoryBytes;
+    store.otherTablesBytes = () =>
+      leases.memoryBytes + expiries.memoryBytes + table.memoryBytes + idempotency.memoryBytes;
   }
 
   #notifyExpirer(): void {
@@ -347,6 +358,7 @@ class State implements ReadableState {
   leases: LeaseTable;
   expiries = new ExpiryTable();
   table = new ConnectTable();
+  idempotency = new IdempotencyTable();
   clusterTimeMs = 0;
   /**
    * When this replica applied the last command, in monotonic milliseconds. Updated only while there are locks, leases

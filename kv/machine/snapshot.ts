@@ -12,6 +12,7 @@
  * | locks, any number | `[4, [name, token, leaseMs, expiresAtMs, …], queue]`: names ascending over the whole snapshot; `queue` is optional |
  * | leases, any number | `[5, [lease, ttlMs, expiresAtMs, …]]`: ids ascending over the whole snapshot |
  * | attachments, any number | `[6, [key, lease, …]]`: the keys that are attached to leases, ascending over the whole snapshot |
+ * | idempotency keys, any number; since cluster version 8 | `[9, [key, expiresAtMs, record, …]]`; see `kv/state/idempotency.ts` |
  * | last, exactly one | `[3, keys, hash, locks, index, clusterTimeMs, leases, attachments, quota, deletedVersion, countsMemory]`: `keys`, `locks`, `leases` and `attachments` are counts |
  *
  * The keys written through `Deno.openKv` are in a separate table. Unless it is empty, that table follows these frames
@@ -42,12 +43,14 @@
 import { type OpenKvEntry, OpenKvEntryReader } from "../state/open_kv/table.ts";
 import { maxStoreBytes, snapshotThresholds as thresholds } from "../limits.ts";
 import { ExpiryTable, type FrozenExpiries, remainingMsOf } from "../state/expiries.ts";
+import { IdempotencyTable } from "../state/idempotency.ts";
 import { type FrozenLeases, LeaseTable, type LeaseTableOptions } from "../state/leases.ts";
 import { type FrozenLock, LockTable, type LockTableOptions, type LockWaiter } from "../state/locks.ts";
 import { Store, type StoreEntry, type StoreOptions } from "../state/store.ts";
 import type { SnapshotEntry } from "../operations/answers.ts";
 import { key as keyLimits, value as valueLimits } from "../operations/operation.ts";
 import type { Value } from "../values.ts";
+import { idempotencyKeysSince, keyTtlsSince } from "../version.ts";
 import type { SinglePass } from "../../raft/collections/ordered_map.ts";
 import type { CborValue } from "../../raft/encoding/cbor.ts";
 import { CborWriter } from "../../raft/encoding/cbor_writer.ts";
@@ -74,6 +77,7 @@ export const attachmentsFrame = 6;
 /** Occurs only in partial snapshots; see {@link excerptSlices}. */
 const ttlsFrame = 7;
 const expiriesFrame = 8;
+const idempotencyFrame = 9;
 
 /** A point-in-time view of the state to write into a snapshot. */
 interface FrozenState {
@@ -84,6 +88,8 @@ interface FrozenState {
   readonly leases: FrozenLeases;
   /** See `ExpiryTable.freeze`. */
   readonly expiries: FrozenExpiries;
+  /** See `IdempotencyTable.freeze`. */
+  readonly idempotency: Iterable<CborValue[]>;
   /** See `Store.hash`. */
   readonly hash: string;
   /** See `Store.quotaBytes`. */
@@ -104,6 +110,7 @@ interface RestoredState {
   readonly locks: LockTable;
   readonly leases: LeaseTable;
   readonly expiries: ExpiryTable;
+  readonly idempotency: IdempotencyTable;
   /** Sequence number of the last command. */
   readonly index: number;
   /** Cluster time of the last command. */
@@ -121,6 +128,7 @@ export function* snapshotSlices(state: FrozenState): IterableIterator<Uint8Array
   });
   const locks = yield* lockSlices(frame, state.locks);
   yield* leaseSlices(frame, state.leases);
+  for (const fields of state.idempotency) yield frame([idempotencyFrame, fields]);
   const { entries, hash, index, clusterTimeMs, leases, quotaBytes, deletedVersion, countsMemory } = state;
   const last = [
     lastFrame,
@@ -334,6 +342,7 @@ export class SnapshotReader {
   readonly #locks: LockTable;
   readonly #leases: LeaseTable;
   readonly #expiries = new ExpiryTable();
+  readonly #idempotency = new IdempotencyTable();
   /** The expiry times of the keys in the next frame. If not null, the next frame must be a frame of entries. */
   #pendingExpiries: readonly number[] | null = null;
   readonly #frames: FrameReader;
@@ -357,12 +366,14 @@ export class SnapshotReader {
 
   /** The memory of the keys that were read so far. */
   get memoryBytes(): number {
-    return this.#store.memoryBytes + this.#leases.memoryBytes + this.#expiries.memoryBytes;
+    return this.#store.memoryBytes + this.#leases.memoryBytes + this.#expiries.memoryBytes +
+      this.#idempotency.memoryBytes;
   }
 
-  /** Whether a frame of expiries was read. */
-  get hasExpiries(): boolean {
-    return this.#pendingExpiries !== null || this.#expiries.size > 0;
+  /** The first cluster version whose members can read the frames that were read so far. */
+  get since(): number {
+    if (this.#idempotency.size > 0) return idempotencyKeysSince;
+    return this.#pendingExpiries !== null || this.#expiries.size > 0 ? keyTtlsSince : 0;
   }
 
   /** Reads the next bytes. */
@@ -379,7 +390,15 @@ export class SnapshotReader {
     if (this.#kind === 0) throw new ForeignStateError();
     if (this.#kind !== lastFrame || !this.#frames.hasEnded) throw new ShapeError("the snapshot is cut short");
     const [store, locks, leases] = [this.#store, this.#locks, this.#leases];
-    return { store, locks, leases, expiries: this.#expiries, index: this.#index, clusterTimeMs: this.#clusterTimeMs };
+    return {
+      store,
+      locks,
+      leases,
+      expiries: this.#expiries,
+      idempotency: this.#idempotency,
+      index: this.#index,
+      clusterTimeMs: this.#clusterTimeMs,
+    };
   }
 
   #frame(item: CborValue): void {
@@ -396,7 +415,7 @@ export class SnapshotReader {
       this.#pendingExpiries = expiriesFrom(fields[0]);
       return;
     }
-    const order = [entriesFrame, locksFrame, leasesFrame, attachmentsFrame, lastFrame];
+    const order = [entriesFrame, locksFrame, leasesFrame, attachmentsFrame, idempotencyFrame, lastFrame];
     const isInOrder = typeof kind === "number" && order.indexOf(kind) >= Math.max(0, order.indexOf(this.#kind));
     if (!isInOrder || this.#kind === lastFrame) {
       throw new ShapeError(`a snapshot frame of kind ${formatValue(kind)} is unknown or out of place`);
@@ -413,6 +432,7 @@ export class SnapshotReader {
       else if (kind === locksFrame) {
         this.#lock(items.slice(at, at + width), at + width < items.length ? undefined : fields[1]);
       } else if (kind === leasesFrame) this.#lease(items[at], items[at + 1], items[at + 2]);
+      else if (kind === idempotencyFrame) this.#idempotency.load(items.slice(at, at + width));
       else this.#attachment(items[at], items[at + 1]);
     }
   }

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { maxPageKeys, maxPageLeases, maxSizedKeys } from "../limits.ts";
+import { maxManyKeys, maxPageKeys, maxPageLeases, maxSizedKeys } from "../limits.ts";
 import type { ReadResult } from "../state/store.ts";
 import type { KeyChange, WatchPosition } from "../state/watches.ts";
 import { connectAnswer } from "./connect.ts";
@@ -44,6 +44,12 @@ interface RangeWithTtlsAnswer extends Omit<RangeAnswer, "kind" | "entries"> {
   readonly kind: "rangeWithTtls";
   /** `ttlMs` has the same meaning as in a {@link SnapshotEntry}, but is 0 if the key does not expire. */
   readonly entries: readonly Required<SnapshotEntry>[];
+}
+
+/** The values of several keys, in the order of the query. */
+interface ValuesAnswer {
+  readonly kind: "values";
+  readonly values: readonly ReadResult[];
 }
 
 /** The time until a key expires. */
@@ -168,6 +174,17 @@ const rangeWithTtls: Definition<RangeWithTtlsAnswer> = {
   }),
 };
 
+const read = record<ReadResult>((io, it) => ({
+  value: io.value(it.value, value),
+  version: io.integer(it.version, version),
+}));
+const valueList = listOf("value", maxManyKeys);
+const values: Definition<ValuesAnswer> = {
+  kind: "values",
+  code: 11,
+  fields: (io, it) => ({ kind: "values", values: io.list(it.values, read, valueList) }),
+};
+
 const ttl: Definition<TtlAnswer> = {
   kind: "ttl",
   code: 9,
@@ -244,7 +261,19 @@ const compacted: Definition<CompactedAnswer> = {
   fields: (io, it) => ({ kind: "compacted", firstIndex: io.integer(it.firstIndex, index) }),
 };
 
-const all = { range, rangeWithTtls, ttl, count, sizes, lock, leases, changes, compacted, connect: connectAnswer };
+const all = {
+  range,
+  rangeWithTtls,
+  values,
+  ttl,
+  count,
+  sizes,
+  lock,
+  leases,
+  changes,
+  compacted,
+  connect: connectAnswer,
+};
 
 /** Every answer except the answer to a `get` query, which has no `kind`. */
 type TaggedAnswer = ItemOf<typeof all>;
@@ -281,6 +310,8 @@ export const answerShape: Shape<KvAnswer> = {
         return sizeOf(answer.entries, 4, charactersOf);
       case "rangeWithTtls":
         return sizeOf(answer.entries, 5, charactersOf);
+      case "values":
+        return sizeOf(answer.values, 3, ({ value }) => value.length);
       case "changes":
         return sizeOf(answer.changes, 5, charactersOf);
       case "connect":

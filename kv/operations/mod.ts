@@ -9,15 +9,18 @@
  */
 import type { Outcome } from "../state/store.ts";
 import { connectWrite } from "./connect.ts";
+import { expireIdempotencyKeys, type Idempotent, idempotentOf } from "./idempotent.ts";
 import { append, deleteKey, deletePrefix, increment, put, putIfVersion, putWithLease, rename } from "./keys.ts";
 import { expireLeases, grantLease, keepLeaseAlive, revokeLease } from "./leases.ts";
 import { acquireLock, dequeueLock, enqueueLock, grantLock, releaseLock, renewLock, renewLockWaiter } from "./locks.ts";
 import { describe, type KvState, type OperationDefinition } from "./operation.ts";
+import { expire, incrementWithTtl, persist, putKeepingTtl } from "./separate_ttl.ts";
 import { countMemory, keepVersions, setQuota } from "./settings.ts";
-import { transaction } from "./transaction.ts";
+import { isRead, type Step } from "./steps.ts";
+import { transaction, txn } from "./transaction.ts";
 import { expireKeys, putIfVersionWithTtl, putWithTtl } from "./ttl.ts";
 import { type ItemOf, OneOf } from "../../raft/encoding/shape.ts";
-import type { CommandContext } from "../../raft/service/served_machine.ts";
+import { type CommandContext, noKeys } from "../../raft/service/served_machine.ts";
 import type { ServiceRequest } from "../../raft/service/protocol.ts";
 
 const all = {
@@ -26,12 +29,18 @@ const all = {
   putIfVersion,
   delete: deleteKey,
   transaction,
+  txn,
   deletePrefix,
   increment,
   putWithLease,
   putWithTtl,
   putIfVersionWithTtl,
+  expire,
+  persist,
+  incrementWithTtl,
+  putKeepingTtl,
   expireKeys,
+  expireIdempotencyKeys,
   rename,
   acquireLock,
   renewLock,
@@ -50,11 +59,17 @@ const all = {
   countMemory,
 };
 
+/** An operation without an idempotency key. */
+export type BareOperation = ItemOf<typeof all>;
+
 /** An operation with its arguments. */
-export type Operation = ItemOf<typeof all>;
+export type Operation = BareOperation | Idempotent<BareOperation>;
+
+const bare = Object.values(all) as readonly OperationDefinition<BareOperation, Outcome>[];
+const idempotent = idempotentOf(bare.filter(({ leaderOnly }) => !leaderOnly));
 
 /** The definitions of all operations. */
-export const operationDefinitions = Object.values(all) as readonly OperationDefinition<Operation, Outcome>[];
+export const operationDefinitions = [...bare, idempotent] as readonly OperationDefinition<Operation, Outcome>[];
 const byKind = new Map(operationDefinitions.map((definition) => [definition.kind, definition]));
 
 /** Encodes and validates operations, and extracts their keys. */
@@ -67,11 +82,26 @@ export function execute(state: KvState, operation: Operation, context: CommandCo
   return definition.apply(state, operation, context);
 }
 
+/** Returns the operation that an idempotency key wraps. Returns any other operation unchanged. */
+export function unwrapped(operation: Operation): Operation {
+  return operation.kind === "idempotent" ? operation.operations[0] ?? operation : operation;
+}
+
+/** Returns the steps in both branches of a transaction; none for any other operation. */
+export function stepsOf(operation: Operation): readonly Step[] {
+  const inner = unwrapped(operation);
+  return inner.kind === "transaction" || inner.kind === "txn" ? [...inner.then, ...inner.else] : [];
+}
+
 /**
  * Returns the keys and prefixes that the operation uses. The caller's access token must cover all of them. An empty
  * list means that the operation requires an unrestricted token.
  */
 export function scopeOfOperation(operation: Operation): readonly string[] {
+  if (operation.kind === "idempotent") {
+    const [inner] = operation.operations;
+    return inner === undefined ? noKeys : scopeOfOperation(inner);
+  }
   const scope = byKind.get(operation.kind)?.scope;
   if (scope === "keys") return operations.keysOf(operation);
   return scope === "prefix" && "prefix" in operation ? [operation.prefix, ...operations.keysOf(operation)] : [];
@@ -79,17 +109,18 @@ export function scopeOfOperation(operation: Operation): readonly string[] {
 
 const returningValues = new Set(operationDefinitions.filter((one) => one.maxResultBytes > 0).map(({ kind }) => kind));
 
-/** Returns whether an operation can return a key's value rather than a number. */
-export function returnsValue({ kind }: Operation): boolean {
-  return returningValues.has(kind);
+/** Returns whether an operation can return the value of a key. */
+export function returnsValue(operation: Operation): boolean {
+  const { kind } = unwrapped(operation);
+  return kind === "txn" ? stepsOf(operation).some(isRead) : returningValues.has(kind);
 }
 
 /**
  * Returns whether clients have a fallback for clusters whose version is too old for the operation; see
  * `Protocol.hasFallback`.
  */
-export function hasFallback({ kind }: Operation): boolean {
-  return byKind.get(kind)?.hasFallback === true;
+export function hasFallback(operation: Operation): boolean {
+  return operation.kind === "txn" ? operation.hasFallback : byKind.get(operation.kind)?.hasFallback === true;
 }
 
 /**
@@ -104,5 +135,6 @@ export function rejectInternalOperation(request: ServiceRequest<Operation, unkno
 
 /** Describes an operation for messages that begin with "Cannot". */
 export function operationText(operation: Operation): string {
-  return describe(byKind.get(operation.kind) ?? {}, operation);
+  const inner = unwrapped(operation);
+  return describe(byKind.get(inner.kind) ?? {}, inner);
 }

@@ -8,6 +8,7 @@
 import type { ConnectTable } from "../state/open_kv/table.ts";
 import { maxKeyBytes, maxValueBytes } from "../limits.ts";
 import type { ExpiryTable } from "../state/expiries.ts";
+import type { IdempotencyTable } from "../state/idempotency.ts";
 import type { LeaseTable } from "../state/leases.ts";
 import type { LockTable } from "../state/locks.ts";
 import type { NumericOutcome, Outcome, Store, ValueResult } from "../state/store.ts";
@@ -28,6 +29,8 @@ export interface KvState {
   readonly locks: LockTable;
   /** The table of `Deno.openKv`. */
   readonly table: ConnectTable;
+  /** The idempotency keys. */
+  readonly idempotency: IdempotencyTable;
 }
 
 /** How error messages name an operation or a query. In `Cannot renew lease 7`, the verb is "renew lease". */

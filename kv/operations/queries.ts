@@ -5,12 +5,13 @@
  *
  * @module
  */
-import { keyOverheadBytes, maxPageBytes, maxPageKeys, maxPageLeases, maxSizedKeys } from "../limits.ts";
+import { keyOverheadBytes, maxManyKeys, maxPageBytes, maxPageKeys, maxPageLeases, maxSizedKeys } from "../limits.ts";
 import { remainingMsOf } from "../state/expiries.ts";
 import type { Lease } from "../state/leases.ts";
 import type { LockEntry } from "../state/locks.ts";
+import type { ReadResult } from "../state/store.ts";
 import type { WatchHistory, WatchPosition, WatchSelection } from "../state/watches.ts";
-import type { KvAnswer, LeaseState, RangeAnswer, RangeEntry } from "./answers.ts";
+import type { KvAnswer, LeaseState, RangeAnswer } from "./answers.ts";
 import { type ConnectQuery, connectQuery } from "./connect.ts";
 import {
   describe,
@@ -22,9 +23,9 @@ import {
   prefix,
   ticket,
 } from "./operation.ts";
-import { endOfPrefix } from "../values.ts";
-import { type Definition, type ItemOf, OneOf } from "../../raft/encoding/shape.ts";
-import { type IntegerLimits, maxCounter, utf8Bytes } from "../../raft/encoding/fields.ts";
+import { boundsOf, type KeySelection, type ListSelection, type PageSelection, readList, readPage } from "./pages.ts";
+import { type Definition, type ItemOf, type ListLimits, OneOf, record } from "../../raft/encoding/shape.ts";
+import { type IntegerLimits, maxCounter, type TextLimits, utf8Bytes } from "../../raft/encoding/fields.ts";
 import { defineThresholds } from "../../raft/ports/thresholds.ts";
 
 const thresholds = defineThresholds("kvQueries", {
@@ -69,6 +70,32 @@ const get: QueryDefinition<GetQuery> = {
   answer: ({ store }, it) => store.read(it.key),
 };
 
+/** Reads several keys from one state. The answer ends early if the values exceed `maxPageBytes`. */
+interface GetManyQuery {
+  readonly kind: "getMany";
+  readonly keys: readonly { readonly key: string }[];
+}
+
+const oneKey = record<{ readonly key: string }>((io, it) => ({ key: io.text(it.key, key) }));
+const manyKeys: ListLimits = { name: "the list of keys", item: "key", most: maxManyKeys };
+
+const getMany: QueryDefinition<GetManyQuery> = {
+  kind: "getMany",
+  code: 13,
+  verb: "get the keys",
+  fields: (io, it) => ({ kind: "getMany", keys: io.list(it.keys, oneKey, manyKeys) }),
+  answer({ store }, it) {
+    const values: ReadResult[] = [];
+    let bytes = 0;
+    for (const { key } of it.keys) {
+      const { value = "", version = 0, bytes: valueBytes = 0 } = store.entry(key) ?? {};
+      if ((bytes += valueBytes) > maxPageBytes) break;
+      values.push({ value, version });
+    }
+    return { kind: "values", values };
+  },
+};
+
 /** Reads the time until a key expires, through its TTL or its lease. */
 interface TtlQuery {
   readonly kind: "ttl";
@@ -86,31 +113,13 @@ const ttl: QueryDefinition<TtlQuery> = {
   },
 };
 
-/** A selection of keys, ordered by their UTF-16 code units. */
-export interface KeySelection {
-  /** The prefix that all keys must have. */
-  readonly prefix: string;
-  /** The inclusive lower bound. */
-  readonly from: string;
-  /** The exclusive upper bound, or null if there is no upper bound. */
-  readonly to: string | null;
-}
-
 const from = { ...prefix, name: "from" };
 const to = { ...prefix, name: "to" };
 
 /** Reads a page of a range. The whole page shows the store at one point in time. */
-export interface RangeQuery extends KeySelection {
+export interface RangeQuery extends PageSelection {
   /** The kind of query. */
   readonly kind: "range";
-  /** The `cursor` of the previous page; null for the first page. */
-  readonly cursor: string | null;
-  /** The maximum number of keys in the page. A page is also limited to about `maxPageBytes`. */
-  readonly limit: number;
-  /** Whether to return the keys in descending order. */
-  readonly reverse: boolean;
-  /** Whether to omit the values. */
-  readonly keysOnly: boolean;
 }
 
 const cursor = { ...prefix, name: "the cursor" };
@@ -159,6 +168,33 @@ export function exportedTtlMs({ expiries, leases }: KvState, key: string, nowMs:
   const expiresAtMs = expiries.expiryOf(key);
   return expiresAtMs === 0 ? leases.holderOf(key)?.ttlMs ?? 0 : remainingMsOf(expiresAtMs, nowMs);
 }
+
+/** Reads a page of the keys and folders directly under a prefix; see {@link readList}. */
+interface ListQuery extends ListSelection {
+  readonly kind: "list";
+}
+
+const separator: TextLimits = { name: "the separator", least: 1, most: 64 };
+
+const list: QueryDefinition<ListQuery> = {
+  kind: "list",
+  code: 14,
+  verb: "list the keys with prefix",
+  names: "prefix",
+  fields: (io, it) => ({
+    kind: "list",
+    prefix: io.text(it.prefix, prefix),
+    separator: io.text(it.separator, separator),
+    cursor: io.textOrNull(it.cursor, cursor),
+    limit: io.integer(it.limit, pageLimit),
+    keysOnly: io.boolean(it.keysOnly, "keysOnly"),
+  }),
+  answer: ({ store, history }, it) => ({
+    kind: "range",
+    ...readList(store, it, thresholds.pageBytes),
+    index: history.index,
+  }),
+};
 
 /** Counts keys. */
 interface CountQuery extends KeySelection {
@@ -329,7 +365,22 @@ const connect: QueryDefinition<ConnectQuery> = {
   answer: ({ table }, it) => ({ kind: "connect", ...table.read(it) }),
 };
 
-const all = { get, ttl, range, rangeWithTtls, count, sizes, lock, lockGrant, lease, leases, watch, connect };
+const all = {
+  get,
+  getMany,
+  ttl,
+  range,
+  rangeWithTtls,
+  list,
+  count,
+  sizes,
+  lock,
+  lockGrant,
+  lease,
+  leases,
+  watch,
+  connect,
+};
 
 /** A query with its arguments. */
 export type KvQuery = ItemOf<typeof all>;
@@ -357,35 +408,8 @@ export function queryText(query: KvQuery): string {
   return describe(byKind.get(query.kind) ?? {}, query);
 }
 
-/** Bytes that an entry adds to a page in addition to its key and value. */
-const entryOverheadBytes = 16;
-
 function pageOf({ store, history }: ReadableState, query: RangeQuery): RangeAnswer {
-  const { limit, keysOnly, reverse, cursor } = query;
-  const { index } = history;
-  let [from, until] = boundsOf(query);
-  if (cursor !== null && reverse && (until === undefined || cursor < until)) until = cursor;
-  // The smallest string greater than a key is the key followed by NUL.
-  if (cursor !== null && !reverse && cursor >= from) from = `${cursor}\0`;
-  const entries: RangeEntry[] = [];
-  let bytes = 0;
-  for (const [key, entry] of reverse ? store.entries.rangeBack(from, until) : store.entries.range(from, until)) {
-    bytes += utf8Bytes(key) + (keysOnly ? 0 : entry.bytes) + entryOverheadBytes;
-    if (entries.length === limit || (bytes > thresholds.pageBytes && entries.length > 0)) {
-      return { kind: "range", entries, cursor: entries.at(-1)?.key ?? null, index };
-    }
-    entries.push({ key, version: entry.version, value: keysOnly ? "" : entry.value });
-  }
-  return { kind: "range", entries, cursor: null, index };
-}
-
-/**
- * Returns the inclusive lower and exclusive upper bound of a selection. The upper bound is undefined if there is none.
- */
-export function boundsOf({ prefix, from, to }: KeySelection): [from: string, until: string | undefined] {
-  const end = endOfPrefix(prefix);
-  const until = to === null ? end : end === undefined || to < end ? to : end;
-  return [from > prefix ? from : prefix, until];
+  return { kind: "range", ...readPage(store, query, thresholds.pageBytes), index: history.index };
 }
 
 function sizesOf({ store }: ReadableState, { prefix, separators, cursor }: SizesQuery): KvAnswer {

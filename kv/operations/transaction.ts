@@ -1,44 +1,22 @@
 /**
- * Transactions: several writes that are applied atomically, depending on comparisons.
+ * Transactions: several steps that are applied atomically, depending on comparisons.
  *
  * @module
  */
 import { maxTransactionOperations } from "../limits.ts";
-import type { NumericOutcome, Store, StoreChanges, StoreEntry } from "../state/store.ts";
-import { lockQueuesSince } from "../version.ts";
-import {
-  type Append,
-  append,
-  type Delete,
-  deleteKey,
-  type Increment,
-  increment,
-  type Put,
-  put,
-  type PutWithLease,
-  putWithLease,
-} from "./keys.ts";
+import type { NumericOutcome, Outcome, Store, StoreChanges, StoreEntry } from "../state/store.ts";
+import { lockQueuesSince, txnSince } from "../version.ts";
 import { type Lifetime, lifetimeOf, setLifetime } from "./lifetime.ts";
 import { key, type KvState, lockName, type OperationDefinition, token, value, version } from "./operation.ts";
-import { type PutWithTtl, putWithTtl } from "./ttl.ts";
+import { isRead, readSteps, type Step, StepResults, type WriteStep, writeSteps } from "./steps.ts";
 import { type Value, valuesEqual } from "../values.ts";
-import { type Definition, type ListLimits, OneOf } from "../../raft/encoding/shape.ts";
+import { type Definition, type Fields, type ListLimits, OneOf } from "../../raft/encoding/shape.ts";
 import { ShapeError } from "../../raft/encoding/fields.ts";
 import type { CommandContext } from "../../raft/service/served_machine.ts";
 
-/** An unconditional write to one key, as used in transactions. */
-export type KeyWrite = Put | Append | Delete | Increment | PutWithLease | PutWithTtl;
-
-const keyWrites: readonly OperationDefinition<KeyWrite>[] = [
-  put,
-  append,
-  deleteKey,
-  increment,
-  putWithLease,
-  putWithTtl,
-];
-const keyWriteShape: OneOf<KeyWrite> = new OneOf<KeyWrite>("operation of a transaction", keyWrites);
-const byKind = new Map(keyWrites.map((definition) => [definition.kind, definition]));
+const writeShape: OneOf<WriteStep> = new OneOf<WriteStep>("operation of a transaction", writeSteps);
+const stepShape: OneOf<Step> = new OneOf<Step>("operation of a transaction", [...writeSteps, ...readSteps]);
+const byKind = new Map(writeSteps.map((definition) => [definition.kind, definition]));
 
 /** The key has this version. A missing key has version 0. */
 interface VersionIs {
@@ -85,19 +63,30 @@ const lockIsHeld: Definition<LockIsHeld> = {
 export const comparisonDefinitions = [versionIs, valueIs, lockIsHeld] as readonly Definition<Comparison>[];
 const comparisonShape: OneOf<Comparison> = new OneOf<Comparison>("comparison", comparisonDefinitions);
 
+/** The parts of a transaction. They have at most `maxTransactionOperations` items in total. */
+export interface Branches<Item extends Step> {
+  /** The conditions. */
+  readonly comparisons: readonly Comparison[];
+  /** The steps to execute, in order, if all comparisons hold. */
+  readonly then: readonly Item[];
+  /** The steps to execute, in order, if any comparison fails. */
+  readonly else: readonly Item[];
+}
+
 /**
  * Executes the writes in `then` if all comparisons hold, and the writes in `else` otherwise. Changes nothing if a write
  * fails. Returns 1 if the comparisons held, otherwise 0.
  */
-export interface Transaction {
+export interface Transaction extends Branches<WriteStep> {
   /** The kind of operation. */
   readonly kind: "transaction";
-  /** The conditions. `comparisons`, `then` and `else` have at most `maxTransactionOperations` items in total. */
-  readonly comparisons: readonly Comparison[];
-  /** The writes to execute, in order, if all comparisons hold. */
-  readonly then: readonly KeyWrite[];
-  /** The writes to execute, in order, if any comparison fails. */
-  readonly else: readonly KeyWrite[];
+}
+
+/** Like a {@link Transaction}, but can also read, and returns a result for each step. */
+export interface Txn extends Branches<Step> {
+  readonly kind: "txn";
+  /** Whether the client falls back to a {@link Transaction} if the cluster version is too old. */
+  readonly hasFallback: boolean;
 }
 
 const list = (name: string, item: string): ListLimits => ({ name, item, most: maxTransactionOperations });
@@ -113,45 +102,78 @@ export const transaction: OperationDefinition<Transaction> = {
   scope: "keys",
   maxResultBytes: 0,
   verb: "run the transaction",
-  fields(io, it) {
-    const comparisons = io.list(it.comparisons, comparisonShape, compareLimits);
-    const then = io.list(it.then, keyWriteShape, thenLimits);
-    const otherwise = io.list(it.else, keyWriteShape, elseLimits);
-    const count = comparisons.length + then.length + otherwise.length;
-    if (count > maxTransactionOperations) {
-      throw new ShapeError(
-        `the transaction has ${count} comparisons and operations; use at most ${maxTransactionOperations}`,
-      );
-    }
-    return { kind: "transaction", comparisons, then, else: otherwise };
-  },
-  apply: transact,
+  fields: (io, it) => ({ kind: "transaction", ...branchesOf(io, it, writeShape) }),
+  // Without results, nothing can be too large.
+  apply: (state, it, context) => transact(state, it, context, null) as NumericOutcome,
 };
 
+/** See {@link Txn}. */
+export const txn: OperationDefinition<Txn, Outcome> = {
+  kind: "txn",
+  code: 35,
+  since: txnSince,
+  scope: "keys",
+  maxResultBytes: 0,
+  verb: "run the transaction",
+  fields: (io, it) => ({
+    kind: "txn",
+    ...branchesOf(io, it, stepShape),
+    hasFallback: io.boolean(it.hasFallback, "hasFallback"),
+  }),
+  apply(state, it, context) {
+    const collected = new StepResults();
+    const outcome = transact(state, it, context, collected);
+    if (typeof outcome !== "number") return outcome;
+    return { kind: "results", succeeded: outcome === 1, results: collected.results };
+  },
+};
+
+function branchesOf<Item extends Step>(io: Fields, it: Branches<Item>, shape: OneOf<Item>): Branches<Item> {
+  const comparisons = io.list(it.comparisons, comparisonShape, compareLimits);
+  const then = io.list(it.then, shape, thenLimits);
+  const otherwise = io.list(it.else, shape, elseLimits);
+  const count = comparisons.length + then.length + otherwise.length;
+  if (count > maxTransactionOperations) {
+    throw new ShapeError(
+      `the transaction has ${count} comparisons and operations; use at most ${maxTransactionOperations}`,
+    );
+  }
+  return { comparisons, then, else: otherwise };
+}
+
 /**
- * Executes a transaction. If a write fails, undoes the earlier writes in reverse order, so that the transaction changes
- * nothing.
+ * Executes a transaction, and returns 1 if its comparisons held, otherwise 0. If a step fails, undoes the earlier writes
+ * in reverse order, so that the transaction changes nothing.
  */
-function transact(state: KvState, it: Transaction, context: CommandContext): NumericOutcome {
+function transact(state: KvState, it: Branches<Step>, context: CommandContext, results: StepResults | null): Outcome {
   const { store } = state;
   const { deletedVersion } = store;
   const holds = it.comparisons.every((comparison) => isTrue(state, comparison, context));
   const changesBefore = store.changes?.count ?? 0;
   const undo: { readonly key: string; readonly entry: StoreEntry | undefined; readonly lifetime: Lifetime }[] = [];
-  for (const write of holds ? it.then : it.else) {
-    const entry = store.entry(write.key);
-    const lifetime = lifetimeOf(state, write.key);
-    const outcome = byKind.get(write.kind)?.apply(state, write, context);
-    if (typeof outcome === "object" && outcome.kind === "failed") {
+  let failure: Outcome | null = null;
+  let position = 0;
+  for (const step of holds ? it.then : it.else) {
+    if (isRead(step)) {
+      if (!results?.read(store, step)) failure = { kind: "resultTooLarge", position };
+    } else {
+      const entry = store.entry(step.key);
+      const lifetime = lifetimeOf(state, step.key);
+      const outcome = byKind.get(step.kind)?.apply(state, step, context) ?? 0;
+      if (typeof outcome === "number") results?.wrote(store, step, outcome);
+      else if (outcome.kind === "failed") failure = { kind: "operationFailed", position, reason: outcome.reason };
+      if (failure === null) undo.push({ key: step.key, entry, lifetime });
+    }
+    if (failure !== null) {
       for (const step of undo.reverse()) {
         store.undo(step.key, step.entry);
         setLifetime(state, step.key, step.lifetime);
       }
       store.deletedVersion = deletedVersion;
       store.changes?.rollBack(changesBefore);
-      return { kind: "operationFailed", position: undo.length, reason: outcome.reason };
+      return failure;
     }
-    undo.push({ key: write.key, entry, lifetime });
+    position++;
   }
   if (store.changes !== null) mergeChanges(store, store.changes, changesBefore, undo);
   return holds ? 1 : 0;

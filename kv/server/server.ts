@@ -63,6 +63,8 @@ export interface ServerRole {
 export interface RunningKvService {
   readonly service: KvService;
   readonly tasks: readonly BackgroundTask[];
+  /** Removes everything that has expired by now. Only for the leader of a single-node cluster. */
+  readonly expireNow: () => Promise<void>;
 }
 
 /** Starts a server of the store. `createRole`, if given, creates the server's role. */
@@ -130,5 +132,12 @@ export async function startKvService(
   const tasks: BackgroundTask[] = [versions, quota, accounting, expirer];
   if (backups !== undefined) tasks.push(new BackupScheduler(backups, options, service));
   tasks.push(...role?.startTasks({ isLeader, propose, clock }) ?? []);
-  return { service, tasks };
+  const expireNow = async (): Promise<void> => {
+    const nowMs = clock.wallMs();
+    do {
+      await service.caughtUp();
+      await new Promise<void>((resolve) => proposeAll(machine.expiryOperations(nowMs), propose, resolve));
+    } while (machine.nextExpiryMs(nowMs) <= nowMs);
+  };
+  return { service, tasks, expireNow };
 }

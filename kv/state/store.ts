@@ -22,6 +22,7 @@
 import { keyOverheadBytes, largestNumber, maxStoreBytes, maxTransactionOperations, maxValueBytes } from "../limits.ts";
 import { continueHash, emptyHash, endOfPrefix, measure, type Value } from "../values.ts";
 import { keyMemory, valueMemory } from "./memory.ts";
+import { bytesOfResults, type CallOutcome, callOutcomes } from "./results.ts";
 import { OrderedMap, type OrderedMapView, type SinglePass } from "../../raft/collections/ordered_map.ts";
 import { finishMix, mixWord } from "../../raft/encoding/checksums.ts";
 import { type Definition, OneOf, type Shape } from "../../raft/encoding/shape.ts";
@@ -87,7 +88,7 @@ export interface ValueResult extends ReadResult {
 }
 
 /** The outcome of any operation. */
-export type Outcome = NumericOutcome | ValueResult;
+export type Outcome = NumericOutcome | ValueResult | CallOutcome;
 
 /**
  * Returns a value and its version as an outcome, without any other properties. Replicas compare digests of the outcomes
@@ -572,7 +573,12 @@ const value: Of<"value"> = {
 };
 
 const all = [failed, operationFailed, versionMismatch, noSuchKey, lockHeld, lockNotHeld, checkFailed, refused, value];
-const tagged: OneOf<TaggedOutcome> = new OneOf<TaggedOutcome>("failure", all);
+const tagged: OneOf<TaggedOutcome> = new OneOf<TaggedOutcome>("failure", [...all, ...callOutcomes]);
+
+/** Returns the first cluster version whose members can decode an outcome. */
+export function sinceOfOutcome(outcome: Outcome): number {
+  return typeof outcome === "number" ? 0 : tagged.sinceOf(outcome);
+}
 
 /** The encoding of outcomes: a plain integer for a number, `[code, …]` for a value or a failure. */
 export const outcomeShape: Shape<Outcome> = {
@@ -583,5 +589,9 @@ export const outcomeShape: Shape<Outcome> = {
   read: (from) => from.isAtArray() ? tagged.read(from) : from.integer(),
   // The size of an outcome counts towards the size limits of a reply and of the session table. It therefore decides
   // which sessions expire. If the formula changed, replicas of different releases would diverge.
-  bytesOf: (outcome) => typeof outcome === "object" && outcome.kind === "value" ? outcome.value.length : 0,
+  bytesOf(outcome) {
+    if (typeof outcome === "number") return 0;
+    if (outcome.kind === "results") return bytesOfResults(outcome.results);
+    return outcome.kind === "value" ? outcome.value.length : outcome.kind === "replayed" ? outcome.record.length : 0;
+  },
 };

@@ -334,12 +334,17 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
    * Stops this member: transfers leadership, waits briefly for pending commands, stops the node, settles all pending
    * calls, and closes the resources that `start` opened.
    */
-  async [Symbol.asyncDispose](): Promise<void> {
+  async close(): Promise<void> {
     await this.node.handOver();
     const deadlineMs = this.#clock.monotonicMs() + drainMs;
     while (this.#commands.size > 0 && this.#clock.monotonicMs() < deadlineMs) await sleep(this.#clock, drainPollMs);
     await this.node.stop();
     await this.#opened?.[Symbol.asyncDispose]();
+  }
+
+  /** Same as {@link close}. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
   }
 
   /** Waits until a leader is known, the timeout expires or the node stops. Rejects if the signal is aborted. */

@@ -6,6 +6,10 @@
  */
 import type { CborWriter } from "../encoding/cbor_writer.ts";
 import type { Shape } from "../encoding/shape.ts";
+import type { Token } from "./tokens.ts";
+
+/** The result of `Protocol.scopeOf` for an item that accesses no keys at all. It is recognized by its identity. */
+export const noKeys: readonly string[] = Object.freeze([]);
 
 /** The encoding of everything that goes to and comes from a machine. */
 export interface Protocol<Command, Result, Query, Answer> {
@@ -31,9 +35,11 @@ export interface Protocol<Command, Result, Query, Answer> {
    * Returns the keys that a command or query accesses. A range of keys is represented by its prefix. Returns an empty
    * array if the access cannot be described that way. The array is used to authorize access tokens that are restricted
    * to a key prefix. Such a token allows the command or query only if the array is not empty and every element starts
-   * with the token's prefix.
+   * with the token's prefix. Every prefix allows {@link noKeys}.
    */
   readonly scopeOf?: (item: Command | Query) => readonly string[];
+  /** Returns why an access token does not allow a command although it has the right and the prefix; otherwise null. */
+  readonly denialOf?: (command: Command, token: Token) => string | null;
   /**
    * Returns the first cluster version that supports a command (see `core/version.ts`). The default is 0, which means
    * that all versions support the command.

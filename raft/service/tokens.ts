@@ -205,6 +205,11 @@ export class TokenTable {
     return token !== undefined && timingSafeEqual(bytesOf(token.hash), bytesOf(hash)) ? token : null;
   }
 
+  /** Returns the token with this name, or null. Use it only for a caller whose secret has been checked. */
+  named(name: string): Token | null {
+    return this.#tokens.get(name) ?? null;
+  }
+
   /** Encodes all tokens for a snapshot. */
   toCbor(): CborValue[] {
     return [...this.#tokens.values()].map((

@@ -1,40 +1,41 @@
 /**
- * get, put, append, cas, ttl, del, incr, scan and sizes.
+ * get, put, append, cas, ttl, expire, del and incr.
  *
  * @module
  */
-import type { Consistency, RangeEntry, RangeOptions, Value } from "../../mod.ts";
-import { maxKeyTtlMs, maxValueBytes, type Page } from "../../kv/internal.ts";
-import { type Flags, inputWord, jsonOption, milliseconds, wideOption } from "../common/command.ts";
+import type { Consistency, Value } from "../../mod.ts";
+import { maxKeyTtlMs, maxValueBytes } from "../../kv/internal.ts";
+import { readAmount } from "../../raft/internal.ts";
+import { type Flags, inputWord, jsonOption, milliseconds } from "../common/command.ts";
 import { CommandFailed, exitUnknown, UsageError } from "../common/failure.ts";
-import {
-  cut,
-  palette,
-  renderBytes,
-  renderDuration,
-  renderField,
-  renderForTerminal,
-  renderPair,
-  renderTable,
-  renderValue,
-} from "../common/render.ts";
+import { renderDuration, renderForTerminal, renderValue } from "../common/render.ts";
 import {
   call,
   type CallOptions,
-  columnsFor,
   printDone,
   printTime,
   type ShellCommand,
   type ShellContext,
 } from "../common/session.ts";
-import { isUnknownKind } from "../../raft/internal.ts";
 
 /** The values of `--consistency`; the first is the default. */
 const consistencies = ["linearizable", "lease", "stale"] as const satisfies readonly Consistency[];
 
 const ttlOption = ["--ttl <time:string>", "Delete the key after this time, such as 10s or 7d"] as const;
 
-/** The commands that act on a single key, plus `scan` and `sizes`. */
+/** The option that makes a write safe to repeat. */
+export const idempotencyOption = [
+  "--idempotency-key <key:string>",
+  "A repeat with the same key gets the first result and changes nothing",
+] as const;
+
+/** Returns the call option for `--idempotency-key`. */
+export function idempotencyOf(flags: Flags): { readonly idempotencyKey?: string } {
+  const idempotencyKey = flags.text("idempotencyKey");
+  return idempotencyKey === null ? {} : { idempotencyKey };
+}
+
+/** The commands that act on a single key. */
 export const singleKeyCommands: readonly ShellCommand[] = [
   {
     name: "get",
@@ -60,6 +61,7 @@ export const singleKeyCommands: readonly ShellCommand[] = [
     options: [
       ttlOption,
       ["--lease <id:integer>", "Delete the key when this lease expires; see: lease grant"],
+      idempotencyOption,
       jsonOption,
     ],
     literalWords: 2,
@@ -86,7 +88,7 @@ export const singleKeyCommands: readonly ShellCommand[] = [
     arguments: "<key> [value]",
     usage: "<key> <value>",
     description: "Append to the value of a key; reads standard input like put",
-    options: [jsonOption],
+    options: [idempotencyOption, jsonOption],
     literalWords: 2,
     readsInput: true,
     run: (context, flags, [key = "", word]) =>
@@ -101,6 +103,7 @@ export const singleKeyCommands: readonly ShellCommand[] = [
       ["--absent", "Expect a missing key: cas --absent KEY VALUE"],
       ["--version <version:integer>", "Expect this version, 0 for a missing key: cas --version N KEY VALUE"],
       ttlOption,
+      idempotencyOption,
       jsonOption,
     ],
     run: compareAndSet,
@@ -115,11 +118,19 @@ export const singleKeyCommands: readonly ShellCommand[] = [
     run: printTtl,
   },
   {
+    name: "expire",
+    arguments: "<key> <time>",
+    usage: "<key> <time|never>",
+    description: "Set the time until a key expires, such as 10s or never; fail if the key is missing",
+    options: [idempotencyOption, jsonOption],
+    run: expireKey,
+  },
+  {
     name: "del",
     arguments: "[key]",
     usage: "<key>",
     description: "Delete one key, or all keys that match --prefix",
-    options: [["--prefix <prefix>", "Delete the keys with this prefix"], jsonOption],
+    options: [["--prefix <prefix>", "Delete the keys with this prefix"], idempotencyOption, jsonOption],
     run: deleteKeys,
   },
   {
@@ -127,37 +138,8 @@ export const singleKeyCommands: readonly ShellCommand[] = [
     arguments: "<key> [by]",
     usage: "<key> [by]",
     description: "Add to the integer that a key holds, and print the sum",
-    options: [jsonOption],
+    options: [["--ttl <time:string>", "If the key is new, delete it after this time"], idempotencyOption, jsonOption],
     run: increment,
-  },
-  {
-    name: "scan",
-    usage: "[--prefix P] [--from K] [--to K] [--limit N]",
-    description: "Print keys with their values, in order; on a terminal, long lines are truncated",
-    options: [
-      ["--prefix <prefix>", "Only keys with this prefix"],
-      ["--from <key>", "Lower bound of the keys (inclusive)"],
-      ["--to <key>", "Upper bound of the keys (exclusive)"],
-      ["--limit <count:integer>", "Maximum number of keys; default: 100 on a terminal, otherwise all"],
-      ["--reverse", "In descending order"],
-      ["--keys", "Print only the keys"],
-      ["--count", "Print only the number of keys"],
-      ["--json", "Print JSON Lines"],
-      wideOption,
-    ],
-    run: scan,
-  },
-  {
-    name: "sizes",
-    usage: "[--prefix P] [--separators S] [--limit N]",
-    description: "Print the number of keys and their size for each prefix; sorted by size",
-    options: [
-      ["--prefix <prefix>", "Only keys with this prefix, grouped by the next part of the key"],
-      ["--separators <characters>", 'Characters that mark the end of a prefix; "/:" by default'],
-      ["--limit <count:integer>", "Maximum number of prefixes; default: 20 on a terminal, otherwise all"],
-      jsonOption,
-    ],
-    run: printSizes,
   },
 ];
 
@@ -180,6 +162,23 @@ async function printKey(context: ShellContext, flags: Flags, [key = ""]: readonl
   else if (version === 0) output.note(`There is no key ${JSON.stringify(key)}`);
   else output.result(renderForTerminal(value));
   printTime(context);
+}
+
+/** `expire KEY TIME` or `expire KEY never`. */
+async function expireKey(context: ShellContext, flags: Flags, [key = "", time = ""]: readonly string[]): Promise<void> {
+  // Redis counts a bare number in seconds, and Balsa's flags count it in milliseconds.
+  if (/^\d+$/.test(time)) throw new UsageError(`Cannot use the time ${time}: add a unit, as in ${time}s or ${time}ms`);
+  const ttlMs = time === "never" ? null : readAmount("the time", time, milliseconds, 1, maxKeyTtlMs);
+  const more = idempotencyOf(flags);
+  const exists = await call(
+    context,
+    "expire",
+    key,
+    (options) => context.clerk.expire(key, ttlMs, { ...options, ...more }),
+  );
+  if (flags.isSet("json")) context.output.result(JSON.stringify({ key, ok: exists }));
+  if (!exists) throw new CommandFailed(`There is no key ${JSON.stringify(key)}; see: put --ttl`);
+  if (!flags.isSet("json")) printDone(context);
 }
 
 /** Returns the call option for `--ttl`. */
@@ -208,7 +207,7 @@ async function write(
   run: (value: Value, options: CallOptions) => Promise<unknown>,
 ): Promise<void> {
   const value = word === undefined || word === inputWord ? await readInput(context, word === undefined) : word;
-  await call(context, verb, key, (options) => run(value, options));
+  await call(context, verb, key, (options) => run(value, { ...options, ...idempotencyOf(flags) }));
   if (flags.isSet("json")) context.output.result(JSON.stringify({ key, ok: true }));
   else printDone(context);
 }
@@ -243,9 +242,6 @@ async function readInput({ stdinIsFree, output }: ShellContext, isImplicit: bool
   }
 }
 
-/** Default `--limit` of `scan` on a terminal. Output to a pipe or a file is unlimited. */
-const terminalLimit = 100;
-
 /** `cas KEY EXPECTED VALUE`, `cas --absent KEY VALUE` or `cas --version N KEY VALUE`; fails unless the condition holds. */
 async function compareAndSet(context: ShellContext, flags: Flags, words: readonly string[]): Promise<void> {
   const version = flags.integer("version", 0);
@@ -265,7 +261,7 @@ async function compareAndSet(context: ShellContext, flags: Flags, words: readonl
   const expected = count === 2 ? rest[0] ?? "" : null;
   const ttl = ttlOf(flags);
   const isDone = await call(context, "cas", key, async (limits) => {
-    const options = { ...limits, ...ttl };
+    const options = { ...limits, ...ttl, ...idempotencyOf(flags) };
     if (version === null) return await context.clerk.compareAndSet(key, expected, value, options);
     const result = await context.clerk.putIfVersion(key, value, version, options);
     if (result.kind === "maybe") {
@@ -289,7 +285,8 @@ async function deleteKeys(context: ShellContext, flags: Flags, words: readonly s
   if ((prefix === null) === (key === undefined)) {
     throw new UsageError("Cannot delete: give either a key or --prefix");
   }
-  const deleted = await call(context, "del", key ?? prefix ?? "", async (options) => {
+  const deleted = await call(context, "del", key ?? prefix ?? "", async (limits) => {
+    const options = { ...limits, ...idempotencyOf(flags) };
     if (key === undefined) return await context.clerk.deletePrefix(prefix ?? "", options);
     return await context.clerk.delete(key, options) ? 1 : 0;
   });
@@ -301,134 +298,12 @@ async function deleteKeys(context: ShellContext, flags: Flags, words: readonly s
 async function increment(context: ShellContext, flags: Flags, words: readonly string[]): Promise<void> {
   const [key = "", by = "1"] = words;
   if (!/^-?\d{1,15}$/.test(by)) throw new UsageError(`Cannot increment by "${by}": give a whole number`);
-  const sum = await call(context, "incr", key, (options) => context.clerk.increment(key, Number(by), options));
-  context.output.result(flags.isSet("json") ? JSON.stringify({ key, value: sum }) : String(sum));
-}
-
-/**
- * `scan`: prints entries in key order. A terminal gets a table. Pipes and files get `key TAB value` lines or JSON
- * Lines.
- */
-async function scan(context: ShellContext, flags: Flags): Promise<void> {
-  const range: RangeOptions = { ...rangeOf(flags), reverse: flags.isSet("reverse") };
-  if (flags.isSet("count")) {
-    const unused = ["limit", "reverse", "keys"].find((name) => flags.has(name));
-    if (unused !== undefined) {
-      throw new UsageError(`Cannot use --count with --${unused}: --count counts all keys in the range`);
-    }
-    const count = await call(
-      context,
-      "scan",
-      range.prefix ?? "",
-      (options) => context.clerk.count({ ...rangeOf(flags), ...options }),
-    );
-    return context.output.result(flags.isSet("json") ? JSON.stringify({ count }) : String(count));
-  }
-  const asJson = flags.isSet("json");
-  const isTable = context.output.isTerminal && !asJson;
-  const limit = flags.integer("limit", 1) ?? (isTable ? terminalLimit : Infinity);
-  const shown: RangeEntry[] = [];
-  let left = limit;
-  let cursor: string | null = null;
-  do {
-    // Request one key more than is printed. The extra key shows whether more keys follow, and where the next scan
-    // should start.
-    const part: RangeOptions = { ...range, cursor, limit: Math.min(left + 1, 1000) };
-    const page: Page<RangeEntry> = await call(
-      context,
-      "scan",
-      range.prefix ?? "",
-      (options) => context.clerk.range({ ...part, ...options }),
-    );
-    const entries = page.entries.slice(0, left);
-    if (isTable) shown.push(...entries);
-    else for (const entry of entries) context.output.result(lineOf(entry, asJson, flags.isSet("keys")));
-    const next = page.entries[left];
-    if (next !== undefined) {
-      // `--to` is exclusive, but `--from` is inclusive.
-      const bound = range.reverse
-        ? "the last key to --to"
-        : `the next key, ${renderForTerminal(JSON.stringify(next.key))}, to --from`;
-      context.output.note(`There are more keys; to continue, pass ${bound}`);
-      break;
-    }
-    left -= entries.length;
-    cursor = page.cursor;
-  } while (cursor !== null);
-  if (isTable) printTable(context, flags, shown);
-}
-
-function rangeOf(flags: Flags): RangeOptions {
-  const [prefix, from, to] = [flags.text("prefix"), flags.text("from"), flags.text("to")];
-  return {
-    ...(prefix === null ? {} : { prefix }),
-    ...(from === null ? {} : { from }),
-    ...(to === null ? {} : { to }),
-  };
-}
-
-function lineOf({ key, value, version }: RangeEntry, asJson: boolean, keysOnly: boolean): string {
-  if (!asJson) return keysOnly ? renderField(key, /[\n\t]/) : renderPair(key, value);
-  if (keysOnly) return JSON.stringify({ key, version });
-  return JSON.stringify(typeof value === "string" ? { key, value, version } : { key, bytes: value.toHex(), version });
-}
-
-function printTable(context: ShellContext, flags: Flags, entries: readonly RangeEntry[]): void {
-  const colors = palette(context.output.colors);
-  const keysOnly = flags.isSet("keys");
-  const rows = entries.map(({ key, version, value }) => [
-    renderForTerminal(key).replaceAll("\n", "\\n"),
-    String(version),
-    ...(keysOnly ? [] : [renderForTerminal(renderValue(value)).replaceAll("\n", "\\n")]),
-  ]);
-  if (rows.length > 0) {
-    const table = renderTable(["key", ">version", ...(keysOnly ? [] : ["value"])], rows, colors);
-    const columns = columnsFor(context, flags);
-    context.output.result(table.split("\n").map((line, at) => at === 0 ? line : cut(line, columns)).join("\n"));
-  } else context.output.note("No keys");
-}
-
-/** Default `--limit` of `sizes` on a terminal. */
-const terminalSizes = 20;
-
-/** `sizes`: prints a table on a terminal. Pipes and files get `prefix TAB keys TAB bytes` lines or JSON Lines. */
-async function printSizes(context: ShellContext, flags: Flags): Promise<void> {
-  const { output } = context;
-  const [prefix, separators] = [flags.text("prefix") ?? "", flags.text("separators")];
-  const sizes = await call(
+  const more = { ...ttlOf(flags), ...idempotencyOf(flags) };
+  const sum = await call(
     context,
-    "add up the sizes",
-    "",
-    (options) => context.clerk.sizes({ prefix, ...(separators === null ? {} : { separators }), ...options }),
-  )
-    .catch((error) => {
-      if (!isUnknownKind(String(error))) throw error;
-      throw new CommandFailed(
-        "Cannot add up the sizes: the leader runs an older Balsa, which does not support this; upgrade it",
-      );
-    });
-  const isTable = output.isTerminal && !flags.isSet("json");
-  const shown = sizes.slice(0, flags.integer("limit", 1) ?? (isTable ? terminalSizes : Infinity));
-  if (flags.isSet("json")) return shown.forEach((size) => output.result(JSON.stringify(size)));
-  if (!isTable) {
-    return shown.forEach(({ prefix, keys, bytes }) =>
-      output.result([renderField(prefix, /[\n\t]/), keys, bytes].join("\t"))
-    );
-  }
-  if (sizes.length === 0) return output.note("No keys");
-  const sum = (field: "keys" | "bytes"): number => sizes.reduce((total, size) => total + size[field], 0);
-  const allBytes = sum("bytes");
-  const rows = shown.map((size) => [
-    size.prefix === prefix ? "(other keys)" : renderForTerminal(size.prefix).replaceAll("\n", "\\n"),
-    String(size.keys),
-    renderBytes(size.bytes),
-    `${(100 * size.bytes / allBytes).toFixed(1)} %`,
-  ]);
-  output.result(renderTable(["prefix", ">keys", ">size", ">share"], rows, palette(output.colors)));
-  const rest = sizes.length - shown.length;
-  output.note(
-    `${sum("keys")} keys take ${renderBytes(allBytes)}${
-      rest === 0 ? "" : `; ${rest} more ${rest === 1 ? "prefix is" : "prefixes are"} not shown (see --limit)`
-    }`,
+    "incr",
+    key,
+    (options) => context.clerk.increment(key, Number(by), { ...options, ...more }),
   );
+  context.output.result(flags.isSet("json") ? JSON.stringify({ key, value: sum }) : String(sum));
 }

@@ -9,6 +9,7 @@ import { leaseCommand } from "./lease.ts";
 import { localNodeCommands } from "./local_nodes.ts";
 import { lockCommand } from "./lock.ts";
 import { memberCommands } from "./members.ts";
+import { rangeCommands } from "./ranges.ts";
 import { tokenCommands } from "./tokens.ts";
 import { transactionCommand } from "./transaction.ts";
 import { transferCommands } from "./transfer.ts";
@@ -22,6 +23,7 @@ import { columnsFor, type ShellCommand, type ShellContext } from "../common/sess
 /** The commands on keys. */
 export const keyCommands: readonly ShellCommand[] = [
   ...singleKeyCommands,
+  ...rangeCommands,
   transactionCommand,
   watchCommand,
   leaseCommand,

@@ -1,13 +1,14 @@
 /**
- * `txn`: checks conditions on keys and then performs writes, all in one atomic step. A transaction is given as JSON
- * with string values.
+ * `txn`: checks conditions on keys and then reads and writes, all in one atomic step. A transaction is given as JSON.
  *
  * @module
  */
-import { ClerkError, type Transaction } from "../../mod.ts";
-import { parseTransaction } from "../../kv/internal.ts";
+import { ClerkError, type StepResult, type Transaction, type TransactionStep } from "../../mod.ts";
+import { parseTransaction, transactionResultToJson } from "../../kv/internal.ts";
+import { idempotencyOf, idempotencyOption } from "./keys.ts";
 import { jsonOption } from "../common/command.ts";
 import { didYouMean, UsageError } from "../common/failure.ts";
+import { renderPair } from "../common/render.ts";
 import { call, type ShellCommand } from "../common/session.ts";
 
 /** The `txn` command. */
@@ -34,17 +35,34 @@ export const transactionCommand: ShellCommand = {
     '  {"kind":"append","key":"a","value":"3"}',
     '  {"kind":"increment","key":"n","by":5}',
     '  {"kind":"delete","key":"a"}',
+    '  {"kind":"expire","key":"a","ttlMs":60000}',
+    '  {"kind":"get","key":"a"}',
+    '  {"kind":"range","prefix":"jobs/","limit":10}',
+    "",
+    'Write a binary value as "bytes":"00ff" instead of "value". The keys that',
+    "were read are printed after the branch; --json prints every result.",
   ],
-  options: [jsonOption],
+  options: [idempotencyOption, jsonOption],
   async run(context, flags, [text = ""]) {
     const transaction = readTransaction(text);
-    const succeeded = await call(context, "txn", "", (options) => context.clerk.transaction(transaction, options));
-    if (flags.isSet("json")) context.output.result(JSON.stringify({ succeeded }));
-    else context.output.result(succeeded ? "then" : "else");
+    const more = { ...idempotencyOf(flags), fallback: true };
+    const result = await call(context, "txn", "", (options) => context.clerk.txn(transaction, { ...options, ...more }));
+    if (flags.isSet("json")) return context.output.result(JSON.stringify(transactionResultToJson(result)));
+    const branch = result.succeeded ? "then" : "else";
+    const lines = result.results.flatMap((one, at) => linesOf(one, transaction[branch]?.[at]));
+    for (const line of [branch, ...lines]) context.output.result(line);
   },
 };
 
-function readTransaction(text: string): Transaction {
+/** Returns a `key TAB value` line for each existing key that a step has read. */
+function linesOf(result: StepResult, step: TransactionStep | undefined): string[] {
+  if (result.kind === "range") return result.entries.map(({ key, value }) => renderPair(key, value));
+  return result.kind === "get" && step?.kind === "get" && result.version > 0
+    ? [renderPair(step.key, result.value)]
+    : [];
+}
+
+function readTransaction(text: string): Transaction<TransactionStep> {
   try {
     return parseTransaction(text, didYouMean);
   } catch (error) {

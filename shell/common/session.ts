@@ -222,7 +222,18 @@ const readVerbs = [
 ] as const;
 
 /** The action of a call, as error messages name it: "put" in "Cannot put …". */
-type Verb = typeof readVerbs[number] | "put" | "append" | "cas" | "del" | "incr" | "txn" | "lock" | "import" | "lease";
+type Verb =
+  | typeof readVerbs[number]
+  | "put"
+  | "append"
+  | "cas"
+  | "del"
+  | "expire"
+  | "incr"
+  | "txn"
+  | "lock"
+  | "import"
+  | "lease";
 
 /** Runs one call until it is answered, times out or is cancelled. `key` is "" if the call has no key. */
 export async function call<T>(

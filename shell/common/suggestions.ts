@@ -27,7 +27,10 @@ const equivalents: Readonly<Record<string, readonly string[]>> = {
   "cas --absent": ["setnx"],
   "get": ["cat", "read", "fetch", "exists", "strlen"],
   "get --json": ["type"],
-  "scan": ["keys", "list", "ls", "dir", "find", "select", "mget", "\\d", "\\dt", "\\l"],
+  "scan": ["keys", "list", "find", "select", "\\d", "\\dt", "\\l"],
+  "ls": ["dir"],
+  "expire": ["pexpire"],
+  "expire KEY never": ["persist"],
   "scan --count": ["dbsize", "count"],
   "sizes": ["du", "size", "memory"],
   "del": ["delete", "rm", "remove", "unlink", "drop"],
@@ -52,7 +55,7 @@ const equivalents: Readonly<Record<string, readonly string[]>> = {
 /** Commands of other CLIs that have no direct equivalent. */
 const explanations: readonly (readonly [words: RegExp, explanation: string])[] = [
   [
-    /^p?expire(?:at)?$|^p?setex$/,
+    /^p?expireat$|^p?setex$/,
     "to make a key expire, type: put KEY VALUE --ttl 60s",
   ],
   [

@@ -73,6 +73,29 @@ const operationTable: Table<Operation> = [
   [{ kind: "putWithTtl", key: "k", value: "v", ttlMs: 1 }, [26, "k", "v", 1]],
   [{ kind: "putIfVersionWithTtl", key: "k", value: "v", version: 0, ttlMs: 9 }, [27, "k", "v", 0, 9]],
   [{ kind: "expireKeys", limit: 10_000 }, [28, 10_000]],
+  [
+    {
+      kind: "idempotent",
+      ...{ owner: "app", id: "\x01\x02", fingerprint: "\xff", retentionMs: 9, usesReserve: true, isAttempt: false },
+      operations: [{ kind: "delete", key: "k" }],
+    },
+    [33, "app", bytes, Uint8Array.of(0xff), 9, true, false, [[4, "k"]]],
+  ],
+  [{ kind: "expireIdempotencyKeys", limit: 7 }, [34, 7]],
+  [
+    {
+      kind: "txn",
+      comparisons: [],
+      then: [{ kind: "get", key: "k" }, { kind: "persist", key: "k" }],
+      else: [{ kind: "range", prefix: "p", from: "", to: null, cursor: "c", limit: 3, reverse: true, keysOnly: false }],
+      hasFallback: false,
+    },
+    [35, [], [[40, "k"], [37, "k"]], [[41, "p", "", null, "c", 3, true, false]], false],
+  ],
+  [{ kind: "expire", key: "k", ttlMs: 9 }, [36, "k", 9]],
+  [{ kind: "persist", key: "k" }, [37, "k"]],
+  [{ kind: "incrementWithTtl", key: "k", by: -1, ttlMs: 9 }, [38, "k", -1, 9]],
+  [{ kind: "putKeepingTtl", key: "k", value: "v" }, [39, "k", "v"]],
 ];
 
 const failureTable: Table<OperationFailure> = [
@@ -89,6 +112,25 @@ const failureTable: Table<OperationFailure> = [
   [{ kind: "refused", message: "no" }, [8, "no"]],
 ];
 const outcomeTable: Table<Outcome> = [
+  [
+    {
+      kind: "results",
+      succeeded: true,
+      results: [
+        { kind: "put", version: 1 },
+        { kind: "append", version: 2 },
+        { kind: "increment", value: -7, version: 3 },
+        { kind: "delete", existed: true },
+        { kind: "expire", existed: false },
+        { kind: "get", value: bytes, version: 4 },
+        { kind: "range", entries: [{ key: "k", version: 5, value: "v" }], cursor: null },
+      ],
+    },
+    [10, true, [[1, 1], [2, 2], [3, -7, 3], [4, true], [5, false], [6, bytes, 4], [7, [["k", 5, "v"]], null]]],
+  ],
+  [{ kind: "resultTooLarge", position: 2 }, [11, 2]],
+  [{ kind: "replayed", record: "\x01\x02" }, [12, bytes]],
+  [{ kind: "idempotencyKeyReused" }, [13]],
   ...failureTable,
   [0, 0],
   [-largest, -largest],
@@ -98,6 +140,15 @@ const outcomeTable: Table<Outcome> = [
 ];
 
 const queryTable: Table<KvQuery> = [
+  [{ kind: "getMany", keys: [{ key: "a" }, { key: "b" }] }, [13, [["a"], ["b"]]]],
+  [{ kind: "list", prefix: "p", separator: "/", cursor: null, limit: 3, keysOnly: true }, [
+    14,
+    "p",
+    "/",
+    null,
+    3,
+    true,
+  ]],
   [{ kind: "get", key: "k" }, [1, "k"]],
   [
     {
@@ -156,6 +207,7 @@ const answerTable: Table<KvAnswer> = [
     { kind: "rangeWithTtls", entries: [{ key: "k", version: 2, value: "v", ttlMs: 5 }], cursor: null, index: 9 },
     [10, [["k", 2, "v", 5]], null, 9],
   ],
+  [{ kind: "values", values: [{ value: bytes, version: 2 }] }, [11, [[bytes, 2]]]],
   [{ kind: "ttl", remainingMs: 5 }, [9, 5]],
   [{ kind: "count", count: 0 }, [2, 0]],
   [{ kind: "sizes", sizes: [{ prefix: "a/", keys: 2, bytes: 300 }], cursor: "a/b" }, [8, [["a/", 2, 300]], "a/b"]],
@@ -287,8 +339,13 @@ Deno.test("protocol: the keys of an operation select its shard; a transaction ha
     assertEquals(keysOf(kind), ["k"]);
   }
   for (const kind of ["acquireLock", "renewLock", "releaseLock"] as const) assertEquals(keysOf(kind), ["l"]);
-  for (const { kind, scope } of operationDefinitions) if (scope !== "keys") assertEquals(keysOf(kind), [""], kind);
+  assertEquals([keysOf("txn"), keysOf("idempotent")], [["k k p"], ["k"]]);
+  for (const { kind, scope } of operationDefinitions) {
+    if (scope !== "keys" && kind !== "idempotent") assertEquals(keysOf(kind), [""], kind);
+  }
   assertEquals(queryTable.map(([query]) => queries.keysOf(query).join(" ")), [
+    "a b",
+    "",
     "k",
     "",
     "",

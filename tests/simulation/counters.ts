@@ -110,6 +110,7 @@ export const rareNames = [
   "call refused for its token",
   "backup compared with the model",
   "key expired",
+  "keyed write retried",
   "watch resumed",
   "watch received a snapshot",
   "watch from a compacted index",

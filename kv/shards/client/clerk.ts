@@ -11,9 +11,10 @@ import { checks } from "../../client/checks.ts";
 import { Clerk, StoreCalls, type StoreCallsOptions } from "../../client/clerk.ts";
 import { Election } from "../../client/election.ts";
 import { ClerkError, operationError } from "../../client/errors.ts";
+import { hasKey, IdempotencyKeys, type KeyedOperation } from "../../client/idempotency.ts";
 import { KeyCalls } from "../../client/key_calls.ts";
 import { type AcquireOptions, type HeldLock, lock, type LockOptions } from "../../client/lock.ts";
-import { expectAnswer, type ToResult } from "../../client/results.ts";
+import { done, expectAnswer, type ToResult } from "../../client/results.ts";
 import {
   type CallOptions,
   type ClerkOptions,
@@ -24,15 +25,17 @@ import {
   type GetOptions,
   type KeyAndVersion,
   type LeaseOptions,
+  type ListOptions,
   type Page,
   type RangeOptions,
   selectionOf,
   type SizesOptions,
+  type WriteOptions,
 } from "../../client/options.ts";
-import type { HeldLease } from "../../client/renewed_lease.ts";
 import { sharedDeadline } from "../../client/shared_time.ts";
 import type { Watch, WatchOptions, WatchSource, WatchTarget } from "../../client/watch.ts";
-import { defaultPageKeys, maxTtlMs, minTtlMs } from "../../limits.ts";
+import { defaultPageKeys, deletedKeysPerCommand, maxManyKeys, maxTtlMs, minTtlMs } from "../../limits.ts";
+import type { Outcome, ReadResult } from "../../state/store.ts";
 import type { WatchSelection } from "../../state/watches.ts";
 import {
   type KvAnswer,
@@ -41,14 +44,15 @@ import {
   type RangeEntry,
   type SnapshotEntry,
 } from "../../operations/answers.ts";
-import { type Operation, operations, operationText } from "../../operations/mod.ts";
+import { type Operation, operations, operationText, stepsOf } from "../../operations/mod.ts";
 import { isQuery, type KvQuery, queries, queryText } from "../../operations/queries.ts";
-import type { KeyWrite } from "../../operations/transaction.ts";
+import type { Step } from "../../operations/steps.ts";
 import type { KvStatus } from "../../protocol.ts";
 import { Connections } from "../connections.ts";
 import { ConfigurationReader } from "../controller/configurations.ts";
 import { ControllerChoice } from "./controller_choice.ts";
-import { type ShardConfiguration, shardIn, shardsWithPrefix } from "../config.ts";
+import { type ShardConfiguration, shardIn, shardOf, shardsWithPrefix } from "../config.ts";
+import { leasesOf, ShardsLease, withLeases } from "./lease.ts";
 import { ShardRouter } from "./router.ts";
 import { limitPerShard, mergedPage } from "./pages.ts";
 import { ShardsWatch, StoreReplacedError } from "./watch.ts";
@@ -71,7 +75,7 @@ const replacedText = "the sharded store was replaced by another one";
  * A client of a sharded store, with the same methods as a `Clerk`. Calls for one key are linearizable, and each write
  * is executed exactly once, even while its shard moves to another group.
  *
- * `range`, `keys`, `scan`, `count` and `deletePrefix` query all shards and merge the results. They see each shard at
+ * `range`, `keys`, `list`, `scan`, `count` and `deletePrefix` query all shards and merge the results. They see each shard at
  * one point in time during the call, but not all shards at the same point. The `index` of a page is the sum of the
  * sequence numbers of all shards: if two consecutive pages have equal indexes, nothing has changed in between. All keys
  * of a transaction must belong to one shard; otherwise it fails with "crossShard". In a store with hash tags, keys that
@@ -87,7 +91,10 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
   readonly clock: Clock;
   /** This Clerk's source of random numbers. */
   readonly random: Random;
+  /** @internal */
+  protected readonly defaultTimeoutMs: number;
   readonly #options: StoreCallsOptions;
+  readonly #idempotency: IdempotencyKeys;
   readonly #configurations: ConfigurationReader;
   readonly #connections: Connections;
   /**
@@ -115,6 +122,8 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
     const ports = { network, clock, random };
     this.clock = clock;
     this.random = random;
+    this.defaultTimeoutMs = timeoutMs;
+    this.#idempotency = new IdempotencyKeys(options);
     this.#options = { ...rest, ...ports, timeoutMs, attemptTimeoutMs, clusterName: "" };
     const { connect } = new ControllerChoice(
       controllers,
@@ -190,9 +199,46 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
   }
 
   /** See {@link KeyCalls.deletePrefix}. Each shard deletes its keys separately. */
-  override deletePrefix(prefix: string, options: CallOptions = {}): Promise<number> {
-    return checks.deletePrefix.rejection("deletePrefix()", options) ??
-      this.#sum(prefix, options, (shard, rest) => shard.deletePrefix(prefix, rest));
+  override async deletePrefix(prefix: string, options: WriteOptions = {}): Promise<number> {
+    checks.deletePrefix.assert("deletePrefix()", options);
+    if (hasKey(options)) {
+      const operation = { kind: "deletePrefix", prefix, limit: deletedKeysPerCommand } as const;
+      await this.#idempotency.execute(operation, options, done, async (keyed, limits, toResult) => {
+        return toResult(await this.#claim(keyed, options, null, limits), keyed, false);
+      });
+    }
+    // Part 0 is the claim.
+    return await this.#sum(
+      prefix,
+      { ...options, idempotencyPart: 1 },
+      (shard, rest) => shard.deletePrefix(prefix, rest),
+    );
+  }
+
+  /** See {@link KeyCalls.getMany}. The keys of each shard come from one state of that shard. */
+  override async getMany(keys: readonly string[], options: GetOptions = {}): Promise<ReadResult[]> {
+    checks.get.assert("getMany()", options, { keys: [keys, "strings"] });
+    if (keys.length > maxManyKeys) {
+      throw new ClerkError(
+        "invalid",
+        `Cannot get the keys: the list of keys has ${keys.length} items; use at most ${maxManyKeys}`,
+      );
+    }
+    const { configuration, rest } = await this.#ready(options);
+    const found = new Map<string, ReadResult | undefined>();
+    const byShard = Map.groupBy(keys, (key) => shardIn(configuration, key));
+    await Promise.all([...byShard.values()].map(async (some) => {
+      const values = await super.getMany(some, rest);
+      some.forEach((key, at) => found.set(key, values[at]));
+    }));
+    return keys.flatMap((key) => found.get(key) ?? []);
+  }
+
+  /** @internal */
+  protected override async listPage(options: ListOptions): Promise<Page<RangeEntry>> {
+    // Every shard may have every folder, so each is asked for a whole page.
+    const pages = await this.#callShards(options.prefix, options, (shard, rest) => shard.listPage(rest));
+    return mergedPage(pages, options.limit ?? defaultPageKeys, false);
   }
 
   /**
@@ -266,9 +312,21 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
   /** @internal */
   protected override execute<Result>(
     operation: Operation,
-    options: CallOptions,
+    options: WriteOptions,
     toResult: ToResult<Result>,
   ): Promise<Result> {
+    if (hasKey(options)) {
+      return this.#idempotency.execute(operation, options, toResult, async (keyed, rest, convert) => {
+        const limits = sharedDeadline(rest, this.clock, this.#options.timeoutMs);
+        const claimed = await this.#callShard(
+          operations.keysOf(keyed),
+          keyed,
+          limits,
+          (shard) => this.#claim(keyed, options, shard.number, limits),
+        );
+        return claimed === 0 ? await this.execute(keyed, limits, convert) : convert(claimed, keyed, false);
+      });
+    }
     const keys = operations.keysOf(operation);
     const leases = leasesOf(operation);
     return this.#callShard(keys, operation, options, (shard, rest) => {
@@ -304,6 +362,31 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
   }
 
   /**
+   * Binds an idempotency key to its request, and returns 0 or the failure. A result is stored in the shard of the data,
+   * `dataShard`, so that shard alone cannot notice that a request for another shard had the same key. Each request
+   * therefore first registers its fingerprint in the shard that the idempotency key itself selects.
+   */
+  async #claim(
+    keyed: KeyedOperation,
+    { idempotencyKey }: WriteOptions,
+    dataShard: number | null,
+    options: CallOptions,
+  ): Promise<Outcome> {
+    const { configuration, rest } = await this.#ready(options);
+    const home = shardOf(idempotencyKey ?? "", configuration.shards.length);
+    if (home === dataShard) return 0;
+    try {
+      return await this.#shard(home).execute({ ...keyed, operations: [] }, rest, (outcome) => outcome);
+    } catch (error) {
+      if (!(error instanceof ClerkError && error.code === "unknown")) throw error;
+      // Whatever became of the claim, the write itself was not sent.
+      const code = options.signal?.aborted ? "aborted" : this.#isClosed ? "closed" : "timeout";
+      const problem = `shard ${home} did not confirm the idempotency key; repeat the call with the same key`;
+      throw new ClerkError(code, `Cannot ${operationText(keyed)}: ${problem}`, { cause: error });
+    }
+  }
+
+  /**
    * Translates the lease ids that callers use into the ids of the corresponding leases in one shard; see
    * {@link ShardsLease}. If the shard has no corresponding lease yet, one is granted.
    */
@@ -316,8 +399,11 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
     const ids = new Map<number, number>();
     for (const lease of leases) {
       const id = await this.#leases.get(lease)?.idAt(shard, limits);
-      if (id === undefined || id === null) throw operationError({ kind: "failed", reason: "unknownLease" }, operation);
-      ids.set(lease, id);
+      if ((id ?? null) === null && operation.kind !== "idempotent") {
+        throw operationError({ kind: "failed", reason: "unknownLease" }, operation);
+      }
+      // A repeated request must get its stored result even if the lease has ended since. No lease has the last id.
+      ids.set(lease, id ?? maxCounter);
     }
     return ids;
   }
@@ -362,6 +448,14 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
     }
     const [first = ""] = keys;
     const number = keys.length === 0 ? 0 : shardIn(configuration, first);
+    if (item.kind === "txn" || item.kind === "idempotent") {
+      const spans = (step: Step) => step.kind === "range" && shardsWithPrefix(configuration, step.prefix).length > 1;
+      if (stepsOf(item).some(spans)) {
+        const problem =
+          'a range covers all shards; in a store with hash tags, give a prefix with a tag, as in "{ada}/"';
+        return Promise.reject(new ClerkError("crossShard", `Cannot ${operationText(item)}: ${problem}`));
+      }
+    }
     if (keys.length > 1) {
       const { size } = new Set(keys.map((key) => shardIn(configuration, key)));
       if (size > 1) {
@@ -459,6 +553,10 @@ class SingleShardClient extends StoreCalls {
     return super.ask(query, options, toResult);
   }
 
+  override listPage(options: ListOptions): Promise<Page<RangeEntry>> {
+    return super.listPage(options);
+  }
+
   override longPoll(query: KvQuery, options: ServiceWaitOptions): Promise<KvAnswer> {
     return super.longPoll(query, options);
   }
@@ -509,128 +607,4 @@ class SingleShardClient extends StoreCalls {
   wasNotSent(error: unknown): boolean {
     return this.isRetired && error instanceof ClerkError && error.code === "closed";
   }
-}
-
-/** Options of a {@link ShardsLease}. */
-export interface ShardsLeaseOptions {
-  /** The id that callers of the `ShardClerk` use. */
-  readonly id: number;
-  /** The time to live, in milliseconds: how long the lease lasts without a renewal. */
-  readonly ttlMs: number;
-  /** Grants a lease in one shard. That lease is renewed in the background. */
-  readonly grant: (shard: number, options: LeaseOptions) => Promise<HeldLease>;
-  /** Called once, when the lease is released or lost. */
-  readonly onEnded: () => void;
-}
-
-/**
- * A lease in a sharded store; see `ShardClerk.lease`. Keys that are attached to the lease exist as long as it is held.
- *
- * It consists of a separate lease in each shard that has attached keys. A shard's lease is granted when the first key
- * in that shard is attached. These per-shard leases are all renewed, are released together, and move with their shards.
- * If a group is declared permanently failed (`ShardController.giveUp`), its shards may lose data, including their
- * leases. When one per-shard lease is lost, the client releases all the others.
- */
-export class ShardsLease implements AsyncDisposable {
-  /**
-   * The id to pass as the `lease` option of `ShardClerk.put`. It is valid only for the client that created the lease.
-   */
-  readonly id: number;
-  /** The time to live, in milliseconds: how long the lease lasts without a renewal. */
-  readonly ttlMs: number;
-  readonly #options: ShardsLeaseOptions;
-  /** The per-shard leases, keyed by shard number. */
-  readonly #leases = new Map<number, HeldLease>();
-  readonly #lost = new AbortController();
-  #hasEnded = false;
-
-  /** Called by `ShardClerk.lease`. */
-  constructor(options: ShardsLeaseOptions) {
-    this.id = options.id;
-    this.ttlMs = options.ttlMs;
-    this.#options = options;
-  }
-
-  /** Whether the lease is still held at all shards, by this client's clock. */
-  get isHeld(): boolean {
-    return !this.#hasEnded && [...this.#leases.values()].every(({ isHeld }) => isHeld);
-  }
-
-  /** Aborted when the lease is lost before {@link release}: its keys are deleted, or soon will be. */
-  get signal(): AbortSignal {
-    return this.#lost.signal;
-  }
-
-  /**
-   * Revokes the lease and deletes its keys. Returns false if it was already lost. Rejects if a shard does not respond
-   * in time.
-   */
-  async release(options: CallOptions = {}): Promise<boolean> {
-    checks.call.assert("release()", options);
-    const { isHeld } = this;
-    this.#end();
-    const results = await Promise.all([...this.#leases.values()].map((lease) => lease.release(options)));
-    return isHeld && results.every((wasHeld) => wasHeld);
-  }
-
-  /** Releases the lease. Does not fail if a shard is unreachable: the lease there simply expires. */
-  async [Symbol.asyncDispose](): Promise<void> {
-    this.#end();
-    await Promise.all([...this.#leases.values()].map((lease) => lease[Symbol.asyncDispose]()));
-  }
-
-  /**
-   * Returns the id of this lease at a shard, granting it there if needed; null if the lease is no longer held.
-   *
-   * @internal
-   */
-  async idAt(shard: number, options: CallOptions): Promise<number | null> {
-    if (!this.isHeld) return null;
-    const known = this.#leases.get(shard);
-    if (known !== undefined) return known.id;
-    const lease = await this.#options.grant(shard, { ...options, ttlMs: this.ttlMs });
-    const first = this.#leases.get(shard);
-    if (first === undefined && this.isHeld) {
-      this.#leases.set(shard, lease);
-      lease.signal.addEventListener("abort", () => {
-        const { reason } = lease.signal;
-        this.lose(`The lease is lost at shard ${shard}: ${reason instanceof Error ? reason.message : reason}`, reason);
-      }, { once: true });
-      return lease.id;
-    }
-    // A concurrent call has already granted a lease in this shard, or this lease was released or lost in the meantime.
-    void lease[Symbol.asyncDispose]();
-    return first?.id ?? null;
-  }
-
-  /**
-   * Reports the lease as lost, and releases it at all shards.
-   *
-   * @internal
-   */
-  lose(message: string, cause?: unknown): void {
-    if (this.#hasEnded) return;
-    this.#lost.abort(new ClerkError("leaseLost", message, { cause }));
-    void this[Symbol.asyncDispose]();
-  }
-
-  #end(): void {
-    this.#hasEnded = true;
-    this.#options.onEnded();
-  }
-}
-
-/** Returns the ids of all leases in an operation. */
-function leasesOf(operation: Operation): readonly number[] {
-  if (operation.kind === "putWithLease") return [operation.lease];
-  if (operation.kind !== "transaction") return [];
-  return [...operation.then, ...operation.else].flatMap((write) => write.kind === "putWithLease" ? [write.lease] : []);
-}
-
-/** Returns a copy of the operation with its lease ids replaced. */
-function withLeases(operation: Operation, ids: ReadonlyMap<number, number>): Operation {
-  const changed = <Write extends Operation | KeyWrite>(write: Write): Write =>
-    write.kind === "putWithLease" ? { ...write, lease: ids.get(write.lease) ?? write.lease } : write;
-  if (operation.kind !== "transaction") return changed(operation);
-  return { ...operation, then: operation.then.map(changed), else: operation.else.map(changed) };
 }

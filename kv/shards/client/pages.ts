@@ -42,7 +42,9 @@ export function mergedPage<Entry extends KeyAndVersion>(
   }
   const known = pages.flatMap(({ entries }) => entries)
     .filter(({ key }) => end === null || key === end || isBefore(key, end))
-    .sort((left, right) => isBefore(left.key, right.key) ? -1 : 1);
+    .sort((left, right) => isBefore(left.key, right.key) ? -1 : 1)
+    // Several shards can list the same folder.
+    .filter(({ key }, at, all) => key !== all[at - 1]?.key);
   const entries = known.slice(0, limit);
   const isComplete = end === null && entries.length === known.length;
   return {

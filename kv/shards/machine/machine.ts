@@ -77,7 +77,7 @@ import type { Outcome } from "../../state/store.ts";
 import type { KvAnswer } from "../../operations/answers.ts";
 import { type KvQuery } from "../../operations/queries.ts";
 import type { KvMachineOptions } from "../../machine/machine.ts";
-import { keyTtlsSince, lockQueuesSince } from "../../version.ts";
+import { lockQueuesSince } from "../../version.ts";
 import {
   type CopyChunk,
   type CopyName,
@@ -578,7 +578,7 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     if (incoming === undefined || frozenAt !== incoming.source.frozenAt) {
       return { kind: "refused", reason: "notExpected" };
     }
-    const outcome = incoming.take(chunk, this.#clusterVersion >= keyTtlsSince);
+    const outcome = incoming.take(chunk, this.#clusterVersion);
     switch (outcome.kind) {
       case "more":
         return accepted;

@@ -9,7 +9,7 @@
  *
  * @module
  */
-import type { Outcome } from "../../state/store.ts";
+import { type Outcome, sinceOfOutcome } from "../../state/store.ts";
 import type { KvAnswer } from "../../operations/answers.ts";
 import type { Operation } from "../../operations/mod.ts";
 import type { KvQuery } from "../../operations/queries.ts";
@@ -37,11 +37,23 @@ export class HostedShard extends Sessions<Operation, Outcome, KvQuery, KvAnswer>
   /** The shard's key/value store. */
   readonly store: KvMachine;
 
+  /** The first cluster version whose members can decode the results in the restored sessions. */
+  #resultsSince = 0;
+
   /** Creates an empty shard. */
   constructor(options: KvMachineOptions) {
     const store = new KvMachine(options);
     super(store);
     this.store = store;
+  }
+
+  /** The first cluster version whose members can read what has been restored so far. */
+  get restoredSince(): number {
+    return Math.max(this.#resultsSince, this.store.restoredSince);
+  }
+
+  protected override restoredResult(result: Outcome): void {
+    this.#resultsSince = Math.max(this.#resultsSince, sinceOfOutcome(result));
   }
 
   /** Returns the shard's size as the group's quota counts it, in bytes. */
@@ -131,8 +143,8 @@ export class GainingShard {
   readonly source: CopySource;
   /** Changes of ownership by later configurations; applied when the shard is complete. */
   readonly later: OwnerChange[];
-  /** Whether a chunk was refused because the copy has keys with a TTL. Not part of the replicated state. */
-  needsTtls = false;
+  /** The cluster version that the copy needs, if a chunk was refused for lack of it; otherwise 0. Not replicated. */
+  neededVersion = 0;
   readonly #options: KvMachineOptions;
   #hosted: HostedShard;
   #restoring: Restoring;
@@ -164,18 +176,19 @@ export class GainingShard {
   }
 
   /**
-   * Adds the next chunk. Keeps its bytes without copying them. `allowsTtls` is whether the group's cluster version
-   * supports keys with a TTL. If it does not, a copy with such a key is rejected as damaged. Members that run an older
-   * release would reject that copy, and all replicas must agree.
+   * Adds the next chunk. Keeps its bytes without copying them. A copy that needs a later version than the
+   * group's `clusterVersion`, for example for keys with a TTL, is rejected as damaged. Members that run an older
+   * release would reject the same chunk, and all replicas must agree.
    */
-  take({ offset, bytes, isLast }: CopyChunk, allowsTtls: boolean): ChunkOutcome {
+  take({ offset, bytes, isLast }: CopyChunk, clusterVersion: number): ChunkOutcome {
     // Two successive leaders may install the same chunk. If the chunk were added twice, the snapshot's checks would
     // detect the duplicate after the last chunk, but the whole shard would then have to be fetched again.
     if (offset !== this.#bytes) return { kind: "misplaced" };
     try {
       this.load(bytes);
-      this.needsTtls = !allowsTtls && this.#hosted.store.hasRestoredTtls;
-      if (this.needsTtls) return this.#startOver();
+      const { restoredSince } = this.#hosted;
+      this.neededVersion = restoredSince > clusterVersion ? restoredSince : 0;
+      if (this.neededVersion > 0) return this.#startOver();
       if (!isLast) return { kind: "more" };
       this.#restoring.end();
       return { kind: "complete", hosted: this.#hosted };

@@ -87,16 +87,18 @@ export class Mover {
   /** Why the group cannot fetch the shards that it is gaining, or an empty string if it can. */
   get problem(): string {
     const { machine } = this.#options;
-    if ([...machine.state.gaining.values()].some((incoming) => this.#awaitsUpgrade(incoming))) {
-      return `an arriving shard has keys with a TTL, which need cluster version ${keyTtlsSince}: upgrade and start all its servers`;
+    const waiting = [...machine.state.gaining.values()].find((incoming) => this.#awaitsUpgrade(incoming));
+    if (waiting !== undefined) {
+      const what = waiting.neededVersion === keyTtlsSince ? "keys with a TTL" : "idempotency keys or results";
+      return `an arriving shard has ${what}, which need cluster version ${waiting.neededVersion}: upgrade and start all its servers`;
     }
     if (!machine.isOverfull || machine.state.gaining.size === 0) return "";
     return "the arriving shards do not fit in its memory: move shards that it serves to another group, delete keys, " +
       "or give its servers more memory";
   }
 
-  #awaitsUpgrade({ needsTtls }: GainingShard): boolean {
-    return needsTtls && this.#options.leader.clusterVersion < keyTtlsSince;
+  #awaitsUpgrade({ neededVersion }: GainingShard): boolean {
+    return this.#options.leader.clusterVersion < neededVersion;
   }
 
   /** Call this when the group's state has changed. */
@@ -158,7 +160,7 @@ export class Mover {
     const isWanted = (): boolean => leader.leads && machine.state.gaining.get(shard) === incoming;
     while (isWanted()) {
       if (!machine.mayFetch(shard, incoming)) return "later";
-      if (this.#awaitsUpgrade(incoming) && await leader.raiseVersion(keyTtlsSince) !== null) return "later";
+      if (this.#awaitsUpgrade(incoming) && await leader.raiseVersion(incoming.neededVersion) !== null) return "later";
       const wanted = { shard, source, offset: incoming.bytes, by: machine.group };
       const answer = await this.#askAll(source.group, (version) => fetchToCbor(wanted, version), (reply) => {
         const found = chunkFromReply(shard, reply);

@@ -237,7 +237,7 @@ export class ShardServer implements AsyncDisposable {
   }
 
   /** Stops the server: answers pending requests, and closes the port and the data directory. */
-  async [Symbol.asyncDispose](): Promise<void> {
+  async close(): Promise<void> {
     this.#leader.stop();
     this.#leaseExpirer.close();
     this.#versions.close();
@@ -248,6 +248,11 @@ export class ShardServer implements AsyncDisposable {
     await this.#connections.close();
     await this.#running;
     await this.#serving[Symbol.asyncDispose]();
+  }
+
+  /** Same as {@link close}. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
   }
 }
 

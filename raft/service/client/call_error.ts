@@ -60,3 +60,8 @@ export function isUnknownKind(message: string): boolean {
 export function isUndecodable(message: string): boolean {
   return /^Cannot (decode|read)/.test(refusalIn(message));
 }
+
+/** Whether an error message says that the cluster version is too old for the request. */
+export function isPremature(message: string): boolean {
+  return /^(it needs cluster|this operation requires all members to support) version \d/.test(refusalIn(message));
+}

@@ -20,7 +20,7 @@ import type { RaftNode } from "../../node/node.ts";
 import type { Consistency } from "../../embed/replicated_state_machine.ts";
 import type { OperatorRefusal } from "../../embed/open.ts";
 import type { SessionCommand, SessionResult } from "../protocol.ts";
-import type { Waiting } from "../served_machine.ts";
+import { noKeys, type Waiting } from "../served_machine.ts";
 import type { Refusal } from "../replies.ts";
 import type { Served } from "./requests.ts";
 import { type PresentedToken, presentedToken, type TokenRights, type TokenTable } from "../tokens.ts";
@@ -169,8 +169,21 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
       case "tokens":
         return this.authorize("admin", null);
       default:
-        return this.authorize(right, command.commands);
+        return this.authorize(right, command.commands) ?? this.#checkByProtocol(command.commands);
     }
+  }
+
+  /** Applies `Protocol.denialOf`. */
+  #checkByProtocol(commands: readonly (Command | null)[]): Refusal | null {
+    const { presented } = this.#caller;
+    const { denialOf } = this.machine.protocol;
+    const token = presented === null || denialOf === undefined ? null : this.#options.tokens().named(presented.name);
+    if (token === null) return null;
+    for (const command of commands) {
+      const message = command === null ? null : denialOf?.(command, token) ?? null;
+      if (message !== null) return { kind: "forbidden", message };
+    }
+    return null;
   }
 
   #checkQueries(queries: readonly Query[]): Refusal | null {
@@ -191,8 +204,8 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
     const { prefix } = token;
     if (prefix === null || items === null) return null;
     const isInScope = items.every((item) => {
-      const scope = item === null ? [prefix] : this.#scopeOf(item);
-      return scope.length > 0 && scope.every((text) => text.startsWith(prefix));
+      const scope = item === null ? noKeys : this.#scopeOf(item);
+      return scope === noKeys || scope.length > 0 && scope.every((text) => text.startsWith(prefix));
     });
     return isInScope ? null : `the token ${token.name} is only for keys that begin with ${JSON.stringify(prefix)}`;
   }

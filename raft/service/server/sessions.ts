@@ -270,10 +270,21 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
     };
   }
 
+  /** Called with each result that a restore decodes. */
+  protected restoredResult?(result: Result): void;
+
   /** Returns a reader for the session frames that follow `head`. */
   protected sessionsReader(head: SnapshotHead): SessionsReader<Result> {
     const table = this.emptyTable();
-    const assembler = new SessionAssembler(table, this.inner.protocol.result);
+    const shape = this.inner.protocol.result;
+    const assembler = new SessionAssembler(table, {
+      write: shape.write,
+      read: (from) => {
+        const result = shape.read(from);
+        this.restoredResult?.(result);
+        return result;
+      },
+    });
     return {
       push(fields) {
         for (const field of fields) assembler.take(field);

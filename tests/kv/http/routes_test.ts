@@ -22,10 +22,10 @@ const keySteps: readonly Step[] = [
   ["POST /v1/increment/n?by=-3", '200 {"value":-2}'],
   [
     "POST /v1/txn",
-    '200 {"succeeded":true}',
+    '200 {"succeeded":true,"results":[{"kind":"put","version":3}]}',
     '{"compare":[{"key":"n","value":"-2"}],"then":[{"kind":"put","key":"n","value":"x"}]}',
   ],
-  ["POST /v1/txn", '200 {"succeeded":false}', '{"compare":[{"key":"n","absent":true}]}'],
+  ["POST /v1/txn", '200 {"succeeded":false,"results":[]}', '{"compare":[{"key":"n","absent":true}]}'],
   ["POST /v1/increment/n", "409 notANumber"],
   ["GET /v1/count", '200 {"count":2}'],
   ["DELETE /v1/kv/a", "204"],

@@ -94,7 +94,10 @@ Deno.test("operations: access tokens cover every key and prefix that an operatio
       [],
       `tokens and shard routing ignore these fields of ${kind}; use the limits \`key\` for a key and io.value for data`,
     );
-    assert(strings.length > 0 || kind === "transaction", `${kind} names no key; set its scope to "store"`);
+    assert(
+      strings.length > 0 || kind === "transaction" || kind === "txn",
+      `${kind} names no key; set its scope to "store"`,
+    );
   }
 });
 
@@ -150,7 +153,7 @@ Deno.test("operations: outcomes fit their declared size, failures change nothing
       if (typeof outcome === "object" && outcome.kind === "value") {
         const bytes = typeof outcome.value === "string" ? utf8Bytes(outcome.value) : outcome.value.length;
         assert(bytes <= maxResultBytes, `${kind} returned ${bytes} bytes; raise its maxResultBytes`);
-      } else if (typeof outcome === "object") {
+      } else if (typeof outcome === "object" && outcome.kind !== "results") {
         assert(!isChanged, `${kind} changed keys and then failed; check its conditions before the first write`);
       }
       const { store, leases, expiries } = machine.state;

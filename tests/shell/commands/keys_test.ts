@@ -140,6 +140,41 @@ Deno.test("sizes prints the largest prefixes: plain lines to a pipe, and a table
   });
 });
 
+Deno.test("txn prints the keys that it reads; mget, ls, expire and incr --ttl", async () => {
+  await withLines(false, async (run) => {
+    const then = [{ kind: "put", key: "d/x/1", bytes: "ff" }, { kind: "get", key: "color" }, {
+      kind: "get",
+      key: "no",
+    }];
+    assertEquals((await run(`txn '${JSON.stringify({ then })}'`)).results, ["then", "color\tblue"]);
+    assertEquals((await run("mget count no color")).results, ["count\t5", "color\tblue"]);
+    assertEquals((await run("incr d/n --ttl 1h")).results, ["1"]);
+    assertEquals((await run("ls d/")).results, ["d/n", "d/x/"]);
+    assertEquals((await run("ls d --separator x --json")).results, ['{"key":"d/n","version":1}', '{"folder":"d/x"}']);
+    const codes = [];
+    for (const line of ["ttl d/n", "expire d/n never", "ttl d/n", "expire d/n 2h", "ttl d/n", "expire no 1s"]) {
+      codes.push((await run(line)).code);
+    }
+    assertEquals(codes, [0, 0, 1, 0, 0, 1]);
+    assertStringIncludes((await run("expire d/n 60")).notes, "add a unit, as in 60s");
+  });
+});
+
+Deno.test("a write with --idempotency-key prints its first result again", async () => {
+  await withLines(false, async (run) => {
+    const txn = `txn '{"compare":[{"key":"t","absent":true}],"then":[{"kind":"put","key":"t","value":""}]}'`;
+    const lines = ["put a 1", "append a 2", "cas a 12 13", "incr a", "expire a 1h", txn, "del --json t"];
+    const runAll = async (): Promise<unknown[]> => {
+      const results = [];
+      for (const [at, line] of lines.entries()) results.push(await run(`${line} --idempotency-key k${at}`));
+      return [results, await run("get --json a")];
+    };
+    assertEquals(await runAll(), await runAll());
+    assertEquals((await run("get a")).results, ["14"]);
+    assertEquals((await run("incr a 2 --idempotency-key k3")).code, 1);
+  });
+});
+
 Deno.test("txn takes a transaction as JSON and prints which branch was taken", async () => {
   await withLines(false, async (run) => {
     const line =
@@ -152,7 +187,7 @@ Deno.test("txn takes a transaction as JSON and prints which branch was taken", a
     assertEquals((await run("scan --from color")).results, ["color\tred", "log\t!"]);
     const both = (value: string) => `txn '{"compare":[{"key":"color","version":2,"value":"${value}"}]}'`;
     assertEquals([(await run(both("red"))).results, (await run(both("blue"))).results], [["then"], ["else"]]);
-    assertEquals((await run("txn --json {}")).results, ['{"succeeded":true}']);
+    assertEquals((await run("txn --json {}")).results, ['{"succeeded":true,"results":[]}']);
     const refused = await run(`txn '{"then":[{"kind":"increment","key":"color"}]}'`);
     assertEquals(refused.code, 1);
     assertStringIncludes(refused.notes, "operation 0: its value is not a whole number");
@@ -208,7 +243,7 @@ const usageErrors: readonly (readonly [line: string, ...messages: string[]])[] =
   ["scan --count --limit 5", "--count with --limit"],
   [`txn '{"then":{}}'`, '"then" is not a list'],
   [`txn '{"then":[{"kind":"put","key":"a"}]}'`, 'put has no string field "value"'],
-  [`txn '{"then":[{"kind":"cut","key":"a"}]}'`, "put, append, delete or increment"],
+  [`txn '{"then":[{"kind":"cut","key":"a"}]}'`, "put, append, delete, increment, expire, get or range"],
   [`txn '{"compare":[{"key":"a"}]}'`, 'neither "value" nor "version"'],
   [`txn '{"compare":[{"key":"a","version":"1"}]}'`, '"version" is not a number'],
   [`txn '{"compare":[{"lock":"l"}]}'`, '"token" is not a number'],
@@ -396,8 +431,8 @@ Deno.test("the shell of a sharded store does not offer leases, and explains why"
   assertEquals(await new LineRunner(context).run("help"), 0);
   const help = output.results.join("\n");
   assertEquals([help.includes("watch "), help.includes("lease grant")], [true, false]);
-  assertEquals(complete("l", [], commandsFor(context))[0], ["leader ", "lock "]);
-  assertEquals(complete("l", [])[0], ["leader ", "lease ", "lock "]);
+  assertEquals(complete("l", [], commandsFor(context))[0], ["leader ", "lock ", "ls "]);
+  assertEquals(complete("l", [])[0], ["leader ", "lease ", "lock ", "ls "]);
 });
 
 Deno.test("import limits the number of large values in flight, because a sharded store sends them all concurrently", async () => {

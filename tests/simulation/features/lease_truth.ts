@@ -6,7 +6,7 @@
  */
 import type { Outcome } from "../../../kv/state/store.ts";
 import type { Operation } from "../../../kv/operations/mod.ts";
-import type { KeyWrite } from "../../../kv/operations/transaction.ts";
+import type { KeyWrite } from "../../../kv/operations/steps.ts";
 import type { KvMachine } from "../../../kv/machine/machine.ts";
 import type { Operated } from "../monitor.ts";
 
@@ -85,7 +85,7 @@ export class LeaseTruth {
         if (this.#alive(operation.lease, nowMs) === undefined) return unknownLease;
         return this.#end(operation.lease);
       case "transaction":
-        return this.#transact(operation.then, nowMs);
+        return this.#transact(operation.then as readonly KeyWrite[], nowMs);
       case "put":
       case "append":
       case "delete":

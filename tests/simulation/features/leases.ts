@@ -11,7 +11,7 @@
  * @module
  */
 import { ClerkError } from "../../../kv/client/errors.ts";
-import type { KeyWrite } from "../../../kv/operations/transaction.ts";
+import type { KeyWrite } from "../../../kv/operations/steps.ts";
 import { Violation } from "../violation.ts";
 import type { FeatureClient, FeatureContext, FeatureWorkload } from "./feature_context.ts";
 import { LeaseTruth } from "./lease_truth.ts";

@@ -47,9 +47,9 @@ const mutants: readonly Mutant[] = [
   {
     name: "page-without-an-entry",
     origin: "a page has at least one entry, however large",
-    file: queries,
-    find: "(bytes > thresholds.pageBytes && entries.length > 0)",
-    replace: "bytes > thresholds.pageBytes",
+    file: "kv/operations/pages.ts",
+    find: "(exceedsBytes && length > 0)",
+    replace: "exceedsBytes",
     whyItMatters: "a scan ends at a large value, as if there were no more keys",
   },
   {

@@ -6,6 +6,7 @@
  * @module
  */
 import { Clerk } from "../../../kv/client/clerk.ts";
+import type { WriteOptions } from "../../../kv/client/options.ts";
 import type { Outcome } from "../../../kv/state/store.ts";
 import type { KvAnswer } from "../../../kv/operations/answers.ts";
 import type { Operation } from "../../../kv/operations/mod.ts";
@@ -35,6 +36,16 @@ export interface World {
 /** Makes one call, or a few that belong together, and checks the results. */
 export type Generator = (client: Client) => Promise<void>;
 
+/** Makes a particular write. */
+export type Send = (clerk: Clerk, options: WriteOptions) => Promise<Result | void>;
+
+/** A write with an idempotency key, and its result. */
+export interface KeyedRequest {
+  readonly idempotencyKey: string;
+  readonly send: Send;
+  readonly result: Result | void;
+}
+
 /** How a client connects. */
 export interface Connection extends Pick<Platform, "network" | "clock" | "random"> {
   readonly token: string | undefined;
@@ -54,6 +65,8 @@ export class Client {
   readonly clerk: Clerk;
   /** Sends requests that a Clerk would never send. */
   readonly service: ServiceClient<Operation, Outcome, KvQuery, KvAnswer>;
+  /** The answered requests that had an idempotency key. */
+  readonly keyed: KeyedRequest[] = [];
   /** The number of completed calls. */
   answered = 0;
   #unique = 0;

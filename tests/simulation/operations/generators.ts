@@ -10,6 +10,7 @@ import { backup, excerpt, leadersOnly, snapshot, status, tokens } from "./admini
 import type { Generator } from "./client.ts";
 import * as coordination from "./coordination.ts";
 import { expiringKeys } from "./expiring_keys.ts";
+import { expiringIdempotencyKey, foreignOwner, keyedWrite } from "./idempotency.ts";
 import { connectQuery, connectWrite, putOpenKvEntries } from "./open_kv.ts";
 import { clerkReads, protocolReads } from "./reads.ts";
 import { follow, watch, watchQuery } from "./watches.ts";
@@ -73,6 +74,8 @@ export const operationGenerators: Readonly<Record<Operation["kind"], Generator>>
   revokeLease: coordination.revokeLease,
   expireLeases: expiry,
   expireKeys: expiringKeys,
+  idempotent: keyedWrite,
+  expireIdempotencyKeys: expiringIdempotencyKey,
   connectWrite,
   setQuota: leadersOnly({ kind: "setQuota", bytes: 1 }),
   keepVersions: leadersOnly({ kind: "keepVersions", above: 0 }),
@@ -95,6 +98,7 @@ const tables = {
   operation: operationGenerators,
   query: queryGenerators,
   view: { backup, excerpt },
+  token: { foreignOwner },
 };
 
 /**

@@ -5,10 +5,12 @@
  * @module
  */
 import { Buffer } from "node:buffer";
-import { keyOverheadBytes, largestNumber, maxValueBytes } from "../../../kv/limits.ts";
+import { keyOverheadBytes, largestNumber, maxResultBytes, maxValueBytes } from "../../../kv/limits.ts";
 import type { PrefixSize, RangeEntry } from "../../../kv/operations/answers.ts";
 import type { Operation } from "../../../kv/operations/mod.ts";
+import type { ReadStep, Step } from "../../../kv/operations/steps.ts";
 import type { Comparison } from "../../../kv/operations/transaction.ts";
+import type { StepResult } from "../../../kv/state/results.ts";
 import type { Value } from "../../../kv/values.ts";
 import { truncate } from "../../../raft/encoding/truncate.ts";
 import { Violation } from "../violation.ts";
@@ -19,7 +21,7 @@ export const dayMs = 86_400_000;
 /** The operations that write keys. */
 export type KeyOperation = Extract<
   Operation,
-  { readonly key: string } | { readonly kind: "transaction" | "deletePrefix" | "revokeLease" }
+  { readonly key: string } | { readonly kind: "transaction" | "txn" | "deletePrefix" | "revokeLease" }
 >;
 
 /** The number or value that an operation returns, or the name of its failure. */
@@ -73,6 +75,8 @@ export class Model {
   /** All changes so far. An operation adds at most one change per key, even if it writes that key several times. */
   readonly changes: Change[] = [];
   #entries = new Map<string, Entry>();
+  /** For each step of the latest transaction: its result without versions, and the entries that it reports. */
+  #steps: { readonly result: object; readonly entries: readonly (readonly [string, Entry | undefined])[] }[] = [];
   /** A lower bound on the last version of each deleted key. */
   #deletedVersions = new Map<string, number>();
 
@@ -137,6 +141,23 @@ export class Model {
     for (const { key, version } of entries) this.observeVersion(key, version);
   }
 
+  /** Checks the results of the latest transaction. A version is checked if no later step has changed its key. */
+  observeSteps(results: readonly StepResult[]): void {
+    const withoutVersions = results.map((result) =>
+      result.kind === "range"
+        ? { ...result, entries: result.entries.map(({ key, value }) => ({ key, value })) }
+        : { ...result, version: undefined }
+    );
+    expectSame(withoutVersions, this.#steps.map(({ result }) => result), "the list of results");
+    for (const [at, result] of results.entries()) {
+      const reported = result.kind === "range" ? result.entries : "version" in result ? [result] : [];
+      for (const [position, { version }] of reported.entries()) {
+        const [key = "", entry] = this.#steps[at]?.entries[position] ?? [];
+        if (entry === this.entry(key)) this.observeVersion(key, version);
+      }
+    }
+  }
+
   /**
    * Executes an operation. A version in the result is only a lower bound. If the operation compares a key's version,
    * the model must know that version exactly, so call {@link observeVersion} first.
@@ -146,7 +167,9 @@ export class Model {
     const result = this.#execute(operation);
     if (typeof result === "string") [this.#entries, this.#deletedVersions] = [entries, deletedVersions];
     for (const key of new Set([...entries.keys(), ...this.#entries.keys()])) {
-      if (entries.get(key) !== this.entry(key)) this.changes.push([key, this.entry(key)?.value ?? null]);
+      if (entries.get(key)?.version !== this.entry(key)?.version) {
+        this.changes.push([key, this.entry(key)?.value ?? null]);
+      }
     }
     return result;
   }
@@ -172,6 +195,17 @@ export class Model {
         return this.#append(operation.key, operation.value);
       case "increment":
         return this.#increment(operation.key, operation.by);
+      case "incrementWithTtl":
+        if (this.entry(operation.key) !== undefined) return this.#increment(operation.key, operation.by);
+        this.#set(operation.key, String(operation.by), 0, operation.ttlMs);
+        return operation.by;
+      case "putKeepingTtl": {
+        const { lease = 0, ttlMs = 0 } = this.entry(operation.key) ?? {};
+        return this.#set(operation.key, operation.value, lease, ttlMs);
+      }
+      case "expire":
+      case "persist":
+        return this.#setTtl(operation.key, "ttlMs" in operation ? operation.ttlMs : 0);
       case "delete":
         return this.#delete([operation.key]);
       case "deletePrefix":
@@ -189,19 +223,69 @@ export class Model {
         this.#delete([operation.key]);
         return version;
       }
-      case "transaction": {
+      case "transaction":
+      case "txn": {
         const holds = operation.comparisons.every((comparison) => this.#holds(comparison));
-        for (const write of holds ? operation.then : operation.else) {
-          const result = this.#execute(write);
-          if (typeof result === "string") return result;
-        }
-        return Number(holds);
+        return this.#runSteps(holds ? operation.then : operation.else) ?? Number(holds);
       }
       default: {
         const { kind } = operation satisfies never as Operation;
         throw new Error(`add a case for ${kind} to Model in tests/simulation/operations/model.ts`);
       }
     }
+  }
+
+  /** Returns the name of the failure, or null if all steps succeed. */
+  #runSteps(steps: readonly Step[]): string | null {
+    this.#steps = [];
+    let freeBytes = maxResultBytes;
+    for (const step of steps) {
+      if (step.kind === "get" || step.kind === "range") {
+        freeBytes = this.#read(step, freeBytes);
+        if (freeBytes < 0) return "resultTooLarge";
+        continue;
+      }
+      const number = this.#execute(step);
+      if (typeof number === "string") return number;
+      const kind = step.kind === "persist" ? "expire" : step.kind.replace(/[A-Z].*/, "");
+      const fields = kind === "increment"
+        ? { value: number }
+        : /delete|expire/.test(kind)
+        ? { existed: number === 1 }
+        : {};
+      this.#steps.push({ result: { kind, ...fields }, entries: [[step.key, this.entry(step.key)]] });
+    }
+    return null;
+  }
+
+  /** Executes a read, and returns how many of `freeBytes` are left. */
+  #read(step: ReadStep, freeBytes: number): number {
+    const valueOf = (key: string): Value => "keysOnly" in step && step.keysOnly ? "" : this.entry(key)?.value ?? "";
+    if (step.kind === "get") {
+      this.#steps.push({
+        result: { kind: "get", value: valueOf(step.key) },
+        entries: [[step.key, this.entry(step.key)]],
+      });
+      return freeBytes - Buffer.byteLength(valueOf(step.key));
+    }
+    const all = this.keys(step);
+    const keys: string[] = [];
+    for (const key of all.slice(0, step.limit)) {
+      const bytes = Buffer.byteLength(key) + Buffer.byteLength(valueOf(key)) + 16;
+      if (bytes > freeBytes && keys.length > 0) break;
+      freeBytes -= bytes;
+      keys.push(key);
+    }
+    const cursor = keys.length < all.length ? keys.at(-1) : null;
+    const result = { kind: "range", entries: keys.map((key) => ({ key, value: valueOf(key) })), cursor };
+    this.#steps.push({ result, entries: keys.map((key) => [key, this.entry(key)]) });
+    return freeBytes;
+  }
+
+  #setTtl(key: string, ttlMs: number): number {
+    const entry = this.entry(key);
+    if (entry !== undefined) this.#entries.set(key, { ...entry, lease: 0, ttlMs });
+    return Number(entry !== undefined);
   }
 
   #holds(comparison: Comparison): boolean {

@@ -9,6 +9,7 @@
  * | answers, exports and backups agree with a model; no key has the same version twice | `model.ts` |
  * | invalid calls are refused; no token reaches or sees a key outside its prefix | `client.ts` |
  * | a write that failed with any code but "unknown" was not done | `model.ts`, `impatient_client.ts` |
+ * | a write with an idempotency key takes effect once, and every repeat gets its result | `idempotency.ts` |
  * | every replica can take over the watch of a quiet key, however much else was written | `standby_checker.ts` |
  *
  * @module
@@ -24,6 +25,7 @@ import { prefixes } from "./arguments.ts";
 import { Client, type Generator, type World } from "./client.ts";
 import { OperationsCluster } from "./cluster.ts";
 import { generators } from "./generators.ts";
+import { keyedWrite, repeatRequests } from "./idempotency.ts";
 import { ImpatientClient, impatientPrefix } from "./impatient_client.ts";
 import { expectSame } from "./model.ts";
 import { StandbyChecker } from "./standby_checker.ts";
@@ -113,6 +115,7 @@ class Operations implements Scenario {
         if (this.#isOver) return;
         await this.#run(client, generator, name);
         if (random.chance(0.5)) await this.#run(client, writeAny, "write");
+        if (random.chance(0.1)) await this.#run(client, keyedWrite, "keyed write");
         await this.simulation.sleep(random.between(0, 120));
       }
     }
@@ -133,6 +136,7 @@ class Operations implements Scenario {
 
   /** Compares the whole store with the models, and the replicas with each other. */
   async #checkState(admin: Client): Promise<void> {
+    for (const client of this.#clients.keys()) await repeatRequests(client, client.keyed);
     const entries = await Array.fromAsync(admin.clerk.scan());
     for (const { model, prefix } of this.#clients.keys()) {
       const own = entries.filter(({ key }) => key.startsWith(prefix));

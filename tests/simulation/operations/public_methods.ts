@@ -9,7 +9,17 @@ import { TokensClient } from "../../../raft/mod.ts";
 const classes = [Clerk, Watch, HeldLease, Lock, HeldLock, Election, Leadership, Barrier, TokensClient];
 
 /** Methods that are not public. They are listed because reflection cannot tell that a method is protected or internal. */
-const hidden = new Set(["constructor", "execute", "ask", "longPoll", "watchSource", "countLeased", "stopRenewing"]);
+const hidden = new Set([
+  "constructor",
+  "execute",
+  "ask",
+  "longPoll",
+  "watchSource",
+  "listPage",
+  "write",
+  "countLeased",
+  "stopRenewing",
+]);
 
 /** A method that `prototype` has or inherits. */
 export interface PublicMethod {

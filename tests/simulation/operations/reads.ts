@@ -5,7 +5,7 @@
  * @module
  */
 import { expectAnswer } from "../../../kv/client/results.ts";
-import type { Page, RangeOptions } from "../../../kv/client/options.ts";
+import type { Listing, Page, RangeOptions } from "../../../kv/client/options.ts";
 import { maxPageKeys } from "../../../kv/limits.ts";
 import type { ReadResult } from "../../../kv/state/store.ts";
 import { mergedSizes, type PrefixSize, type RangeEntry } from "../../../kv/operations/answers.ts";
@@ -95,6 +95,36 @@ export const clerkReads = {
     return client.call(() => client.clerk.ttl(key), (remainingMs) => client.model.observeTtl(key, remainingMs ?? 0));
   },
   getJson: (client) => getAs(client, (key) => client.clerk.getJson(key), parseJson),
+  getMany(client) {
+    const keys = Array.from({ length: 1 + client.random.integer(3) }, () => client.args.key());
+    return client.call(() => client.clerk.getMany(keys, client.readOptions()), (found) => {
+      client.model.observe(found.map((one, at) => ({ ...one, key: keys[at] ?? "" })), keys);
+    });
+  },
+  list(client) {
+    const { args, model, random } = client;
+    const [prefix, first] = [args.prefix(), random.chance(0.3) ? args.bound() : null];
+    const [separator, limit] = [random.pick(["/", ":", "📁", "a/", "\uffff"]), args.integer([1, 2, maxPageKeys])];
+    const readAll = async (): Promise<Listing[]> => {
+      const pages = [await client.clerk.list({ prefix, separator, limit, cursor: first })];
+      for (let cursor; (cursor = pages.at(-1)?.cursor ?? null) !== null;) {
+        pages.push(await client.clerk.list({ prefix, separator, limit, cursor }));
+      }
+      return pages;
+    };
+    return client.call(readAll, (pages) => {
+      const [entries, folders] = [pages.flatMap((page) => page.entries), pages.flatMap((page) => page.folders)];
+      client.expectVisible([...entries.map(({ key }) => key), ...folders]);
+      const nameOf = (key: string): string => {
+        const [head, ...rest] = key.slice(prefix.length).split(separator);
+        return rest.length === 0 || !key.startsWith(prefix) ? key : prefix + head + separator;
+      };
+      const names = [...new Set(model.keys({ prefix }).map(nameOf))].filter((name) => name > nameOf(first ?? ""));
+      const isFolder = (name: string): boolean => name.slice(prefix.length).endsWith(separator);
+      expectSame(folders, names.filter(isFolder), "the list of folders");
+      model.observe(entries, names.filter((name) => !isFolder(name)));
+    });
+  },
   range(client) {
     const query = { ...drawRange(client), keysOnly: false };
     return client.call(() => client.clerk.range(optionsOf(client, query)), (page) => checkPage(client, query, page));
@@ -135,6 +165,8 @@ export const protocolReads = {
     });
   },
   ttl: clerkReads.ttl,
+  getMany: clerkReads.getMany,
+  list: clerkReads.list,
   rangeWithTtls(client) {
     const query = drawRange(client);
     return client.call(() => client.service.read({ ...query, kind: "rangeWithTtls" }), (answer) => {

@@ -4,18 +4,23 @@
  *
  * @module
  */
+import { Buffer } from "node:buffer";
 import { ClerkError } from "../../../kv/client/errors.ts";
+import type { TransactionStep, TransactionWrite } from "../../../kv/client/options.ts";
 import {
   deletedKeysPerCommand,
   largestNumber,
   maxDeletedKeys,
   maxKeyTtlMs,
+  maxResultEntries,
   maxTransactionOperations,
 } from "../../../kv/limits.ts";
+import type { TransactionResult } from "../../../kv/state/results.ts";
 import type { Outcome } from "../../../kv/state/store.ts";
-import type { Comparison, KeyWrite, Transaction } from "../../../kv/operations/transaction.ts";
+import type { Step, WriteStep } from "../../../kv/operations/steps.ts";
+import type { Branches, Comparison, Transaction } from "../../../kv/operations/transaction.ts";
 import type { Client, Generator } from "./client.ts";
-import { dayMs, type KeyOperation, type Result } from "./model.ts";
+import { dayMs, expectSame, type KeyOperation, type Result } from "./model.ts";
 
 /** Returns the number or value that an outcome carries, or the name of its failure. */
 export function resultOf(outcome: Outcome): Result {
@@ -45,7 +50,79 @@ const draw = {
     ({ kind: "increment", key: args.key(), by: args.integer([1, 0, -3, largestNumber, -largestNumber]) }) as const,
   putWithLease: (client: Client) => ({ ...draw.put(client), kind: "putWithLease", lease: drawLease(client) } as const),
   putWithTtl: (client: Client) => ({ ...draw.put(client), kind: "putWithTtl", ttlMs: drawTtl(client) } as const),
+  putKeepingTtl: (client: Client) => ({ ...draw.put(client), kind: "putKeepingTtl" } as const),
+  incrementWithTtl: (client: Client) =>
+    ({ ...draw.increment(client), kind: "incrementWithTtl", ttlMs: drawTtl(client) }) as const,
+  expire: (client: Client) => ({ kind: "expire", key: client.args.key(), ttlMs: drawTtl(client) } as const),
+  persist: ({ args }: Client) => ({ kind: "persist", key: args.key() } as const),
 };
+
+function drawWrite(client: Client): WriteStep {
+  return client.random.pick(Object.values(draw))(client);
+}
+
+function drawStep(client: Client): Step {
+  const { args, random } = client;
+  if (random.chance(0.5)) return drawWrite(client);
+  if (random.chance(0.5)) return { kind: "get", key: args.key() };
+  const bound = (): string | null => random.chance(0.2) ? args.bound() : null;
+  const selection = { prefix: args.prefix(), from: bound() ?? "", to: bound(), cursor: bound() };
+  const limit = args.integer([1, 3, maxResultEntries]);
+  return { kind: "range", ...selection, limit, reverse: random.chance(0.5), keysOnly: random.chance(0.3) };
+}
+
+/** Returns a write as a program spells it. */
+function spelledWrite(step: WriteStep): TransactionWrite {
+  switch (step.kind) {
+    case "putWithLease":
+      return { ...step, kind: "put" };
+    case "putKeepingTtl":
+      return { ...step, kind: "put", keepTtl: true };
+    case "incrementWithTtl":
+      return { ...step, kind: "increment" };
+    case "persist":
+      return { ...step, kind: "expire", ttlMs: null };
+    case "append":
+      if (typeof step.value === "string") return step;
+      return { kind: "append", key: step.key, bytes: Buffer.from(step.value).toString("hex") };
+    default:
+      return step;
+  }
+}
+
+function spelledStep(step: Step): TransactionStep {
+  if (step.kind !== "range") return step.kind === "get" ? step : spelledWrite(step);
+  const { to, ...range } = step;
+  return to === null ? range : { ...range, to };
+}
+
+/** Executes a write that may change the lifetime of its key, and checks that lifetime. */
+async function writeAndCheckTtl(client: Client, step: WriteStep, run: () => Promise<Result | void>): Promise<void> {
+  await client.write(step, run);
+  if (client.model.entry(step.key) === undefined) return;
+  client.model.observeTtl(step.key, await client.clerk.ttl(step.key) ?? 0);
+}
+
+/** Tests `update` or `updateJson`. Another write may come between the read and the write of the first attempt. */
+async function update(client: Client, isJson: boolean): Promise<void> {
+  const { args, clerk, model, random } = client;
+  const key = args.ownKey();
+  const parse = (text: string): unknown => isJson ? JSON.parse(text) : text;
+  const interfere = (): Promise<void> => execute(client, { kind: "putKeepingTtl", key, value: `"${client.unique()}"` });
+  if (model.entry(key) !== undefined) await interfere();
+  let interferences = random.integer(3);
+  const text = random.chance(0.2) ? null : `"${client.unique()}"`;
+  const change = async (current: unknown): Promise<unknown> => {
+    const { value } = model.entry(key) ?? {};
+    expectSame(current, value === undefined ? null : parse(String(value)), "the value that update passes");
+    if (interferences-- > 0) await interfere();
+    return text === null ? null : parse(text);
+  };
+  const written = await (isJson ? clerk.updateJson(key, change) : clerk.update(key, change as () => Promise<string>));
+  expectSame([written, interferences], [text && parse(text), -1], "the result of update, and its remaining retries");
+  const step = text === null ? { kind: "delete", key } as const : { kind: "putKeepingTtl", key, value: text } as const;
+  await writeAndCheckTtl(client, step, () => Promise.resolve());
+}
 
 async function drawVersion(client: Client, key: string): Promise<number> {
   const version = await client.versionOf(key);
@@ -69,6 +146,13 @@ function optionsOf(put: KeyOperation): { lease?: number; ttlMs?: number } {
 }
 
 async function drawTransaction(client: Client): Promise<Transaction> {
+  return { kind: "transaction", ...await drawBranches(client, drawWrite) };
+}
+
+async function drawBranches<Item extends Step>(
+  client: Client,
+  drawItem: (client: Client) => Item,
+): Promise<Branches<Item | WriteStep>> {
   const { args, random, model } = client;
   const comparisons: Comparison[] = [];
   for (let count = random.integer(3); count > 0; count--) {
@@ -80,8 +164,7 @@ async function drawTransaction(client: Client): Promise<Transaction> {
       comparisons.push({ kind: "value", key, value: value.slice(0, value.length > 10_000 ? 0 : undefined) });
     }
   }
-  const writes = (): KeyWrite[] =>
-    Array.from({ length: random.integer(4) }, () => random.pick(Object.values(draw))(client));
+  const writes = (): (Item | WriteStep)[] => Array.from({ length: random.integer(4) }, () => drawItem(client));
   const [then, otherwise] = [writes(), writes()];
   if (random.chance(0.02)) {
     args.expectRefusal("invalid");
@@ -90,7 +173,7 @@ async function drawTransaction(client: Client): Promise<Transaction> {
   // A transaction without keys is not within any prefix, so an access token that is restricted to a prefix may not send
   // it.
   if (comparisons.length + then.length + otherwise.length === 0) args.needsAllKeys();
-  return { kind: "transaction", comparisons, then, else: otherwise };
+  return { comparisons, then, else: otherwise };
 }
 
 /** The write generators, by Clerk method. */
@@ -135,9 +218,19 @@ export const clerkWrites = {
     return client.write(operation, () => client.clerk.deletePrefix(prefix));
   },
   increment(client) {
-    const increment = draw.increment(client);
-    return client.write(increment, () => client.clerk.increment(increment.key, increment.by));
+    const step = client.random.pick([draw.increment, draw.incrementWithTtl])(client);
+    return writeAndCheckTtl(client, step, () => client.clerk.increment(step.key, step.by, optionsOf(step)));
   },
+  expire(client) {
+    const step = client.random.pick([draw.expire, draw.persist])(client);
+    return writeAndCheckTtl(
+      client,
+      step,
+      () => client.clerk.expire(step.key, optionsOf(step).ttlMs ?? null).then(Number),
+    );
+  },
+  update: (client) => update(client, false),
+  updateJson: (client) => update(client, true),
   compareAndSet(client) {
     const put = client.random.pick([draw.put, draw.putWithTtl])(client);
     const { key, value } = put;
@@ -152,8 +245,19 @@ export const clerkWrites = {
   async transaction(client) {
     const operation = await drawTransaction(client);
     const compare = operation.comparisons.map(({ kind: _kind, ...comparison }) => comparison);
-    const transaction = { compare, then: operation.then, else: operation.else };
+    const transaction = { compare, then: operation.then.map(spelledWrite), else: operation.else.map(spelledWrite) };
     await client.write(operation, () => client.clerk.transaction(transaction).then(Number));
+  },
+  async txn(client) {
+    const branches = await drawBranches(client, drawStep);
+    const compare = branches.comparisons.map(({ kind: _kind, ...comparison }) => comparison);
+    const transaction = { compare, then: branches.then.map(spelledStep), else: branches.else.map(spelledStep) };
+    let result = null as TransactionResult | null;
+    await client.write({ kind: "txn", ...branches, hasFallback: false }, async () => {
+      result = await client.clerk.txn(transaction);
+      return Number(result.succeeded);
+    });
+    if (result !== null) client.model.observeSteps(result.results);
   },
 } satisfies Record<string, Generator>;
 
@@ -165,6 +269,11 @@ export const protocolWrites = {
   increment: (client) => execute(client, draw.increment(client)),
   putWithLease: (client) => execute(client, draw.putWithLease(client)),
   putWithTtl: (client) => execute(client, draw.putWithTtl(client)),
+  putKeepingTtl: (client) => execute(client, draw.putKeepingTtl(client)),
+  incrementWithTtl: (client) => execute(client, draw.incrementWithTtl(client)),
+  expire: (client) => execute(client, draw.expire(client)),
+  persist: (client) => execute(client, draw.persist(client)),
+  txn: clerkWrites.txn,
   putIfVersionWithTtl: async (client) => await execute(client, await drawPutIfVersionWithTtl(client)),
   putIfVersion: async (client) => await execute(client, await drawPutIfVersion(client)),
   transaction: async (client) => await execute(client, await drawTransaction(client)),

@@ -42,7 +42,7 @@ Deno.test("shards: before cluster version 7, a group refuses a shard with a TTL,
   two.machine.usesVersion(6);
   const results = one.chunks(2, 0, 2, 10_000).map((chunk) => two.run({ kind: "install", chunk }));
   assertEquals(results, [{ kind: "refused", reason: "damaged" }]);
-  assertEquals(two.machine.state.gaining.get(0)?.needsTtls, true);
+  assertEquals(two.machine.state.gaining.get(0)?.neededVersion, 7);
   two.machine.usesVersion(7);
   transfer(one, two, 0, 2);
   assertEquals(two.value(0), "v");

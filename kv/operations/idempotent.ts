@@ -1,0 +1,134 @@
+/**
+ * Operations with idempotency keys; see `kv/state/idempotency.ts`.
+ *
+ * @module
+ */
+import { idempotencyReserveBytes, maxDeletedKeys, maxRetentionMs } from "../limits.ts";
+import { idempotencyMemory } from "../state/idempotency.ts";
+import { type Outcome, outcomeShape } from "../state/store.ts";
+import { idempotencyKeysSince } from "../version.ts";
+import type { KvState, OperationDefinition } from "./operation.ts";
+import type { IntegerLimits, TextLimits } from "../../raft/encoding/fields.ts";
+import { type ListLimits, OneOf } from "../../raft/encoding/shape.ts";
+import { fingerprintBytes, forgottenPerKey, recordOf } from "../../raft/service/idempotency.ts";
+import type { CommandContext } from "../../raft/service/served_machine.ts";
+
+/**
+ * Executes an operation unless its idempotency key is known, and stores the outcome. If the key is known, returns the
+ * stored outcome, or a failure if the key was used for a different request.
+ */
+export interface Idempotent<Inner> {
+  readonly kind: "idempotent";
+  /** The name of the caller's access token, or "" without one. Each owner has its own keys. */
+  readonly owner: string;
+  /** A hash of the idempotency key, as a Latin-1 string. */
+  readonly id: string;
+  /** A hash of the request, as a Latin-1 string. */
+  readonly fingerprint: string;
+  /** The minimum time for which the outcome is stored, in milliseconds. */
+  readonly retentionMs: number;
+  /** Whether the record may exceed the quota by `idempotencyReserveBytes`, so that a full store can be emptied. */
+  readonly usesReserve: boolean;
+  /** If true, nothing is stored for a `txn` whose comparisons fail, so that the request can make another attempt. */
+  readonly isAttempt: boolean;
+  /** The operation. Without one, the command only binds the key to the fingerprint, and returns 0. */
+  readonly operations: readonly Inner[];
+}
+
+const owner: TextLimits = { name: "the owner", least: 0, most: 64 };
+const hash = (name: string): TextLimits => ({ name, least: 0, most: fingerprintBytes });
+const [id, request] = [hash("the id"), hash("the fingerprint")];
+/** The limits of the time for which an idempotency key is stored. */
+export const retentionMs: IntegerLimits = { name: "idempotency.retentionMs", least: 1, most: maxRetentionMs };
+const single: ListLimits = { name: "operations", item: "operation", most: 1 };
+
+/**
+ * The size that is set aside for a record before its operation runs, in bytes. The results of a transaction can be
+ * larger, so the store may exceed its quota by the size of one result.
+ */
+const usualRecordBytes = fingerprintBytes + 16;
+
+const storeFull: Outcome = { kind: "failed", reason: "storeFull" };
+
+/** Returns the definition of {@link Idempotent}, which can wrap the operations in `definitions`. */
+export function idempotentOf<Inner extends { readonly kind: string }>(
+  definitions: readonly OperationDefinition<Inner, Outcome>[],
+): OperationDefinition<Idempotent<Inner>, Outcome> {
+  const shape = new OneOf<Inner>("operation", definitions);
+  const byKind = new Map(definitions.map((definition) => [definition.kind, definition]));
+  return {
+    kind: "idempotent",
+    code: 33,
+    since: idempotencyKeysSince,
+    scope: "store",
+    maxResultBytes: 0,
+    verb: "register the idempotency key",
+    fields: (io, it) => ({
+      kind: "idempotent",
+      owner: io.text(it.owner, owner),
+      id: io.binary(it.id, id),
+      fingerprint: io.binary(it.fingerprint, request),
+      retentionMs: io.integer(it.retentionMs, retentionMs),
+      usesReserve: io.boolean(it.usesReserve, "usesReserve"),
+      isAttempt: io.boolean(it.isAttempt, "isAttempt"),
+      operations: io.list(it.operations, shape, single),
+    }),
+    apply: (state, it, context) =>
+      executeOnce(state, it, context, (inner) => byKind.get(inner.kind)?.apply(state, inner, context) ?? 0),
+  };
+}
+
+function executeOnce<Inner>(
+  { store, idempotency }: KvState,
+  it: Idempotent<Inner>,
+  { clusterTimeMs }: CommandContext,
+  execute: (operation: Inner) => Outcome,
+): Outcome {
+  const [operation] = it.operations;
+  // Keys must be Latin-1 strings. The name of a token needs no escaping.
+  const key = it.id.padEnd(fingerprintBytes, "\0") + encodeURIComponent(it.owner);
+  const fingerprint = it.fingerprint.padEnd(fingerprintBytes, "\0");
+  idempotency.forgetExpired(clusterTimeMs, forgottenPerKey);
+  const known = idempotency.recall(key, fingerprint);
+  if (known.kind === "reused") return { kind: "idempotencyKeyReused" };
+  if (known.kind === "repeated") return operation === undefined ? 0 : { kind: "replayed", record: known.record };
+
+  const { quotaBytes } = store;
+  const recordBytes = idempotencyMemory(key, usualRecordBytes);
+  if (store.bytes + recordBytes > quotaBytes + (it.usesReserve ? idempotencyReserveBytes : 0)) return storeFull;
+  store.quotaBytes -= recordBytes;
+  const outcome = operation === undefined ? null : execute(operation);
+  store.quotaBytes = quotaBytes;
+  if (outcome === null || isFinal(outcome, it.isAttempt)) {
+    idempotency.remember(key, recordOf(fingerprint, outcome, outcomeShape), clusterTimeMs + it.retentionMs);
+  }
+  return outcome ?? 0;
+}
+
+/** Whether an outcome is the answer to its request. After "storeFull", a retry may succeed. */
+function isFinal(outcome: Outcome, isAttempt: boolean): boolean {
+  if (typeof outcome === "number") return true;
+  if (outcome.kind === "results") return outcome.succeeded || !isAttempt;
+  return !("reason" in outcome && outcome.reason === "storeFull");
+}
+
+/** Removes up to `limit` idempotency keys whose retention time has ended. Returns their number. */
+interface ExpireIdempotencyKeys {
+  readonly kind: "expireIdempotencyKeys";
+  readonly limit: number;
+}
+
+const limit: IntegerLimits = { name: "limit", least: 1, most: maxDeletedKeys };
+
+/** See {@link ExpireIdempotencyKeys}. */
+export const expireIdempotencyKeys: OperationDefinition<ExpireIdempotencyKeys> = {
+  kind: "expireIdempotencyKeys",
+  code: 34,
+  since: idempotencyKeysSince,
+  scope: "store",
+  maxResultBytes: 0,
+  leaderOnly: true,
+  verb: "expire idempotency keys",
+  fields: (io, it) => ({ kind: "expireIdempotencyKeys", limit: io.integer(it.limit, limit) }),
+  apply: ({ idempotency }, it, { clusterTimeMs }) => idempotency.forgetExpired(clusterTimeMs, it.limit),
+};

@@ -1,0 +1,109 @@
+/**
+ * Reads keys in order, one page at a time. Queries and transactions share this code.
+ *
+ * @module
+ */
+import type { Store } from "../state/store.ts";
+import { endOfPrefix } from "../values.ts";
+import type { RangeEntry } from "./answers.ts";
+import { utf8Bytes } from "../../raft/encoding/fields.ts";
+
+/** A selection of keys, ordered by their UTF-16 code units. */
+export interface KeySelection {
+  /** The prefix that all keys must have. */
+  readonly prefix: string;
+  /** The inclusive lower bound. */
+  readonly from: string;
+  /** The exclusive upper bound, or null if there is no upper bound. */
+  readonly to: string | null;
+}
+
+/** Selects a page of a range. */
+export interface PageSelection extends KeySelection {
+  /** The `cursor` of the previous page; null for the first page. */
+  readonly cursor: string | null;
+  /** The maximum number of keys in the page. A page is also limited in bytes. */
+  readonly limit: number;
+  /** Whether to return the keys in descending order. */
+  readonly reverse: boolean;
+  /** Whether to omit the values. */
+  readonly keysOnly: boolean;
+}
+
+/** Selects a page of the keys and folders directly under a prefix. */
+export interface ListSelection extends Pick<PageSelection, "prefix" | "cursor" | "limit" | "keysOnly"> {
+  /** The string that ends the name of a folder. */
+  readonly separator: string;
+}
+
+interface StorePage {
+  readonly entries: readonly RangeEntry[];
+  /** The cursor for the next page; null on the last page. */
+  readonly cursor: string | null;
+}
+
+/**
+ * Returns the inclusive lower and exclusive upper bound of a selection. The upper bound is undefined if there is none.
+ */
+export function boundsOf({ prefix, from, to }: KeySelection): [from: string, until: string | undefined] {
+  const end = endOfPrefix(prefix);
+  const until = to === null ? end : end === undefined || to < end ? to : end;
+  return [from > prefix ? from : prefix, until];
+}
+
+/** Bytes that an entry adds to a page in addition to its key and value. */
+export const entryOverheadBytes = 16;
+
+/** Returns a page of at most `maxBytes`, but with at least one entry unless the range is empty. */
+export function readPage(store: Store, selection: PageSelection, maxBytes: number): StorePage {
+  const { limit, keysOnly, reverse, cursor } = selection;
+  let [from, until] = boundsOf(selection);
+  if (cursor !== null && reverse && (until === undefined || cursor < until)) until = cursor;
+  // The smallest string greater than a key is the key followed by NUL.
+  if (cursor !== null && !reverse && cursor >= from) from = `${cursor}\0`;
+  const entries: RangeEntry[] = [];
+  let bytes = 0;
+  for (const [key, entry] of reverse ? store.entries.rangeBack(from, until) : store.entries.range(from, until)) {
+    bytes += utf8Bytes(key) + (keysOnly ? 0 : entry.bytes) + entryOverheadBytes;
+    if (isFull(entries, limit, bytes > maxBytes)) return { entries, cursor: entries.at(-1)?.key ?? null };
+    entries.push({ key, version: entry.version, value: keysOnly ? "" : entry.value });
+  }
+  return { entries, cursor: null };
+}
+
+/**
+ * Like {@link readPage}, but all keys that have the separator after the prefix are replaced by their *folder*: an entry
+ * with version 0, whose key ends with the first such separator. A folder costs one lookup, however many keys it has.
+ */
+export function readList(store: Store, selection: ListSelection, maxBytes: number): StorePage {
+  const { prefix, separator, cursor, limit, keysOnly } = selection;
+  const folderOf = (key: string): string | null => {
+    const at = key.startsWith(prefix) ? key.indexOf(separator, prefix.length) : -1;
+    return at < 0 ? null : key.slice(0, at + separator.length);
+  };
+  const after = (key: string): string | undefined => {
+    const folder = folderOf(key);
+    return folder === null ? `${key}\0` : endOfPrefix(folder);
+  };
+  const until = endOfPrefix(prefix);
+  const entries: RangeEntry[] = [];
+  let bytes = 0;
+  // Access tokens are checked against the prefix, so a cursor must not give access to keys outside the prefix.
+  for (let from = cursor === null || cursor < prefix ? prefix : after(cursor); from !== undefined;) {
+    const [first] = store.entries.range(from, until);
+    if (first === undefined) break;
+    const [key, { value, version, bytes: valueBytes }] = first;
+    const folder = folderOf(key);
+    bytes += utf8Bytes(folder ?? key) + (keysOnly || folder !== null ? 0 : valueBytes) + entryOverheadBytes;
+    if (isFull(entries, limit, bytes > maxBytes)) return { entries, cursor: entries.at(-1)?.key ?? null };
+    if (folder === null) entries.push({ key, version, value: keysOnly ? "" : value });
+    else entries.push({ key: folder, version: 0, value: "" });
+    from = after(key);
+  }
+  return { entries, cursor: null };
+}
+
+/** Whether a page ends before the next entry. A page has at least one entry, whatever its size. */
+function isFull({ length }: readonly RangeEntry[], limit: number, exceedsBytes: boolean): boolean {
+  return length === limit || (exceedsBytes && length > 0);
+}

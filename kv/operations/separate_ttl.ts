@@ -1,0 +1,111 @@
+/**
+ * Operations that change a key's TTL and its value independently of each other.
+ *
+ * @module
+ */
+import { maxKeyTtlMs } from "../limits.ts";
+import { separateTtlsSince } from "../version.ts";
+import { increment } from "./keys.ts";
+import { bytesToSet, permanent, setLifetime } from "./lifetime.ts";
+import { key, type OperationDefinition, value } from "./operation.ts";
+import { putWithTtl } from "./ttl.ts";
+import type { Value } from "../values.ts";
+import type { IntegerLimits } from "../../raft/encoding/fields.ts";
+
+const ttlMs: IntegerLimits = { name: "ttlMs", least: 1, most: maxKeyTtlMs };
+
+/**
+ * Replaces the TTL or lease of a key with a TTL. The value and the version stay, so watches see nothing. Returns 1 if
+ * the key exists, otherwise 0.
+ */
+export interface Expire {
+  readonly kind: "expire";
+  readonly key: string;
+  readonly ttlMs: number;
+}
+
+/** See {@link Expire}. */
+export const expire: OperationDefinition<Expire> = {
+  kind: "expire",
+  code: 36,
+  since: separateTtlsSince,
+  scope: "keys",
+  maxResultBytes: 0,
+  verb: "set the TTL of",
+  fields: (io, it) => ({ kind: "expire", key: io.text(it.key, key), ttlMs: io.integer(it.ttlMs, ttlMs) }),
+  apply(state, it, { clusterTimeMs }) {
+    if (state.store.entry(it.key) === undefined) return 0;
+    const lifetime = { lease: 0, expiresAtMs: clusterTimeMs + it.ttlMs };
+    if (!state.store.fits(bytesToSet(state, it.key, lifetime))) return { kind: "failed", reason: "storeFull" };
+    setLifetime(state, it.key, lifetime);
+    return 1;
+  },
+};
+
+/** Removes the TTL or lease of a key. Returns 1 if the key exists, otherwise 0. */
+export interface Persist {
+  readonly kind: "persist";
+  readonly key: string;
+}
+
+/** See {@link Persist}. */
+export const persist: OperationDefinition<Persist> = {
+  kind: "persist",
+  code: 37,
+  since: separateTtlsSince,
+  scope: "keys",
+  maxResultBytes: 0,
+  verb: "remove the TTL of",
+  fields: (io, it) => ({ kind: "persist", key: io.text(it.key, key) }),
+  apply(state, it) {
+    setLifetime(state, it.key, permanent);
+    return state.store.entry(it.key) === undefined ? 0 : 1;
+  },
+};
+
+/** Like `increment`, but a key that it creates gets a TTL. An existing key keeps its lifetime. Returns the sum. */
+export interface IncrementWithTtl {
+  readonly kind: "incrementWithTtl";
+  readonly key: string;
+  readonly by: number;
+  readonly ttlMs: number;
+}
+
+/** See {@link IncrementWithTtl}. */
+export const incrementWithTtl: OperationDefinition<IncrementWithTtl> = {
+  kind: "incrementWithTtl",
+  code: 38,
+  since: separateTtlsSince,
+  scope: "keys",
+  maxResultBytes: 0,
+  verb: "increment",
+  fields: (io, it) => ({
+    ...increment.fields(io, { ...it, kind: "increment" }),
+    kind: "incrementWithTtl",
+    ttlMs: io.integer(it.ttlMs, ttlMs),
+  }),
+  apply(state, { key, by, ttlMs }, context) {
+    if (state.store.entry(key) !== undefined) return state.store.increment(key, by);
+    const outcome = putWithTtl.apply(state, { kind: "putWithTtl", key, value: String(by), ttlMs }, context);
+    return typeof outcome === "number" ? by : outcome;
+  },
+};
+
+/** Replaces the value of a key, which keeps its TTL or lease. Returns the key's new version. */
+export interface PutKeepingTtl {
+  readonly kind: "putKeepingTtl";
+  readonly key: string;
+  readonly value: Value;
+}
+
+/** See {@link PutKeepingTtl}. */
+export const putKeepingTtl: OperationDefinition<PutKeepingTtl> = {
+  kind: "putKeepingTtl",
+  code: 39,
+  since: separateTtlsSince,
+  scope: "keys",
+  maxResultBytes: 0,
+  verb: "put",
+  fields: (io, it) => ({ kind: "putKeepingTtl", key: io.text(it.key, key), value: io.value(it.value, value) }),
+  apply: ({ store }, it) => store.put(it.key, it.value),
+};

@@ -1,0 +1,113 @@
+/**
+ * The store's idempotency keys; `raft/service/idempotency.ts` has the rules. They are charged to the quota, and move
+ * with their shard. They expire in plain cluster time, which includes downtime.
+ *
+ * @module
+ */
+import { idempotencyOverheadBytes, snapshotThresholds } from "../limits.ts";
+import type { CborValue } from "../../raft/encoding/cbor.ts";
+import { counterFrom, ShapeError } from "../../raft/encoding/fields.ts";
+import {
+  fingerprintBytes,
+  forgetExpired,
+  idempotencyTables,
+  keyOfExpiry,
+  recall,
+  remember,
+  sweepDelayMs,
+} from "../../raft/service/idempotency.ts";
+import { Records, timeOf } from "../../raft/service/records.ts";
+import { Buffer } from "node:buffer";
+
+const { results, expiries } = idempotencyTables;
+
+/** Returns the charge for an idempotency key whose record has `recordBytes`. */
+export function idempotencyMemory(key: string, recordBytes: number): number {
+  return 2 * key.length + recordBytes + idempotencyOverheadBytes;
+}
+
+/** The idempotency keys. Keys and records are Latin-1 strings. */
+export class IdempotencyTable {
+  readonly #records = new Records();
+  /** The earliest expiry time. It is cached, because it is read after every command. */
+  #firstExpiryMs = Infinity;
+  #memoryBytes = 0;
+
+  /** Number of keys. */
+  get size(): number {
+    return this.#records.count(results);
+  }
+
+  /** The memory of the table, which counts towards the store's quota. */
+  get memoryBytes(): number {
+    return this.#memoryBytes;
+  }
+
+  /** The cluster time at which the leader should remove expired keys; Infinity if there are no keys. */
+  get nextSweepMs(): number {
+    return this.#firstExpiryMs + sweepDelayMs;
+  }
+
+  /** Returns what is known about a key, given the fingerprint of the request that uses it now. */
+  recall(key: string, fingerprint: string): ReturnType<typeof recall> {
+    return recall(this.#records, key, fingerprint);
+  }
+
+  /** Stores the record of a new key until `untilMs`. */
+  remember(key: string, record: string, untilMs: number): void {
+    remember(this.#records, key, record, untilMs);
+    this.#memoryBytes += idempotencyMemory(key, record.length);
+    this.#firstExpiryMs = Math.min(this.#firstExpiryMs, untilMs);
+  }
+
+  /** Removes up to `limit` expired keys, and returns their number. */
+  forgetExpired(nowMs: number, limit: number): number {
+    if (nowMs < this.#firstExpiryMs) return 0;
+    const records = this.#records;
+    for (const key of records.due(expiries, nowMs, limit).map(keyOfExpiry)) {
+      this.#memoryBytes -= idempotencyMemory(key, records.get(results + key)?.length ?? 0);
+    }
+    const count = forgetExpired(records, nowMs, limit);
+    const [first] = records.records(expiries);
+    this.#firstExpiryMs = first === undefined ? Infinity : timeOf(first[0]);
+    return count;
+  }
+
+  /** Returns the digest of a state together with this table. An empty table leaves the digest unchanged. */
+  digestWith(stateDigest: number): number {
+    return this.#records.digestWith(stateDigest);
+  }
+
+  /** Returns the table as it is now, for a snapshot: one list of `key, untilMs, record, …` for each frame. */
+  freeze(): Iterable<CborValue[]> {
+    return framesOf(this.#records.view());
+  }
+
+  /** Adds a key from a snapshot. Throws a {@link ShapeError} if the fields are invalid. */
+  load([key, untilMs, record]: readonly CborValue[]): void {
+    if (!(key instanceof Uint8Array && record instanceof Uint8Array) || record.length < fingerprintBytes) {
+      throw new ShapeError("an idempotency key of the snapshot is malformed");
+    }
+    if (this.recall(latin1(key), "").kind !== "new") throw new ShapeError("an idempotency key occurs twice");
+    this.remember(latin1(key), latin1(record), counterFrom(untilMs, 1, "the expiry time of an idempotency key"));
+  }
+}
+
+function* framesOf(records: ReturnType<Records["view"]>): IterableIterator<CborValue[]> {
+  let fields: CborValue[] = [];
+  let bytes = 0;
+  for (const [expiry] of records.range(expiries)) {
+    const key = keyOfExpiry(expiry);
+    const record = records.get(results + key) ?? "";
+    fields.push(Buffer.from(key, "latin1"), timeOf(expiry), Buffer.from(record, "latin1"));
+    bytes += key.length + record.length;
+    if (bytes < snapshotThresholds.frameBytes) continue;
+    yield fields;
+    [fields, bytes] = [[], 0];
+  }
+  if (fields.length > 0) yield fields;
+}
+
+function latin1({ buffer, byteOffset, length }: Uint8Array): string {
+  return Buffer.from(buffer, byteOffset, length).toString("latin1");
+}

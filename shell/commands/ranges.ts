@@ -1,0 +1,236 @@
+/**
+ * mget, scan, ls and sizes.
+ *
+ * @module
+ */
+import type { Listing, Page, RangeEntry, RangeOptions } from "../../mod.ts";
+import { isUnknownKind } from "../../raft/internal.ts";
+import { type Flags, jsonOption, wideOption } from "../common/command.ts";
+import { CommandFailed, UsageError } from "../common/failure.ts";
+import {
+  cut,
+  palette,
+  renderBytes,
+  renderField,
+  renderForTerminal,
+  renderPair,
+  renderTable,
+  renderValue,
+} from "../common/render.ts";
+import { call, columnsFor, type ShellCommand, type ShellContext } from "../common/session.ts";
+
+/** The commands that read several keys. */
+export const rangeCommands: readonly ShellCommand[] = [
+  {
+    name: "mget",
+    arguments: "<keys...>",
+    usage: "<key>...",
+    description: "Print several keys with their values, read at one moment; missing keys are left out",
+    options: [["--json", "Print JSON Lines"], wideOption],
+    run: printKeys,
+  },
+  {
+    name: "scan",
+    usage: "[--prefix P] [--from K] [--to K] [--limit N]",
+    description: "Print keys with their values, in order; on a terminal, long lines are truncated",
+    options: [
+      ["--prefix <prefix>", "Only keys with this prefix"],
+      ["--from <key>", "Lower bound of the keys (inclusive)"],
+      ["--to <key>", "Upper bound of the keys (exclusive)"],
+      ["--limit <count:integer>", "Maximum number of keys; default: 100 on a terminal, otherwise all"],
+      ["--reverse", "In descending order"],
+      ["--keys", "Print only the keys"],
+      ["--count", "Print only the number of keys"],
+      ["--json", "Print JSON Lines"],
+      wideOption,
+    ],
+    run: scan,
+  },
+  {
+    name: "ls",
+    arguments: "[prefix]",
+    description: "Print the keys and folders directly under a prefix, such as users/",
+    options: [["--separator <separator>", 'The string that ends the name of a folder; "/" by default'], [
+      "--json",
+      "Print JSON Lines",
+    ]],
+    run: listFolder,
+  },
+  {
+    name: "sizes",
+    usage: "[--prefix P] [--separators S] [--limit N]",
+    description: "Print the number of keys and their size for each prefix; sorted by size",
+    options: [
+      ["--prefix <prefix>", "Only keys with this prefix, grouped by the next part of the key"],
+      ["--separators <characters>", 'Characters that mark the end of a prefix; "/:" by default'],
+      ["--limit <count:integer>", "Maximum number of prefixes; default: 20 on a terminal, otherwise all"],
+      jsonOption,
+    ],
+    run: printSizes,
+  },
+];
+
+/** `mget KEY...`: prints the existing keys as `scan` does. */
+async function printKeys(context: ShellContext, flags: Flags, keys: readonly string[]): Promise<void> {
+  const found = await call(context, "get", "", (options) => context.clerk.getMany(keys, options));
+  const entries = found.map((one, at) => ({ ...one, key: keys[at] ?? "" })).filter(({ version }) => version > 0);
+  const asJson = flags.isSet("json");
+  if (context.output.isTerminal && !asJson) return printTable(context, flags, entries);
+  for (const entry of entries) context.output.result(lineOf(entry, asJson, false));
+}
+
+/** `ls [PREFIX]`: prints one name per line, in order. The names of folders end with the separator. */
+async function listFolder(context: ShellContext, flags: Flags, [prefix = ""]: readonly string[]): Promise<void> {
+  const { output } = context;
+  const selection = { prefix, separator: flags.text("separator") ?? "/", values: false };
+  let cursor: string | null = null;
+  do {
+    const page: Listing = await call(
+      context,
+      "scan",
+      "",
+      (options) => context.clerk.list({ ...selection, cursor, ...options }),
+    );
+    const lines = [
+      ...page.folders.map((folder) => [folder, { folder }] as const),
+      ...page.entries.map(({ key, version }) => [key, { key, version }] as const),
+    ].sort(([left], [right]) => left < right ? -1 : 1);
+    if (output.isTerminal && cursor === null && lines.length === 0) output.note("No keys");
+    for (const [name, fields] of lines) {
+      const text = renderField(name, /[\n\t]/);
+      output.result(flags.isSet("json") ? JSON.stringify(fields) : output.isTerminal ? renderForTerminal(text) : text);
+    }
+    cursor = page.cursor;
+  } while (cursor !== null);
+}
+
+/** Default `--limit` of `scan` on a terminal. Output to a pipe or a file is unlimited. */
+const terminalLimit = 100;
+
+/**
+ * `scan`: prints entries in key order. A terminal gets a table. Pipes and files get `key TAB value` lines or JSON
+ * Lines.
+ */
+async function scan(context: ShellContext, flags: Flags): Promise<void> {
+  const range: RangeOptions = { ...rangeOf(flags), reverse: flags.isSet("reverse") };
+  if (flags.isSet("count")) {
+    const unused = ["limit", "reverse", "keys"].find((name) => flags.has(name));
+    if (unused !== undefined) {
+      throw new UsageError(`Cannot use --count with --${unused}: --count counts all keys in the range`);
+    }
+    const count = await call(
+      context,
+      "scan",
+      range.prefix ?? "",
+      (options) => context.clerk.count({ ...rangeOf(flags), ...options }),
+    );
+    return context.output.result(flags.isSet("json") ? JSON.stringify({ count }) : String(count));
+  }
+  const asJson = flags.isSet("json");
+  const isTable = context.output.isTerminal && !asJson;
+  const limit = flags.integer("limit", 1) ?? (isTable ? terminalLimit : Infinity);
+  const shown: RangeEntry[] = [];
+  let left = limit;
+  let cursor: string | null = null;
+  do {
+    // Request one key more than is printed. The extra key shows whether more keys follow, and where the next scan
+    // should start.
+    const part: RangeOptions = { ...range, cursor, limit: Math.min(left + 1, 1000) };
+    const page: Page<RangeEntry> = await call(
+      context,
+      "scan",
+      range.prefix ?? "",
+      (options) => context.clerk.range({ ...part, ...options }),
+    );
+    const entries = page.entries.slice(0, left);
+    if (isTable) shown.push(...entries);
+    else for (const entry of entries) context.output.result(lineOf(entry, asJson, flags.isSet("keys")));
+    const next = page.entries[left];
+    if (next !== undefined) {
+      // `--to` is exclusive, but `--from` is inclusive.
+      const bound = range.reverse
+        ? "the last key to --to"
+        : `the next key, ${renderForTerminal(JSON.stringify(next.key))}, to --from`;
+      context.output.note(`There are more keys; to continue, pass ${bound}`);
+      break;
+    }
+    left -= entries.length;
+    cursor = page.cursor;
+  } while (cursor !== null);
+  if (isTable) printTable(context, flags, shown);
+}
+
+function rangeOf(flags: Flags): RangeOptions {
+  const [prefix, from, to] = [flags.text("prefix"), flags.text("from"), flags.text("to")];
+  return {
+    ...(prefix === null ? {} : { prefix }),
+    ...(from === null ? {} : { from }),
+    ...(to === null ? {} : { to }),
+  };
+}
+
+function lineOf({ key, value, version }: RangeEntry, asJson: boolean, keysOnly: boolean): string {
+  if (!asJson) return keysOnly ? renderField(key, /[\n\t]/) : renderPair(key, value);
+  if (keysOnly) return JSON.stringify({ key, version });
+  return JSON.stringify(typeof value === "string" ? { key, value, version } : { key, bytes: value.toHex(), version });
+}
+
+function printTable(context: ShellContext, flags: Flags, entries: readonly RangeEntry[]): void {
+  const colors = palette(context.output.colors);
+  const keysOnly = flags.isSet("keys");
+  const rows = entries.map(({ key, version, value }) => [
+    renderForTerminal(key).replaceAll("\n", "\\n"),
+    String(version),
+    ...(keysOnly ? [] : [renderForTerminal(renderValue(value)).replaceAll("\n", "\\n")]),
+  ]);
+  if (rows.length > 0) {
+    const table = renderTable(["key", ">version", ...(keysOnly ? [] : ["value"])], rows, colors);
+    const columns = columnsFor(context, flags);
+    context.output.result(table.split("\n").map((line, at) => at === 0 ? line : cut(line, columns)).join("\n"));
+  } else context.output.note("No keys");
+}
+
+/** Default `--limit` of `sizes` on a terminal. */
+const terminalSizes = 20;
+
+/** `sizes`: prints a table on a terminal. Pipes and files get `prefix TAB keys TAB bytes` lines or JSON Lines. */
+async function printSizes(context: ShellContext, flags: Flags): Promise<void> {
+  const { output } = context;
+  const [prefix, separators] = [flags.text("prefix") ?? "", flags.text("separators")];
+  const sizes = await call(
+    context,
+    "add up the sizes",
+    "",
+    (options) => context.clerk.sizes({ prefix, ...(separators === null ? {} : { separators }), ...options }),
+  )
+    .catch((error) => {
+      if (!isUnknownKind(String(error))) throw error;
+      throw new CommandFailed(
+        "Cannot add up the sizes: the leader runs an older Balsa, which does not support this; upgrade it",
+      );
+    });
+  const isTable = output.isTerminal && !flags.isSet("json");
+  const shown = sizes.slice(0, flags.integer("limit", 1) ?? (isTable ? terminalSizes : Infinity));
+  if (flags.isSet("json")) return shown.forEach((size) => output.result(JSON.stringify(size)));
+  if (!isTable) {
+    return shown.forEach(({ prefix, keys, bytes }) =>
+      output.result([renderField(prefix, /[\n\t]/), keys, bytes].join("\t"))
+    );
+  }
+  if (sizes.length === 0) return output.note("No keys");
+  const sum = (field: "keys" | "bytes"): number => sizes.reduce((total, size) => total + size[field], 0);
+  const allBytes = sum("bytes");
+  const rows = shown.map((size) => [
+    size.prefix === prefix ? "(other keys)" : renderForTerminal(size.prefix).replaceAll("\n", "\\n"),
+    String(size.keys),
+    renderBytes(size.bytes),
+    `${(100 * size.bytes / allBytes).toFixed(1)} %`,
+  ]);
+  output.result(renderTable(["prefix", ">keys", ">size", ">share"], rows, palette(output.colors)));
+  const rest = sizes.length - shown.length;
+  output.note(
+    `${sum("keys")} keys take ${renderBytes(allBytes)}${
+      rest === 0 ? "" : `; ${rest} more ${rest === 1 ? "prefix is" : "prefixes are"} not shown (see --limit)`
+    }`,
+  );
+}

@@ -1,0 +1,170 @@
+/** Writes with idempotency keys, through Clerks on a simulated cluster. */
+import { assert, assertEquals, assertRejects, assertStringIncludes, assertThrows } from "@std/assert";
+import type { Clerk } from "../../../kv/client/clerk.ts";
+import { ClerkError, needsNewerCluster } from "../../../kv/client/errors.ts";
+import type { CallOptions, WriteOptions } from "../../../kv/client/options.ts";
+import { Simulation } from "../../../raft/testing/mod.ts";
+import { addToken } from "../../simulation/operations/administration.ts";
+import { KvCluster } from "../../support/simulated_cluster.ts";
+import { captureWarnings } from "../../support/warnings.ts";
+
+async function inCluster(
+  test: (cluster: KvCluster, simulation: Simulation) => Promise<void>,
+  options?: ConstructorParameters<typeof KvCluster>[1],
+): Promise<void> {
+  using simulation = new Simulation({ seed: 1 });
+  await simulation.run(async () => {
+    const cluster = new KvCluster(simulation, options);
+    await cluster.startAll();
+    await test(cluster, simulation);
+  }, { timeoutMs: 300_000 });
+}
+
+const codeOf = (error: unknown): string => error instanceof ClerkError ? error.code : String(error);
+
+Deno.test("idempotency keys: every write gets its first result after a failover and a restart, and runs once", () =>
+  inCluster(async (cluster) => {
+    await using first = cluster.client();
+    const lease = await first.grantLease(200_000);
+    const calls: ((clerk: Clerk, options: WriteOptions) => Promise<unknown>)[] = [
+      (clerk, options) => clerk.put("a", "1", options),
+      (clerk, options) => clerk.put("leased", "1", { ...options, lease }),
+      (clerk, options) => clerk.putJson("json", [1], { ...options, ttlMs: 200_000 }),
+      (clerk, options) => clerk.append("a", "2", options),
+      (clerk, options) => clerk.append("a", Uint8Array.of(1), options),
+      (clerk, options) => clerk.increment("a", 1, options),
+      (clerk, options) => clerk.putIfVersion("b", "new", 0, options),
+      (clerk, options) => clerk.putIfVersion("b", "again", 0, options),
+      (clerk, options) => clerk.compareAndSet("b", "new", "newer", options),
+      (clerk, options) => clerk.rename("b", "c", options),
+      (clerk, options) => clerk.expire("c", 200_000, options),
+      (clerk, options) => clerk.updateJson<number[]>("json", (list) => [...list ?? [], 2], options),
+      (clerk, options) => clerk.transaction({ then: [{ kind: "put", key: "d", value: Uint8Array.of(7) }] }, options),
+      (clerk, options) => clerk.txn({ then: [{ kind: "range" }, { kind: "delete", key: "d" }] }, options),
+      (clerk, options) => clerk.delete("c", options),
+      (clerk, options) => clerk.deletePrefix("j", options),
+      (clerk, options) => clerk.acquireLock("lock", 200_000, options),
+      (clerk, options) => clerk.grantLease(200_000, options),
+      (clerk, options) => clerk.revokeLease(lease, options),
+    ];
+    let replays = 0;
+    const runAll = async (clerk: Clerk): Promise<unknown[]> => {
+      const results = [];
+      for (const [at, call] of calls.entries()) {
+        results.push(await call(clerk, { idempotencyKey: `call ${at}`, onReplay: () => replays++ }).catch(codeOf));
+      }
+      return [results, (await clerk.range()).entries];
+    };
+    const expected = await runAll(first);
+    assertEquals([replays, await first.get("a")], [0, "13"]);
+    cluster.kill(cluster.leader() ?? "");
+    await using second = cluster.client("second", { sessions: false });
+    assertEquals(await runAll(second), expected);
+    await cluster.stopAll();
+    await cluster.startAll();
+    assertEquals(await runAll(first), expected);
+    assertEquals(replays, 2 * calls.length);
+  }, { maxRaftState: 1_000 }));
+
+Deno.test("idempotency keys: another request with the same key is refused, and an invalid one uses up no key", () =>
+  inCluster(async (cluster) => {
+    await using clerk = cluster.client();
+    const options = { idempotencyKey: "order 7" };
+    assertEquals(await clerk.increment("", 1, options).catch(codeOf), "invalid");
+    assertEquals(await Promise.all([1, 2, 3].map(() => clerk.increment("n", 1, options))), [1, 1, 1]);
+    const error = await assertRejects(() => clerk.increment("n", 2, options), ClerkError, '"order 7" was used');
+    assertEquals(error.code, "idempotencyKeyReused");
+    assertEquals(await clerk.update("n", () => "5", options).catch(codeOf), "idempotencyKeyReused");
+    for (const idempotencyKey of ["", "k".repeat(257), "\ud83d", 7 as never]) {
+      await assertRejects(() => clerk.increment("n", 1, { idempotencyKey }), ClerkError, "1 to 256 characters");
+    }
+    assertEquals(await clerk.increment("n", 1, { idempotencyKey: null }), 2);
+    assertThrows(() => cluster.client("other", { idempotency: { retentionMs: 0 } }), ClerkError, "retentionMs");
+  }));
+
+Deno.test("idempotency keys: a repeated update does not call its function, and a lost race is not its result", () =>
+  inCluster(async (cluster) => {
+    await using clerk = cluster.client();
+    await clerk.put("balance", "10");
+    let runs = 0;
+    const withdraw = async (balance: string | null): Promise<string> => {
+      if (runs++ === 0) await clerk.put("balance", "9");
+      if (Number(balance) < 8) throw new Error("too little money");
+      return String(Number(balance) - 8);
+    };
+    assertEquals(await clerk.update("balance", withdraw, { idempotencyKey: "w" }), "1");
+    await clerk.put("balance", "3");
+    assertEquals(await clerk.update("balance", withdraw, { idempotencyKey: "w" }), "1");
+    assertEquals([runs, await clerk.get("balance")], [2, "3"]);
+  }));
+
+Deno.test("idempotency keys: a repeated deletePrefix returns the total of its batches, and spares newer keys", () =>
+  inCluster(async (cluster) => {
+    await using clerk = cluster.client();
+    await Promise.all(Array.from({ length: 1_200 }, (_, at) => clerk.put(`old/${at}`, "")));
+    assertEquals(await clerk.deletePrefix("old/", { idempotencyKey: "d" }), 1_200);
+    await clerk.put("old/new", "");
+    assertEquals([await clerk.deletePrefix("old/", { idempotencyKey: "d" }), await clerk.count()], [1_200, 1]);
+  }, { size: 1 }));
+
+Deno.test("idempotency keys: each access token has its own, and reading in a transaction needs the right read", () =>
+  inCluster(async (cluster) => {
+    const connection = { ...cluster.platform(), timeoutMs: 10_000 };
+    const rights = { read: true, write: true, admin: false, prefix: null };
+    const add = (token: string | undefined, name: string, more: object): Promise<string> =>
+      addToken(cluster.addresses, { ...connection, token }, { ...rights, name, ...more });
+    const root = await add(undefined, "root", { admin: true });
+    await using one = cluster.client("one", { token: root });
+    await using two = cluster.client("two", { token: await add(root, "two", { read: false, prefix: "n" }) });
+    const options = { idempotencyKey: "same" };
+    const sums = [];
+    for (const clerk of [one, two, one, two]) sums.push(await clerk.increment("n", 1, options));
+    assertEquals(sums, [1, 2, 1, 2]);
+    assertEquals(await two.put("outside", "", { idempotencyKey: "new" }).catch(codeOf), "forbidden");
+    for (const idempotencyKey of [null, "read"]) {
+      const reading = two.txn({ else: [{ kind: "get", key: "n" }] }, { idempotencyKey });
+      await assertRejects(() => reading, ClerkError, "lacks the right read");
+    }
+    assert((await two.txn({ then: [{ kind: "delete", key: "n" }] })).succeeded);
+  }));
+
+Deno.test("idempotency keys: they use the quota for their retention time, and vanish without further writes", () =>
+  inCluster(async (cluster, simulation) => {
+    await using clerk = cluster.client("client", { idempotency: { retentionMs: 20_000 } });
+    await Promise.all(Array.from({ length: 700 }, (_, at) => clerk.delete("k", { idempotencyKey: String(at) })));
+    const storeBytes = (): number => cluster.server(cluster.leader() ?? "").status().storeBytes;
+    const usedBytes = storeBytes();
+    assert(usedBytes > 700 * 256);
+    await simulation.sleep(19_000);
+    assertEquals(storeBytes(), usedBytes);
+    await simulation.sleep(3_000);
+    assertEquals(storeBytes(), 0);
+  }));
+
+Deno.test("idempotency keys: a held lock or lease never comes from a stored result", () =>
+  inCluster(async (cluster) => {
+    using _warnings = captureWarnings();
+    await using clerk = cluster.client();
+    const options = { idempotencyKey: "same" } as CallOptions;
+    const ids = new Set<number>();
+    for (let round = 0; round < 2; round++) {
+      await using held = await clerk.lock("l", options);
+      await using lease = await clerk.lease(options);
+      ids.add(held.token).add(lease.id);
+    }
+    assertEquals(ids.size, 4);
+  }));
+
+Deno.test("idempotency keys: below cluster version 8 they are refused, and txn can fall back", () =>
+  inCluster(async (cluster) => {
+    await using clerk = cluster.client();
+    const error = await assertRejects(() => clerk.put("k", "v", { idempotencyKey: "a" }), ClerkError);
+    assert(needsNewerCluster(error));
+    assertStringIncludes(error.message, "version 8");
+    await cluster.stopAll();
+    await cluster.startAll({ version: 8 });
+    const then = [{ kind: "increment", key: "n" }] as const;
+    assertEquals(await clerk.txn({ then }, { fallback: true }), { succeeded: true, results: [] });
+    assertEquals(cluster.server(cluster.leader() ?? "").service.node.clusterVersion, 7);
+    assertEquals((await clerk.txn({ then })).results, [{ kind: "increment", value: 2, version: 2 }]);
+  }, { version: 7 }));

@@ -1,0 +1,59 @@
+/** The store's idempotency keys, at the level of the state machine. */
+import { assert, assertEquals, assertNotEquals } from "@std/assert";
+import { idempotencyReserveBytes } from "../../../kv/limits.ts";
+import { KvMachine } from "../../../kv/machine/machine.ts";
+import type { BareOperation } from "../../../kv/operations/mod.ts";
+import type { Outcome } from "../../../kv/state/store.ts";
+
+const storeFull = { kind: "failed", reason: "storeFull" } as const;
+
+function storeOf(maxBytes: number) {
+  const machine = new KvMachine({ maxBytes });
+  machine.bootstrapped(0);
+  let sequence = 0;
+  const run = (id: number, operation: BareOperation, clusterTimeMs = 1): Outcome => {
+    const key = { owner: "", id: String(id), fingerprint: "", retentionMs: 100, isAttempt: false };
+    const usesReserve = operation.kind === "delete";
+    const keyed = { kind: "idempotent", ...key, usesReserve, operations: [operation] } as const;
+    return machine.apply(keyed, { sequence: ++sequence, clusterTimeMs });
+  };
+  return { machine, run };
+}
+
+Deno.test("idempotency keys: a full store refuses new ones, answers repeats, and can be emptied with them", () => {
+  const { machine, run } = storeOf(10_000);
+  const put = { kind: "put", key: "k", value: "v".repeat(2_000) } as const;
+  let id = 0;
+  while (typeof run(id, put) === "number") id++;
+  assert(id > 10 && machine.state.store.bytes <= 10_000, `${id} keys use ${machine.state.store.bytes} bytes`);
+  assertEquals(run(id, put), storeFull);
+  assertEquals((run(0, put) as { kind: string }).kind, "replayed");
+  assertEquals(run(-1, { kind: "delete", key: "k" }), 1);
+  assertEquals(run(id, put), storeFull);
+  assertEquals(typeof run(id, { ...put, value: "" }), "number", "storeFull must not be stored as the result");
+  while (typeof run(++id, { kind: "delete", key: "missing" }) === "number");
+  assert(machine.state.store.bytes <= 10_000 + idempotencyReserveBytes);
+});
+
+Deno.test("idempotency keys: new keys alone remove the expired ones, at any rate", () => {
+  const { machine, run } = storeOf(1_000_000);
+  for (let id = 0; id < 5_000; id++) run(id, { kind: "delete", key: "k" }, 1 + Math.floor(id / 5));
+  assertEquals(machine.state.idempotency.size, 500);
+});
+
+Deno.test("idempotency keys: a snapshot keeps their results, expiry times, charges and digest", () => {
+  const { machine, run } = storeOf(10_000_000);
+  const value = new Uint8Array(100_000).fill(0xff);
+  run(0, { kind: "put", key: "k", value });
+  const digest = machine.digest();
+  const then = [{ kind: "get", key: "k" }] as const;
+  for (const id of [1, 2, 3]) run(id, { kind: "txn", comparisons: [], then, else: [], hasFallback: false }, 10 * id);
+  assertNotEquals(machine.digest(), digest);
+  const restored = new KvMachine();
+  const restoring = restored.restoring();
+  for (const slice of machine.snapshot()) restoring.push(slice);
+  restoring.end();
+  const stateOf = (one: KvMachine): unknown[] => [one.digest(), one.figures(), one.nextExpiryMs(0)];
+  assertEquals(stateOf(restored), stateOf(machine));
+  assertEquals(restored.apply({ kind: "expireIdempotencyKeys", limit: 9 }, { sequence: 9, clusterTimeMs: 119 }), 2);
+});
