@@ -159,6 +159,7 @@ export {
   type RangeEntry,
   type RangeOptions,
   type ReadResult,
+  type ReassignOptions,
   type RenewedLease,
   type SettleOptions,
   type ShardChange,

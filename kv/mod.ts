@@ -2,9 +2,9 @@
  * Low-level entry point: everything that the key/value store exports. Most programs need only the stable API in
  * `@balsa/balsa`.
  *
- * {@link KvServer} is a member of a cluster, and {@link Clerk} is its client. Keys are strings of 1 to 4096 bytes in UTF-8;
- * values are strings or bytes of up to 1 MiB. A missing key reads as "". Each write of a Clerk takes effect exactly once, even
- * when messages are lost or servers fail.
+ * {@link KvServer} is a member of a cluster, and {@link Clerk} is its client. Keys are strings of 1 to 4096 bytes in
+ * UTF-8; values are strings or bytes of up to 1 MiB. A missing key reads as "". Each write of a Clerk takes effect
+ * exactly once, even when messages are lost or servers fail.
  *
  * @example A single-node cluster and a Clerk
  * ```ts
@@ -90,6 +90,7 @@ export { maxKeyBytes, maxValueBytes } from "./limits.ts";
 export {
   type JoinOptions,
   type LeaveOptions,
+  type ReassignOptions,
   type SettleOptions,
   ShardController,
   type ShardControllerOptions,

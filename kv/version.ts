@@ -37,3 +37,9 @@ export const txnSince = 8;
 
 /** A key's TTL and its value can be changed independently, and an increment can give a new key a TTL. */
 export const separateTtlsSince = 8;
+
+/**
+ * A group serves a reassigned shard until the next owner asks for it; see rule 10 of `kv/shards/machine/machine.ts`.
+ * Clients of this version understand the hint that leads them to that group.
+ */
+export const gradualMovesSince = 8;

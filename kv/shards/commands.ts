@@ -14,6 +14,8 @@
  * | close | `[24]`; since cluster version 6 |
  * | configure, scoped | `[25, configuration]`: new shards start at a time-based sequence number; since cluster version 7 |
  * | countMemory | `[26]`; since cluster version 7 |
+ * | configure, gradual | `[27, configuration]`: like 25, but reassigned shards are served until they are frozen; since cluster version 8 |
+ * | freeze | `[28, shard, frozenAt]`; since cluster version 8 |
  *
  * A *copy* is the frozen data of a shard that was reassigned. The former owner keeps the copy until the new owner has
  * fetched it. An operator can *give up* a group, which declares it permanently dead. The copies that such a group holds
@@ -25,7 +27,13 @@
  */
 import type { Operation } from "../operations/mod.ts";
 import { kvProtocol } from "../protocol.ts";
-import { countMemorySince, hashTagsSince, keepVersionsSince, scopedShardsSince } from "../version.ts";
+import {
+  countMemorySince,
+  gradualMovesSince,
+  hashTagsSince,
+  keepVersionsSince,
+  scopedShardsSince,
+} from "../version.ts";
 import {
   configurationLayout,
   type GroupId,
@@ -101,9 +109,17 @@ export type GroupCommand =
   | ShardCommand
   /**
    * Applies the next configuration. With `isScoped`, new shards start at a time-based sequence number; see invariant 4
-   * of `store_identity.ts`.
+   * of `store_identity.ts`. With `isGradual`, which implies `isScoped`, each reassigned shard is served until its
+   * "freeze" command.
    */
-  | { readonly kind: "configure"; readonly configuration: ShardConfiguration; readonly isScoped?: boolean }
+  | {
+    readonly kind: "configure";
+    readonly configuration: ShardConfiguration;
+    readonly isScoped?: boolean;
+    readonly isGradual?: boolean;
+  }
+  /** Stops serving a reassigned shard, because its next owner is ready to fetch it. */
+  | { readonly kind: "freeze" } & CopyName
   /** Adds a chunk to a shard that the group is fetching from the former owner. */
   | { readonly kind: "install"; readonly chunk: CopyChunk }
   /**
@@ -173,10 +189,10 @@ export const chunkFields: FieldLayouts<Omit<CopyChunk, "shard">> = {
   isLast: boolean,
 };
 
-/** The commands for the group as a whole, as they are stored: `isScoped` selects one of two codes. */
+/** The commands for the group as a whole, as they are stored: "configure" has three codes. */
 type StoredCommand =
   | Exclude<GroupCommand, { readonly kind: "shard" | "configure" }>
-  | { readonly kind: "unscoped" | "scoped"; readonly configuration: ShardConfiguration };
+  | { readonly kind: "unscoped" | "scoped" | "gradual"; readonly configuration: ShardConfiguration };
 
 const storedCommands = union<StoredCommand>("group command", "kind", {
   unscoped: [17, { configuration: configurationLayout }],
@@ -189,15 +205,24 @@ const storedCommands = union<StoredCommand>("group command", "kind", {
   close: [24, {}],
   scoped: [25, { configuration: configurationLayout }],
   countMemory: [26, {}],
+  gradual: [27, { configuration: configurationLayout }],
+  freeze: [28, copyName],
 });
 
 function toStored(command: Exclude<GroupCommand, ShardCommand>): StoredCommand {
-  return command.kind === "configure" ? { ...command, kind: command.isScoped ? "scoped" : "unscoped" } : command;
+  if (command.kind !== "configure") return command;
+  return { ...command, kind: command.isGradual ? "gradual" : command.isScoped ? "scoped" : "unscoped" };
 }
 
 function fromStored(stored: StoredCommand): GroupCommand {
   if (!("configuration" in stored)) return stored;
-  return { kind: "configure", configuration: stored.configuration, isScoped: stored.kind === "scoped" };
+  const { kind, configuration } = stored;
+  return {
+    kind: "configure",
+    configuration,
+    isScoped: kind !== "unscoped",
+    ...kind === "gradual" && { isGradual: true },
+  };
 }
 
 /** Encodes a command for a shard from its encoded inner command. */
@@ -227,6 +252,7 @@ export const groupCommandCodec: CommandCodec<GroupCommand> = {
 
   sinceOf(command) {
     if (command.kind === "shard") return shardProtocol.sinceOf(command.command);
+    if (command.kind === "freeze" || (command.kind === "configure" && command.isGradual)) return gradualMovesSince;
     if (command.kind === "configure" && command.configuration.hashTags) return hashTagsSince;
     if (command.kind === "configure") return command.isScoped ? scopedShardsSince : 0;
     if (command.kind === "countMemory") return countMemorySince;

@@ -158,6 +158,10 @@ export type ShardRefusal =
   | { readonly kind: "foreignGroup"; readonly group: GroupId; readonly problem: string }
   /** The group cannot be given up, because a majority of its servers still answer. */
   | { readonly kind: "livingGroup"; readonly group: GroupId }
+  /** A group that would receive shards does not answer, or has no leader that serves. */
+  | { readonly kind: "silentReceiver"; readonly group: GroupId; readonly problem: string }
+  /** The shards that a group would own exceed its quota. */
+  | { readonly kind: "fullReceiver"; readonly group: GroupId; readonly bytes: number; readonly quotaBytes: number }
   /** There is no shard with that number. */
   | { readonly kind: "unknownShard"; readonly shard: number }
   /** The requested change to the access tokens is invalid. */
@@ -415,7 +419,8 @@ function balanced(shards: readonly GroupId[], groups: Groups): readonly GroupId[
     const count = owned.get(group);
     if (count !== undefined) owned.set(group, count + 1);
   }
-  // The groups with the most shards may keep one more than the others. The order is total, so the result is deterministic.
+  // The groups with the most shards may keep one more than the others. The order is total, so the result is
+  // deterministic.
   const byLoad = ids.toSorted((left, right) => (owned.get(right) ?? 0) - (owned.get(left) ?? 0) || left - right);
   const [share, extra] = [Math.floor(shards.length / ids.length), shards.length % ids.length];
   const capacity = new Map<GroupId, number>(byLoad.map((group, place) => [group, share + (place < extra ? 1 : 0)]));

@@ -50,6 +50,9 @@ interface Destination {
  */
 export type RequestFor = CborValue | ((version: number) => CborValue);
 
+/** If whole replies of this many bytes arrive within a timeout, the link is busy, and the next reply may be queued. */
+const largeReplyBytes = 4096;
+
 /** Opens connections, and shares them. */
 export class Connections {
   readonly #options: ConnectionsOptions;
@@ -92,7 +95,10 @@ export class Connections {
     return opening;
   }
 
-  /** Sends a request, which may depend on the server's version. Returns null if there is no reply in time. */
+  /**
+   * Sends a request, which may depend on the server's version. Returns null if there is no reply in time. The timeout
+   * starts again while a large reply is arriving, which may be this one or one ahead of it.
+   */
   async ask(destination: Destination, request: RequestFor, timeoutMs: number): Promise<CborValue | null> {
     const { clock } = this.#options;
     let connection: SharedConnection;
@@ -104,13 +110,19 @@ export class Connections {
     const { client } = connection;
     const body = typeof request === "function" ? request(client.server.version) : request;
     return await new Promise((resolve) => {
-      const sentAtMs = clock.monotonicMs();
-      const timer: Timer = clock.after(timeoutMs, () => {
-        cancel();
-        resolve(null);
-        // If no message at all has arrived since the request was sent, the connection is probably dead.
-        if (connection.lastHeardMs < sentAtMs) client.close(`no answer for ${timeoutMs} ms`);
-      });
+      const startTimer = (): Timer => {
+        const [startMs, startBytes] = [clock.monotonicMs(), client.receivedBytes];
+        return clock.after(timeoutMs, () => {
+          const isSilent = connection.lastHeardMs < startMs;
+          // Small replies to other requests are no sign of progress.
+          if (client.receivedBytes - startBytes >= (isSilent ? 1 : largeReplyBytes)) return void (timer = startTimer());
+          cancel();
+          resolve(null);
+          // If nothing at all has arrived, the connection is probably dead.
+          if (isSilent) client.close(`no answer for ${timeoutMs} ms`);
+        });
+      };
+      let timer = startTimer();
       const cancel = client.call(body, (outcome) => {
         timer.cancel();
         connection.lastHeardMs = clock.monotonicMs();
@@ -138,6 +150,8 @@ export class Connections {
       clusterName,
       token,
       nodeId,
+      // A chunk of a shard may take any time, as long as its bytes keep arriving.
+      ...nodeId !== undefined && { limits: { frameTimeoutMs: Infinity } },
       timeoutMs: connectTimeoutMs,
       signal: this.#closing.signal,
       onClosed: (reason) => {

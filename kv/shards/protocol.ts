@@ -36,7 +36,8 @@
  * server that is not the leader replies `[1, …]` with a leader hint. The reply `[9, number]` means that the group does
  * not serve the shard as of the configuration with that number. The client must then read the newest configuration, and
  * resend the unchanged request to the shard's owner. If the owner is still fetching the shard, it also replies with
- * code 9.
+ * code 9. To clients of version 8 and later, it replies `[9, number, group]` while the shard's transfer has not begun:
+ * that former owner still serves the shard, and the client may use it until it too replies with code 9.
  *
  * Sessions and leases belong to a shard and move with it. Open a session for each shard that you write to, and keep
  * using that session and its serial numbers when the shard moves. The index in an answer is not the group's log index,
@@ -44,9 +45,9 @@
  * moves with the shard. Sessions, leases and indexes are valid in one store only. See `store_identity.ts` for what a
  * client must do when `store` changes.
  *
- * **A watch** survives the move of its shard. Keep asking the former owner until it replies with code 9, then continue at
- * the new owner with the same index. The order matters because the new owner does not have the changes from before the
- * move. If a client asks the new owner for those changes, it gets the answer `[6, firstIndex]` ("compacted").
+ * **A watch** survives the move of its shard. Keep asking the former owner until it replies with code 9, then continue
+ * at the new owner with the same index. The order matters because the new owner does not have the changes from before
+ * the move. If a client asks the new owner for those changes, it gets the answer `[6, firstIndex]` ("compacted").
  *
  * The requests to a group's server:
  *
@@ -59,7 +60,8 @@
  *         | [22]                               groupStatus
  *         | [23, view]                         view: a snapshot of the group (`shards/machine/snapshot.ts`), in chunks as for a cluster
  *
- * source = [group, frozenAt, since]            the copy that `group` kept when configuration `frozenAt` reassigned the shard
+ * source = [group, frozenAt, since]            the copy that `group` kept when configuration `frozenAt` reassigned the
+ * shard
  *
  * reply = as for a cluster, and
  *       | [0, frozenAt, offset, bytes, isLast] reply to fetch
@@ -78,7 +80,8 @@
  * the copy only after it has applied configuration `since`. Normally `since` equals `frozenAt`. It is greater in one
  * case: the holder of a newer copy was declared dead, and the requester falls back to this older copy. A copy never
  * changes, so followers can answer a fetch too. Request the first chunk at offset 0, and each further chunk at the
- * offset where the previous one ended. All servers return the same bytes.
+ * offset where the previous one ended. All servers return the same bytes. From cluster version 8 on, the former owner
+ * serves the shard until the first fetch, which freezes it.
  *
  * @module
  */
@@ -162,7 +165,8 @@ export type CopyFailure = typeof copyFailures[number];
 export interface ShardStatus {
   /** The shard. */
   readonly shard: number;
-  /** "serving", "gaining" (still being fetched) or "lost" (reassigned, and kept until the new owner has it). */
+  /** "serving", "gaining" (still being fetched) or "lost" (reassigned, and kept until the new owner has it). A
+   * lost shard may still be served here until its transfer begins. */
   readonly state: string;
   /** Number of keys; 0 for a shard that is still being fetched. */
   readonly keys: number;

@@ -9,7 +9,7 @@ import { CborError, type CborValue } from "../encoding/cbor.ts";
 import { CborReader } from "../encoding/cbor_reader.ts";
 import type { Shape } from "../encoding/shape.ts";
 import { ShapeError } from "../encoding/fields.ts";
-import { nullable, text, toValue, union, unsigned } from "../encoding/layout.ts";
+import { nullable, optional, text, toValue, union, unsigned } from "../encoding/layout.ts";
 import type { NotDoneReason } from "../node/errors.ts";
 import { defineThresholds } from "../ports/thresholds.ts";
 import type { BodyReader, BodyWriter } from "../wire/rpc.ts";
@@ -23,8 +23,9 @@ export type Refusal =
   | { readonly kind: "expired" }
   /**
    * Not executed: in a sharded store, another group serves the shard, as of the shard configuration with this number.
+   * `group` is a hint: a former owner that may still serve the shard.
    */
-  | { readonly kind: "elsewhere"; readonly number: number }
+  | { readonly kind: "elsewhere"; readonly number: number; readonly group?: number | undefined }
   /** If the kind is `unknown` or `failed`, the command may have been executed. Otherwise it was not executed. */
   | { readonly kind: MessageKind; readonly message: string };
 
@@ -48,7 +49,7 @@ const refusals = union<Refusal>("reply", "kind", {
   overloaded: [6, { message: text }],
   diskFull: [7, { message: text }],
   tooManyWaiting: [8, { message: text }],
-  elsewhere: [9, { number: unsigned }],
+  elsewhere: [9, { number: unsigned, group: optional(unsigned) }],
   forbidden: [10, { message: text }],
   failed: [11, { message: text }],
 });

@@ -21,6 +21,9 @@ import type { BlockMode, NetworkCore, NetworkLink, OpenPipe } from "./network_li
 /** Maximum delay of a duplicate, in milliseconds. */
 const duplicateSpreadMs = 50;
 
+/** Size of the parts in which unframed bytes cross a link of limited bandwidth. */
+const segmentBytes = 8 * 1024;
+
 /** State shared by the two directions. */
 export interface ConnectionState {
   /** A small integer that identifies the connection in the trace. */
@@ -155,7 +158,7 @@ export class Pipe implements OpenPipe {
     const core = this.#core;
     core.counters.bytes += unit.length;
     this.link.sentBytes += unit.length;
-    if (!isFrame) return this.#sendInOrder(unit);
+    if (!isFrame) return this.#sendInSegments(unit);
     const isHandshake = this.#frames++ === 0;
     if (isHandshake) {
       if (this.#isFromInitiator) this.#state.role = roleOfHello(unit);
@@ -167,6 +170,13 @@ export class Pipe implements OpenPipe {
     if (verdict === deliverPlainly) this.#sendInOrder(unit);
     else this.#sendWithFaults(unit, verdict);
   };
+
+  /** On a link of limited bandwidth, the first bytes of a large write arrive long before the last. */
+  #sendInSegments(bytes: Uint8Array): void {
+    const isLimited = (this.link.bytesPerSecond ?? this.#core.profile.bytesPerSecond) < Infinity;
+    if (!isLimited) return this.#sendInOrder(bytes);
+    for (let at = 0; at < bytes.length; at += segmentBytes) this.#sendInOrder(bytes.subarray(at, at + segmentBytes));
+  }
 
   #count(kind: FrameKind): void {
     if (kind === "request") {

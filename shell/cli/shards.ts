@@ -37,6 +37,11 @@ const controllerOptions = [
   jsonOption,
 ] as const;
 
+const reassignOptions = [
+  ...controllerOptions,
+  ["--force", "Proceed even if a receiving group does not answer or lacks the capacity"],
+] as const;
+
 /** The `shards` commands. */
 export const shardCommands: readonly Command<Output>[] = [
   {
@@ -135,11 +140,12 @@ export const shardCommands: readonly Command<Output>[] = [
     name: "shards leave",
     arguments: "<group:integer>",
     description: "Remove a group, and wait until the other groups have taken its shards.",
-    options: controllerOptions,
+    options: reassignOptions,
     run: async (output, flags, [group]) =>
       await changeShards(
         await controllerOf(output, flags),
-        (controller, limits) => controller.leave([Number(group)], { ...limits, needsSuccessor: true }),
+        (controller, limits) =>
+          controller.leave([Number(group)], { ...limits, needsSuccessor: true, force: flags.isSet("force") }),
         Number(group),
       ),
   },
@@ -153,19 +159,23 @@ export const shardCommands: readonly Command<Output>[] = [
     name: "shards move",
     arguments: "<shard:integer> <group:integer>",
     description: "Assign one shard to a group, until the next join or leave.",
-    options: controllerOptions,
+    options: reassignOptions,
     run: async (output, flags, [shard, group]) =>
       await changeShards(
         await controllerOf(output, flags),
-        (controller, limits) => controller.move(Number(shard), Number(group), limits),
+        (controller, limits) =>
+          controller.move(Number(shard), Number(group), { ...limits, force: flags.isSet("force") }),
       ),
   },
   {
     name: "shards rebalance",
     description: "Spread the shards evenly again after manual moves.",
-    options: controllerOptions,
+    options: reassignOptions,
     run: async (output, flags) =>
-      await changeShards(await controllerOf(output, flags), (controller, limits) => controller.rebalance(limits)),
+      await changeShards(
+        await controllerOf(output, flags),
+        (controller, limits) => controller.rebalance({ ...limits, force: flags.isSet("force") }),
+      ),
   },
   {
     name: "shards give-up",

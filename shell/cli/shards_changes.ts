@@ -18,7 +18,7 @@ import {
 } from "../../kv/internal.ts";
 import { CommandFailed, exitFailed, exitOk, exitUsage, UsageError } from "../common/failure.ts";
 import type { Output } from "../common/output.ts";
-import { counted, lossText, palette, renderShards, waitingText } from "../common/render.ts";
+import { counted, lossText, palette, renderBytes, renderShards, waitingText } from "../common/render.ts";
 import { WaitingNotice } from "../common/waiting.ts";
 
 /** The controller that a command connects to, and the command's output settings. */
@@ -279,6 +279,15 @@ function refusalText(refusal: Exclude<ShardChange, { readonly kind: "changed" | 
       return `Cannot add group ${refusal.group}: ${refusal.problem}`;
     case "silentGroup":
       return `Cannot add group ${refusal.group}: ${refusal.problem}. Start its servers, or correct their addresses`;
+    case "silentReceiver":
+      return `Cannot give shards to group ${refusal.group}: ${refusal.problem}. Nothing has been changed. Start its ` +
+        "servers, or give it up. With --force, the shards may be unavailable until it is back";
+    case "fullReceiver":
+      return `Cannot give shards to group ${refusal.group}: it would hold ${
+        renderBytes(refusal.bytes)
+      }, and its quota ` +
+        `is ${renderBytes(refusal.quotaBytes)}. Nothing has been changed. Add a group or delete keys first. With ` +
+        "--force, the group rejects writes, and shards may get stuck";
     case "usedNumber":
       return `Cannot add group ${refusal.group}: an earlier group had that number, so requests for the earlier ` +
         "group's shards could reach the new group. " +

@@ -21,6 +21,7 @@ import { catchUp, pauses, start } from "./sections/nodes.ts";
 import { reads } from "./sections/reads.ts";
 import { releases } from "./sections/releases.ts";
 import { slowCatchUp } from "./sections/slow_catch_up.ts";
+import { shardJoin } from "./sections/shard_join.ts";
 import { tls } from "./sections/tls.ts";
 import { watches } from "./sections/watches.ts";
 import { type BenchArguments, benchArguments, type Sizes, usage } from "./sizes.ts";
@@ -46,6 +47,7 @@ const sections: Readonly<Record<string, (sizes: Sizes) => Promise<Findings>>> = 
   "pauses": pauses,
   "failover": failover,
   "distance": distance,
+  "shard-join": shardJoin,
   "mapreduce": mapReduce,
   "releases": releases,
 };

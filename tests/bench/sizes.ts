@@ -25,6 +25,8 @@ export interface Sizes {
   readonly missedMebibytes: number;
   /** Mebibytes of input for the MapReduce word count and for the large reduce task. */
   readonly textMebibytes: number;
+  /** Mebibytes of values in the sharded store that a group joins. */
+  readonly shardedMebibytes: number;
   /** The number of trials for each kind of leader failure, or for each system in a comparison. */
   readonly trials: number;
 }
@@ -40,6 +42,7 @@ export const defaultSizes: Sizes = {
   members: [3, 5, 7],
   missedMebibytes: 64,
   textMebibytes: 256,
+  shardedMebibytes: 1024,
   trials: 30,
 };
 
@@ -54,6 +57,7 @@ export const quickSizes: Sizes = {
   members: [3, 5],
   missedMebibytes: 4,
   textMebibytes: 16,
+  shardedMebibytes: 16,
   trials: 2,
 };
 
@@ -69,7 +73,7 @@ export type PeerName = typeof peerNames[number];
 /** The usage message of the benchmark. */
 export const usage = `deno task bench [--quick] [--only PART,PART…] [--json FILE] [--html FILE]
                 [--seconds N] [--puts N] [--entries N] [--keys N] [--clerks N] [--appends N] [--members 3,5,7]
-                [--missed-mebibytes N] [--text-mebibytes N] [--trials N]
+                [--missed-mebibytes N] [--text-mebibytes N] [--sharded-mebibytes N] [--trials N]
 deno task bench --against PEER,PEER… [--seconds N] [--trials N] [--json FILE] [--html FILE] [--chart FILE]
 Peers: ${peerNames.join(", ")}, or all`;
 
@@ -97,6 +101,7 @@ const sizeOptions = [
   "appends",
   "missed-mebibytes",
   "text-mebibytes",
+  "sharded-mebibytes",
   "trials",
 ] as const;
 
@@ -134,6 +139,7 @@ export function benchArguments(args: readonly string[]): BenchArguments {
       members: line.string("members")?.split(",").map((count) => number("members", count, 3)) ?? base.members,
       missedMebibytes: size("missed-mebibytes", base.missedMebibytes),
       textMebibytes: size("text-mebibytes", base.textMebibytes),
+      shardedMebibytes: size("sharded-mebibytes", base.shardedMebibytes),
       trials: size("trials", base.trials),
     },
     only: only?.split(",") ?? [],

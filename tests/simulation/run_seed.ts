@@ -23,6 +23,7 @@ import { Readers } from "./readers.ts";
 import { runRebuilds } from "./rebuilds/rebuilds.ts";
 import { runDeploys } from "./replicate/deploys.ts";
 import { runReplicate } from "./replicate/replicate.ts";
+import { combined } from "./scenario.ts";
 import type { RunOptions, SeedReport } from "./seed_report.ts";
 import { isShardFocus } from "./shards/shard_focuses.ts";
 import { runSteady } from "./steady/steady.ts";
@@ -164,22 +165,6 @@ export async function runSeed(seed: number, options: RunOptions = {}): Promise<S
     if (report.violation === null) report = combined(report, await scenarios[name](seed, others));
   }
   return report;
-}
-
-function combined(first: SeedReport, next: SeedReport): SeedReport {
-  return {
-    ...first,
-    violation: next.violation,
-    traceHash: `${first.traceHash}-${next.traceHash}`,
-    simulatedMs: first.simulatedMs + next.simulatedMs,
-    realMs: first.realMs + next.realMs,
-    events: first.events + next.events,
-    answered: first.answered + next.answered,
-    counts: Object.fromEntries(
-      Object.entries(first.counts).map(([name, count]) => [name, count + (next.counts[name] ?? 0)]),
-    ),
-    trace: [...first.trace, ...next.trace],
-  };
 }
 
 async function runUnderFaults(seed: number, options: PlannedOptions): Promise<SeedReport> {

@@ -56,3 +56,20 @@ export async function runScenario(seed: number, options: RunOptions, scenario: S
     trace: simulation.trace.lines,
   };
 }
+
+/** Returns the report of a seed whose run was followed by a scenario. */
+export function combined(first: SeedReport, next: SeedReport): SeedReport {
+  return {
+    ...first,
+    violation: next.violation,
+    traceHash: `${first.traceHash}-${next.traceHash}`,
+    simulatedMs: first.simulatedMs + next.simulatedMs,
+    realMs: first.realMs + next.realMs,
+    events: first.events + next.events,
+    answered: first.answered + next.answered,
+    counts: Object.fromEntries(
+      Object.entries(first.counts).map(([name, count]) => [name, count + (next.counts[name] ?? 0)]),
+    ),
+    trace: [...first.trace, ...next.trace],
+  };
+}

@@ -133,7 +133,7 @@ async function* allShards(
 ): AsyncGenerator<Uint8Array> {
   const { clock } = options.platform ?? realPlatform;
   const merged = new MergedSnapshot();
-  let hasHeader = false;
+  const saved = new Set<GroupId>();
   let lastProgressMs = clock.monotonicMs();
   while (merged.shards.size < first.shards.length) {
     const configuration = await controller.query(undefined, { signal: options.signal }) ?? first;
@@ -146,16 +146,18 @@ async function* allShards(
     if (silent !== undefined) throw new BackupError(`${waitText(silent)}; see: balsa shards status`);
     const sizeBefore = merged.shards.size;
     for (const { group, latest } of reports) {
-      const isUseful = latest?.shards.some(({ shard, state }) => state === "serving" && !merged.shards.has(shard));
+      // A lost shard is in the snapshot if its transfer has not begun.
+      const states = saved.has(group) ? ["serving"] : ["serving", "lost"];
+      const isUseful = latest?.shards.some(({ shard, state }) => states.includes(state) && !merged.shards.has(shard));
       if (!isUseful) continue;
       const { header, chunks } = await openSnapshot(await viewOf(group, configuration, options));
-      if (!hasHeader) {
+      if (saved.size === 0) {
         const applied = { index: first.number, term: 0 };
         const { clusterTimeMs } = header;
         yield encodeSnapshotHeader({ clusterTimeMs, applied, replicaDigest: null, machineDigest: null });
         yield merged.begin(backupGroup, first);
-        hasHeader = true;
       }
+      saved.add(group);
       yield* merged.add(chunks);
     }
     if (merged.shards.size > sizeBefore) lastProgressMs = clock.monotonicMs();
@@ -307,7 +309,9 @@ export async function restoreShardsBackup(
     else if (!stored.includes(address)) await change(controller.relocate(backupGroup, stored, [address], limits));
     const joining = Object.entries(groups).filter(([group]) => !Object.hasOwn(initial.groups, group));
     if (joining.length > 0) await change(controller.join(Object.fromEntries(joining), { ...limits, onWaiting }));
-    if (!hasJoined || Object.hasOwn(initial.groups, backupGroup)) await change(controller.leave([backupGroup], limits));
+    if (!hasJoined || Object.hasOwn(initial.groups, backupGroup)) {
+      await change(controller.leave([backupGroup], { ...limits, force: true }));
+    }
     await controller.settled(0, { timeoutMs: Infinity, signal, onWaiting });
     await released(controller, options);
   }

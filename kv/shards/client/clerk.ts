@@ -8,13 +8,13 @@
  * @module
  */
 import { checks } from "../../client/checks.ts";
-import { Clerk, StoreCalls, type StoreCallsOptions } from "../../client/clerk.ts";
+import { Clerk, type StoreCallsOptions } from "../../client/clerk.ts";
 import { Election } from "../../client/election.ts";
 import { ClerkError, operationError } from "../../client/errors.ts";
 import { hasKey, IdempotencyKeys, type KeyedOperation } from "../../client/idempotency.ts";
 import { KeyCalls } from "../../client/key_calls.ts";
 import { type AcquireOptions, type HeldLock, lock, type LockOptions } from "../../client/lock.ts";
-import { done, expectAnswer, type ToResult } from "../../client/results.ts";
+import { done, type ToResult } from "../../client/results.ts";
 import {
   type CallOptions,
   type ClerkOptions,
@@ -28,7 +28,6 @@ import {
   type ListOptions,
   type Page,
   type RangeOptions,
-  selectionOf,
   type SizesOptions,
   type WriteOptions,
 } from "../../client/options.ts";
@@ -54,15 +53,15 @@ import { ControllerChoice } from "./controller_choice.ts";
 import { type ShardConfiguration, shardIn, shardOf, shardsWithPrefix } from "../config.ts";
 import { leasesOf, ShardsLease, withLeases } from "./lease.ts";
 import { ShardRouter } from "./router.ts";
-import { limitPerShard, mergedPage } from "./pages.ts";
-import { ShardsWatch, StoreReplacedError } from "./watch.ts";
+import { filledPage, limitPerShard, mergedPage } from "./pages.ts";
+import { SingleShardClient } from "./single_shard.ts";
+import { ShardsWatch } from "./watch.ts";
 import { integerProblem, maxCounter } from "../../../raft/encoding/fields.ts";
 import { realPlatform } from "../../../raft/embed/open.ts";
 import { type Clock, type Random, realClock, realRandom } from "../../../raft/ports/clock.ts";
 import { defineThresholds } from "../../../raft/ports/thresholds.ts";
 import { networkWith } from "../../../raft/ports/tls_network.ts";
 import { notifyWaiting, type ServiceWaitOptions } from "../../../raft/service/client/options.ts";
-import { isUnknownKind } from "../../../raft/service/client/call_error.ts";
 
 const thresholds = defineThresholds("shardClerk", {
   /** Maximum number of shards that a cross-shard call queries concurrently. */
@@ -75,12 +74,12 @@ const replacedText = "the sharded store was replaced by another one";
  * A client of a sharded store, with the same methods as a `Clerk`. Calls for one key are linearizable, and each write
  * is executed exactly once, even while its shard moves to another group.
  *
- * `range`, `keys`, `list`, `scan`, `count` and `deletePrefix` query all shards and merge the results. They see each shard at
- * one point in time during the call, but not all shards at the same point. The `index` of a page is the sum of the
- * sequence numbers of all shards: if two consecutive pages have equal indexes, nothing has changed in between. All keys
- * of a transaction must belong to one shard; otherwise it fails with "crossShard". In a store with hash tags, keys that
- * contain the same `{tag}` belong to the same shard, and a call whose prefix contains a tag queries only that tag's
- * shard.
+ * `range`, `keys`, `list`, `scan`, `count` and `deletePrefix` query all shards and merge the results. They see each
+ * shard at one point in time during the call, but not all shards at the same point. The `index` of a page is the sum of
+ * the sequence numbers of all shards: if two consecutive pages have equal indexes, nothing has changed in between. All
+ * keys of a transaction must belong to one shard; otherwise it fails with "crossShard". In a store with hash tags, keys
+ * that contain the same `{tag}` belong to the same shard, and a call whose prefix contains a tag queries only that
+ * tag's shard.
  *
  * The store may be replaced: a different store then answers at the addresses of the shard controller. If the new store
  * was restored from a backup of the old store, the Clerk keeps its state. Otherwise the Clerk discards its state:
@@ -156,8 +155,7 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
   }
 
   /**
-   * See {@link KeyCalls.range}; the class comment describes its consistency. A page may have fewer entries than the
-   * limit.
+   * See {@link KeyCalls.range}; the class comment describes its consistency.
    */
   override range(options: RangeOptions = {}): Promise<Page<RangeEntry>> {
     return checks.range.rejection("range()", options) ?? this.#page(options, (shard, rest) => shard.range(rest));
@@ -528,83 +526,18 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
   ): Promise<Page<Entry>> {
     const { limit = defaultPageKeys, reverse = false, prefix = "" } = options;
     const { configuration, rest } = await this.#ready(options);
-    const shardCount = shardsWithPrefix(configuration, prefix).length;
-    const pages = await this.#callShards(prefix, { ...rest, limit: limitPerShard(limit, shardCount) }, call);
-    return mergedPage(pages, limit, reverse);
-  }
-}
-
-/** The client of one shard. It exposes the protected methods of its base class to {@link ShardClerk}. */
-class SingleShardClient extends StoreCalls {
-  readonly number: number;
-  /** Whether this client belongs to a store that was replaced. */
-  isRetired = false;
-
-  constructor(number: number, options: StoreCallsOptions) {
-    super([`shard ${number}`], options);
-    this.number = number;
-  }
-
-  override execute<Result>(operation: Operation, options: CallOptions, toResult: ToResult<Result>): Promise<Result> {
-    return super.execute(operation, options, toResult);
-  }
-
-  override ask<Result>(query: KvQuery, options: GetOptions, toResult: (answer: KvAnswer) => Result): Promise<Result> {
-    return super.ask(query, options, toResult);
-  }
-
-  override listPage(options: ListOptions): Promise<Page<RangeEntry>> {
-    return super.listPage(options);
-  }
-
-  override longPoll(query: KvQuery, options: ServiceWaitOptions): Promise<KvAnswer> {
-    return super.longPoll(query, options);
-  }
-
-  /**
-   * After {@link retire}, the watches of this client report that their history was compacted. A watch that requested
-   * snapshots then reads one from the new store.
-   */
-  override watchSource(selection: WatchSelection): WatchSource {
-    const source = super.watchSource(selection);
-    const orReplaced = (error: unknown): never => {
-      throw this.wasNotSent(error) ? new StoreReplacedError() : error;
-    };
-    return {
-      ask: (from, waitMs, signal) => source.ask(from, waitMs, signal).catch(orReplaced),
-      readAll: (signal) => source.readAll(signal).catch(orReplaced),
-      progress: source.progress,
-    };
-  }
-
-  /** See {@link ShardClerk.rangeWithTtls}. A server of an earlier release reports no TTLs. */
-  rangeWithTtls(options: RangeOptions): Promise<Page<SnapshotEntry>> {
-    const { limit = defaultPageKeys, reverse = false, cursor = null } = options;
-    const query = { kind: "rangeWithTtls", ...selectionOf(options), cursor, limit, reverse, keysOnly: false } as const;
-    return this.ask(query, options, (answer) => {
-      const { entries, cursor, index } = expectAnswer("rangeWithTtls", answer);
-      return {
-        entries: entries.map(({ ttlMs, ...entry }) => ttlMs === 0 ? entry : { ...entry, ttlMs }),
-        cursor,
-        index,
-      };
-    }).catch((error) => {
-      if (error instanceof ClerkError && isUnknownKind(error.message)) return this.range(options);
-      throw error;
+    const limits = sharedDeadline(rest, this.clock, this.#options.timeoutMs);
+    const asked = limitPerShard(limit, shardsWithPrefix(configuration, prefix).length);
+    const read = await this.#callShards(prefix, { ...limits, limit: asked }, async (shard, first) => {
+      return { shard, page: await call(shard, first) };
     });
-  }
-
-  /** Cancels all calls because the store was replaced. */
-  retire(): void {
-    this.isRetired = true;
-    void this.close();
-  }
-
-  /**
-   * Returns whether the error means that {@link retire} cancelled the call before the call could take effect. Such a
-   * call can be retried at the new store.
-   */
-  wasNotSent(error: unknown): boolean {
-    return this.isRetired && error instanceof ClerkError && error.code === "closed";
+    const readOn = (at: number, cursor: string, count: number): Promise<Page<Entry>> =>
+      call(read[at]?.shard as SingleShardClient, { ...limits, cursor, limit: count });
+    try {
+      return await filledPage(read.map(({ page }) => page), { limit, asked, reverse }, readOn);
+    } catch (error) {
+      if (read[0]?.shard.wasNotSent(error)) return await this.#page(limits, call);
+      throw error;
+    }
   }
 }

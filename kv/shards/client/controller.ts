@@ -31,6 +31,7 @@ import {
   writeOf,
 } from "../controller/configurations.ts";
 import { ControllerChoice, type FoundStore } from "./controller_choice.ts";
+import { receiverRefusal } from "./receivers.ts";
 import { identityFrom, introductionsOf, relocate } from "../server/addresses.ts";
 import {
   type GroupReport,
@@ -96,8 +97,18 @@ export interface JoinOptions extends CallOptions {
   readonly onWaiting?: (waits: readonly GroupWait[]) => void;
 }
 
+/** Settings of a change that gives shards to groups that have joined earlier. */
+export interface ReassignOptions extends CallOptions {
+  /**
+   * Whether to skip the check of the receiving groups; false by default. Without `force`, the change is refused with
+   * "silentReceiver" if one of them does not answer, and with "fullReceiver" if the shards exceed its quota. Groups
+   * that joined with `asksServers: false` are not checked.
+   */
+  readonly force?: boolean;
+}
+
 /** Settings of a leave. */
-export interface LeaveOptions extends CallOptions {
+export interface LeaveOptions extends ReassignOptions {
   /**
    * Whether to refuse with "noGroups" if no other group remains to take the shards; false by default. If the last group
    * leaves, no key can be read until another group joins. Until then, only the servers of the departed groups have the
@@ -121,7 +132,8 @@ const controllerCheck = checkOf<ShardControllerOptions>({ shardCount: "number", 
 const shared = { ignored: ["onWaiting"] };
 const callCheck = checkOf<CallOptions>(callKinds, shared);
 const joinCheck = checkOf<JoinOptions>({ ...callKinds, asksServers: "boolean", onWaiting: "function" });
-const leaveCheck = checkOf<LeaveOptions>({ ...callKinds, needsSuccessor: "boolean" }, shared);
+const reassignCheck = checkOf<ReassignOptions>({ ...callKinds, force: "boolean" }, shared);
+const leaveCheck = checkOf<LeaveOptions>({ ...callKinds, force: "boolean", needsSuccessor: "boolean" }, shared);
 const settleCheck = checkOf<SettleOptions>({ ...callKinds, shards: "array", onWaiting: "function" });
 
 /** Default timeout of a request for a server's status, in milliseconds. */
@@ -129,6 +141,9 @@ const defaultStatusTimeoutMs = 1_000;
 
 /** Interval between two polls of {@link ShardController.settled}, in milliseconds. */
 const settlePollMs = 50;
+
+/** How long a change waits for a receiving group that does not answer, in milliseconds. It covers an election. */
+const receiverWaitMs = 3_000;
 
 /** Interval between two calls of `onWaiting`, in milliseconds. */
 const noticeMs = 1_000;
@@ -215,22 +230,23 @@ export class ShardController implements AsyncDisposable {
    * until the remaining groups have the data; see {@link passedOn}.
    */
   leave(groups: readonly GroupId[], options: LeaveOptions = {}): Promise<ShardChange> {
-    return leaveCheck.rejection("leave()", options, { groups: [groups, "array"] }) ?? this.#change((configuration) => {
-      const change = leave(configuration, groups);
-      const isEmpty = change.kind === "changed" && groupsOf(change.configuration).length === 0;
-      return isEmpty && options.needsSuccessor === true ? { kind: "noGroups" } : change;
-    }, this.#shared(options));
+    return leaveCheck.rejection("leave()", options, { groups: [groups, "array"] }) ??
+      this.#reassign((configuration) => {
+        const change = leave(configuration, groups);
+        const isEmpty = change.kind === "changed" && groupsOf(change.configuration).length === 0;
+        return isEmpty && options.needsSuccessor === true ? { kind: "noGroups" } : change;
+      }, options);
   }
 
   /** Moves one shard to a group. The assignment lasts until a group joins or leaves, or until {@link rebalance}. */
-  move(shard: number, group: GroupId, options: CallOptions = {}): Promise<ShardChange> {
-    return callCheck.rejection("move()", options, { shard: [shard, "number"], group: [group, "number"] }) ??
-      this.#change((configuration) => move(configuration, shard, group), this.#shared(options));
+  move(shard: number, group: GroupId, options: ReassignOptions = {}): Promise<ShardChange> {
+    return reassignCheck.rejection("move()", options, { shard: [shard, "number"], group: [group, "number"] }) ??
+      this.#reassign((configuration) => move(configuration, shard, group), options);
   }
 
   /** Distributes the shards evenly again after manual moves. */
-  rebalance(options: CallOptions = {}): Promise<ShardChange> {
-    return callCheck.rejection("rebalance()", options) ?? this.#change(rebalance, this.#shared(options));
+  rebalance(options: ReassignOptions = {}): Promise<ShardChange> {
+    return reassignCheck.rejection("rebalance()", options) ?? this.#reassign(rebalance, options);
   }
 
   /**
@@ -465,13 +481,34 @@ export class ShardController implements AsyncDisposable {
     await Promise.all([this.#clerk.close(), this.#connections.close()]);
   }
 
-  async #change(
+  /** Makes a change once the groups that receive shards have confirmed that they can take them. */
+  #reassign(
     change: (configuration: ShardConfiguration) => ShardChange,
+    options: ReassignOptions,
+  ): Promise<ShardChange> {
+    const { force = false, ...rest } = options;
+    const limits = this.#shared(rest);
+    // Leave time to report the refusal instead of a timeout.
+    const waiting = { ...limits, timeoutMs: Math.min(receiverWaitMs, limits.timeoutMs / 2) };
+    return this.#change(async (before) => {
+      const outcome = change(before);
+      if (force || outcome.kind !== "changed") return outcome;
+      for (;;) {
+        const refusal = await receiverRefusal(before, outcome.configuration, this.#connections, this.#statusTimeoutMs);
+        if (refusal?.kind !== "silentReceiver" || await sleepBetweenPolls(waiting, this.#clerk.clock)) {
+          return refusal ?? outcome;
+        }
+      }
+    }, limits);
+  }
+
+  async #change(
+    change: (configuration: ShardConfiguration) => ShardChange | Promise<ShardChange>,
     limits: SharedDeadline<CallOptions>,
   ): Promise<ShardChange> {
     for (;;) {
       const found = await newestConfiguration(this.#clerk, limits);
-      const outcome = change(found ?? this.#first());
+      const outcome = await change(found ?? this.#first());
       if (outcome.kind !== "changed") return outcome;
       // If the controller is empty, the change was computed from a temporary configuration 0. Store a real
       // configuration 0, and compute the change again.

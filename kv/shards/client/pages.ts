@@ -4,7 +4,7 @@
  * @module
  */
 import type { KeyAndVersion, Page } from "../../client/options.ts";
-import { maxPageKeys } from "../../limits.ts";
+import { maxPageBytes, maxPageKeys } from "../../limits.ts";
 import { defineThresholds } from "../../../raft/ports/thresholds.ts";
 
 const thresholds = defineThresholds("shardPages", {
@@ -15,14 +15,47 @@ const thresholds = defineThresholds("shardPages", {
 /**
  * Returns how many entries to request from each shard. Any shard may have the first keys of the range, so all shards
  * are queried. But keys are distributed randomly, so each shard is asked only for its mean share of a page plus four
- * standard deviations (of a Poisson distribution). Rarely, a shard holds more of the page's keys than it was asked for.
- * The merged page is then shorter than `limit`, which is allowed.
+ * standard deviations (of a Poisson distribution). A shard that holds more of the page's keys, as with hash tags, is
+ * asked again; see {@link filledPage}.
  */
 export function limitPerShard(limit: number, shardCount: number): number {
   // Pass an invalid limit on unchanged, so that the shards reject it.
   if (!Number.isInteger(limit) || limit < 1 || limit > maxPageKeys) return limit;
   const share = limit / shardCount;
   return Math.min(limit, Math.ceil(share + 4 * Math.sqrt(share)) + thresholds.extraEntries);
+}
+
+/**
+ * Merges the first pages of all shards. While a shard's page cuts the result short, reads on in that shard. `readOn`
+ * returns the page of the shard at that position in `first`, after `cursor`. `asked` is the limit of the first pages.
+ *
+ * A page with fewer entries than requested has reached its limit in bytes, and ends the result. The limit grows
+ * geometrically, so a shard is asked only a few times, and for a few times the entries that the result takes from it.
+ */
+export async function filledPage<Entry extends KeyAndVersion>(
+  first: readonly Page<Entry>[],
+  { limit, asked, reverse }: { readonly limit: number; readonly asked: number; readonly reverse: boolean },
+  readOn: (at: number, cursor: string, limit: number) => Promise<Page<Entry>>,
+): Promise<Page<Entry>> {
+  const pages = [...first];
+  const expected = first.map(() => asked);
+  for (;;) {
+    const merged = mergedPage(pages, limit, reverse);
+    const at = pages.findIndex(({ cursor }) => cursor === merged.cursor);
+    const { entries = [], index = 0 } = pages[at] ?? {};
+    const missing = limit - merged.entries.length;
+    if (merged.cursor === null || missing === 0 || entries.length !== expected[at]) return merged;
+    if (bytesOf(merged.entries) >= maxPageBytes) return merged;
+    const count = Math.min(missing, 4 * entries.length);
+    const more = await readOn(at, merged.cursor, count);
+    // Keep the earlier index: if the next page has the same sum, nothing has changed since either read.
+    pages[at] = { entries: [...entries, ...more.entries], cursor: more.cursor, index };
+    expected[at] = entries.length + count;
+  }
+}
+
+function bytesOf(entries: readonly (KeyAndVersion & { readonly value?: string | Uint8Array })[]): number {
+  return entries.reduce((sum, { key, value }) => sum + key.length + (value?.length ?? 0), 0);
 }
 
 /**

@@ -4,7 +4,8 @@
  * Each shard has its own client. That client connects through the router instead of opening its own connection, so all
  * shards share one connection to each server. If a group does not serve the shard, the client disconnects and
  * reconnects. The router then directs the client to the shard's owner in the newest configuration, and the client
- * retries its calls with the same session and serial numbers.
+ * retries its calls with the same session and serial numbers. An owner that has not begun to fetch the shard names the
+ * former owner, which still serves it.
  *
  * @module
  */
@@ -13,7 +14,7 @@ import type { CallOptions } from "../../client/options.ts";
 import { poll } from "../../client/shared_time.ts";
 import type { Connections, SharedConnection } from "../connections.ts";
 import type { ConfigurationReader } from "../controller/configurations.ts";
-import { clusterNameOf, type GroupId, noGroup, type ShardConfiguration } from "../config.ts";
+import { clusterNameOf, type GroupId, isGivenUp, noGroup, type ShardConfiguration } from "../config.ts";
 import { forShard } from "../protocol.ts";
 import { continues, supersedes } from "../store_identity.ts";
 import { CborError, type CborValue } from "../../../raft/encoding/cbor.ts";
@@ -67,6 +68,8 @@ export class ShardRouter {
    * server in round-robin order.
    */
   readonly #turns = new Map<GroupId, number>();
+  /** For each shard that is about to move, the former owner that the new owner has named. */
+  readonly #formerOwners = new Map<number, GroupId>();
 
   constructor(options: ShardRouterOptions) {
     this.#options = options;
@@ -94,6 +97,15 @@ export class ShardRouter {
     });
   }
 
+  /** Returns the group that most likely serves a shard. */
+  groupOf(shard: number): GroupId {
+    const configuration = this.#configuration;
+    if (configuration === null) return noGroup;
+    const former = this.#formerOwners.get(shard) ?? noGroup;
+    const isUsable = Object.hasOwn(configuration.known, former) && !isGivenUp(configuration, former);
+    return isUsable ? former : configuration.shards[shard] ?? noGroup;
+  }
+
   /**
    * Returns the `connect` function for a shard's client. The function takes its connections from the pool
    * `connections`. It uses the requested address if that server belongs to the shard's owner. Otherwise it chooses one
@@ -102,8 +114,8 @@ export class ShardRouter {
   connector(shard: number, connections: Connections): Connect {
     return async (address, { onClosed }) => {
       await this.#refreshIfSuspect();
-      const group = this.#configuration?.shards[shard] ?? noGroup;
-      const servers = this.#configuration?.groups[group] ?? [];
+      const group = this.groupOf(shard);
+      const servers = this.#configuration?.known[group]?.servers ?? [];
       if (servers.length === 0) {
         this.#freshness = "stale";
         throw new Error(`no group has shard ${shard}`);
@@ -117,15 +129,26 @@ export class ShardRouter {
           clusterId,
         });
         return new ShardConnection(shard, { server: target, servers }, shared, this.#options.clock, {
-          onReply: (reply) => this.#observeReply(group, servers, target, reply),
-          onLost: () => this.#failed(group, target),
+          onReply: (reply) => {
+            this.#observeOwner(shard, reply);
+            this.#observeReply(group, servers, target, reply);
+          },
+          onLost: () => this.#failed(shard, group, target),
           onClosed,
         });
       } catch (error) {
-        this.#failed(group, target);
+        this.#failed(shard, group, target);
         throw error;
       }
     };
+  }
+
+  /** Follows a hint at a shard's former owner, and forgets that group once it no longer serves the shard. */
+  #observeOwner(shard: number, reply: Reply<unknown>): void {
+    if (reply.kind === "elsewhere" && reply.group !== undefined) this.#formerOwners.set(shard, reply.group);
+    else if (reply.kind !== "done" && !(reply.kind === "notLeader" && reply.leader !== null)) {
+      this.#formerOwners.delete(shard);
+    }
   }
 
   /** Updates the known leader and the freshness of the configuration from a reply. */
@@ -143,7 +166,8 @@ export class ShardRouter {
   }
 
   /** Records that a server is unreachable: it may be down, or its group may have left the store. */
-  #failed(group: GroupId, server: string): void {
+  #failed(shard: number, group: GroupId, server: string): void {
+    this.#formerOwners.delete(shard);
     if (this.#leaders.get(group) === server) this.#leaders.delete(group);
     this.#suspect("suspect");
   }
@@ -198,6 +222,7 @@ export class ShardRouter {
     this.#freshness = "fresh";
     if (found.store !== store) {
       this.#leaders.clear();
+      this.#formerOwners.clear();
       if (!continues(found.store, store)) this.#options.onOtherStore();
     }
     return found;

@@ -108,7 +108,8 @@ export interface GroupAnswer {
 }
 
 /** Returns the unfinished moves in a group's state. */
-export function unfinishedMovesOf(group: GroupId, { gaining, frozen }: Readonly<GroupState>): UnfinishedMove[] {
+export function unfinishedMovesOf(group: GroupId, state: Readonly<GroupState>): UnfinishedMove[] {
+  const { gaining, leaving, frozen } = state;
   const moves: UnfinishedMove[] = [];
   for (const [shard, { source, later }] of gaining) {
     // If the former owner was declared dead, this group fetches a replacement: older data from an earlier owner. No
@@ -121,7 +122,9 @@ export function unfinishedMovesOf(group: GroupId, { gaining, frozen }: Readonly<
       }
     }
   }
-  for (const { shard, frozenAt, to } of frozen.values()) moves.push({ shard, at: frozenAt, from: group, to });
+  for (const { shard, frozenAt, to } of [...frozen.values(), ...leaving.values()]) {
+    moves.push({ shard, at: frozenAt, from: group, to });
+  }
   return moves;
 }
 

@@ -13,7 +13,8 @@
  *            another group has its data
  *  absent ------------------------------> gaining ------------------------------> serving
  *     |                                                                             ^ |
- *     |  configure n: this group owns it, and has its data or there is none         | | configure n: another group owns it
+ *     |  configure n: this group owns it, and has its data or there is none         | | configure n: another group owns it,
+ *     |                                                                             | | and then freeze (rule 10)
  *     +-----------------------------------------------------------------------------+ v
  *                                           drop, when the new owner has it         lost (frozen at n)
  * ```
@@ -27,7 +28,7 @@
  *    applies the rest of the configuration immediately. So a dead group delays only the shards that must be fetched
  *    from it.
  * 2. A command for a shard is executed only while the group serves the shard. Client commands and configurations are in
- *    the same log. Once a configuration has taken the shard away, all later commands for the shard are refused.
+ *    the same log. Once the shard is frozen, all later commands for it are refused.
  * 3. A shard that is reassigned to another group (state "lost") is frozen. The group keeps the copy, identified by the
  *    number of the configuration that took the shard away. Once the new owner has the shard in its replicated state, it
  *    sends a drop request with that number, and the group drops the copy. A shard may leave a group, return and leave
@@ -67,6 +68,14 @@
  *    and stops serving if they differ. It also stops if the controller belongs to another store
  *    (`shards/store_identity.ts`).
  *
+ * **Shards are frozen on demand**, from cluster version 8 on. If a configuration froze all the shards that it
+ * reassigns, the last of them would be unavailable until all the others had moved.
+ * 10. A reassigned shard is *leaving*: the group serves it until the next owner first asks for its copy. The leader
+ * then
+ *    submits "freeze". No byte of a copy is sent before that command is applied, so no two groups serve the shard. The
+ *    shard is frozen at once if it has no next owner, or if the group is given up. It is also frozen by a disaster
+ *    recovery, which may have lost the "freeze" command of a shard that has since moved.
+ *
  * The rules leave one case open. An operator may give up a group that is only partitioned and still has a leader. Until
  * that group learns that it was given up, it keeps serving the clients that can reach it.
  *
@@ -86,6 +95,7 @@ import {
   groupCommandCodec,
   isReplacement,
 } from "../commands.ts";
+import { FormerHistories } from "./former_histories.ts";
 import { groupSlices, GroupSnapshotReader } from "./snapshot.ts";
 import {
   copyAfter,
@@ -103,6 +113,7 @@ import {
   GainingShard,
   type GroupState,
   HostedShard,
+  type LeavingShard,
   type OwnerChange,
 } from "./state.ts";
 import type { CopyFailure } from "../protocol.ts";
@@ -114,6 +125,7 @@ import {
   sourceOf,
   type StateMachine,
 } from "../../../raft/node/state_machine.ts";
+import { realClock } from "../../../raft/ports/clock.ts";
 import { defineThresholds } from "../../../raft/ports/thresholds.ts";
 import type { SessionResult } from "../../../raft/service/protocol.ts";
 import type { Refusal } from "../../../raft/service/replies.ts";
@@ -187,6 +199,8 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   readonly group: GroupId;
   /** See `KvMachine.onLeases`. */
   onLeases: ((expiryMs: number) => void) | null = null;
+  /** The watch histories of recently dropped copies. Not part of the replicated state. */
+  readonly histories: FormerHistories;
   readonly #options: KvMachineOptions;
   readonly #onChanged: () => void;
   /**
@@ -215,6 +229,7 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   constructor(group: GroupId, onChanged: () => void = () => {}, options: KvMachineOptions = {}) {
     this.group = group;
     this.#onChanged = onChanged;
+    this.histories = new FormerHistories(options.clock ?? realClock);
     this.#options = { ...options, shardCount: () => this.#state.serving.size };
   }
 
@@ -274,13 +289,14 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   }
 
   /**
-   * Returns the copy that group `by` requests, or the reason for refusing the request. `by` is null for requests from
+   * Returns the copy that group `by` requests, or the reason for refusing the request. If the result is a
+   * {@link LeavingShard}, the request is valid, but the shard must be frozen first. `by` is null for requests from
    * servers of the first release (commit 88bbc65), which do not send their group number.
    */
-  copyFor(name: CopyName, since: number, by: GroupId | null): FrozenCopy | CopyFailure {
-    const { frozen, gaining, configuration } = this.#state;
+  copyFor(name: CopyName, since: number, by: GroupId | null): FrozenCopy | LeavingShard | CopyFailure {
+    const { gaining, configuration } = this.#state;
     if (configuration === null || this.number < Math.max(since, name.frozenAt)) return "behind";
-    const copy = frozen.get(copyKey(name));
+    const copy = this.#reassigned(name);
     if (copy !== undefined) {
       const { to } = copy;
       // The next configuration determines who gets the copy.
@@ -292,6 +308,11 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
       change.kind === "reassigned" && change.frozenAt === name.frozenAt
     );
     return isPending ? "coming" : "gone";
+  }
+
+  #reassigned(name: CopyName): FrozenCopy | LeavingShard | undefined {
+    const leaving = this.#state.leaving.get(name.shard);
+    return leaving?.frozenAt === name.frozenAt ? leaving : this.#state.frozen.get(copyKey(name));
   }
 
   /** Executes a command. */
@@ -325,8 +346,11 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     this.#state.countsMemory = true;
   }
 
-  /** See `StateMachine.recovered`. Only served shards are affected, because copies of reassigned shards never change. */
+  /**
+   * See `StateMachine.recovered`. Only served shards are affected, because copies of reassigned shards never change.
+   */
   recovered(clusterTimeMs: number): void {
+    for (const leaving of this.#state.leaving.values()) this.#freeze(leaving);
     for (const hosted of this.#state.serving.values()) hosted.skipNumbers(clusterTimeMs);
   }
 
@@ -357,6 +381,7 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
    * are checked in round-robin order.
    */
   digest(): number {
+    this.histories.prune();
     const { serving, frozen, gaining, obligations } = this.#state;
     const shards = [...serving.keys()].sort((left, right) => left - right);
     const scrubbed = shards[this.#scrubTurn++ % Math.max(1, shards.length)];
@@ -447,7 +472,10 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   ): GroupResult {
     switch (command.kind) {
       case "configure":
-        return this.#configure(command.configuration, command.isScoped ? clusterTimeMs : null);
+        return this.#configure(command.configuration, command.isScoped ? clusterTimeMs : null, command.isGradual);
+      case "freeze":
+        this.#freeze(command);
+        return accepted;
       case "install":
         return this.#install(command.chunk, clusterTimeMs);
       case "drop":
@@ -481,7 +509,7 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
    * Applies the next configuration. New shards derive their first sequence number from the time `startMs`, or start at
    * 0 if it is null.
    */
-  #configure(next: ShardConfiguration, startMs: number | null): GroupResult {
+  #configure(next: ShardConfiguration, startMs: number | null, isGradual = false): GroupResult {
     const state = this.#state;
     const before = state.configuration;
     if (next.number !== (before === null ? 0 : before.number + 1)) return { kind: "refused", reason: "notNext" };
@@ -493,14 +521,17 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     for (const [shard, owner] of next.shards.entries()) {
       const wasMine = before?.shards[shard] === this.group;
       if (before === null || wasMine === (owner === this.group)) continue;
-      if (wasMine) this.#change(shard, { kind: "reassigned", frozenAt: next.number, to: owner });
-      else {
+      if (wasMine) {
+        const change = { kind: "reassigned", frozenAt: next.number, to: owner } as const;
+        this.#change(shard, isGradual && owner !== noGroup ? { ...change, isGradual } : change);
+      } else {
         const copy = copyAfter(before, shard);
         this.#change(shard, { kind: "gained", source: copy === null ? null : { ...copy, since: copy.frozenAt } });
         if (copy !== null || startMs === null) continue;
         state.serving.get(shard)?.startAt(firstShardSequence(next.shards.length, startMs));
       }
     }
+    if (isGivenUp(next, this.group)) { for (const leaving of state.leaving.values()) this.#freeze(leaving); }
     for (const [key, { group }] of state.obligations) if (isGivenUp(next, group)) state.obligations.delete(key);
     return accepted;
   }
@@ -525,19 +556,30 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
 
   /** Applies a change of ownership, or defers it if the shard is still being fetched. */
   #change(shard: number, change: OwnerChange): void {
-    const { serving, gaining, frozen } = this.#state;
+    const { leaving, gaining } = this.#state;
     const incoming = gaining.get(shard);
     if (incoming !== undefined) {
       incoming.later.push(change);
     } else if (change.kind === "gained") {
       this.#gain(shard, change.source);
     } else {
-      const hosted = serving.get(shard);
-      if (hosted === undefined) throw new Error(`shard ${shard} should be served here, but it is missing`);
-      serving.delete(shard);
-      hosted.store.waiting.close();
-      frozen.set(copyKey({ shard, ...change }), { shard, frozenAt: change.frozenAt, to: change.to, hosted });
+      const copy = { shard, frozenAt: change.frozenAt, to: change.to };
+      leaving.set(shard, copy);
+      if (!change.isGradual) this.#freeze(copy);
     }
+  }
+
+  /** Stops serving a leaving shard, and keeps its copy. Does nothing if the named copy is already frozen or gone. */
+  #freeze({ shard, frozenAt }: CopyName): void {
+    const { serving, leaving, frozen } = this.#state;
+    const copy = leaving.get(shard);
+    if (copy?.frozenAt !== frozenAt) return;
+    const hosted = serving.get(shard);
+    if (hosted === undefined) throw new Error(`shard ${shard} should be served here, but it is missing`);
+    leaving.delete(shard);
+    serving.delete(shard);
+    hosted.store.waiting.close();
+    frozen.set(copyKey(copy), { ...copy, hosted });
   }
 
   #gain(shard: number, source: CopySource | null): void {
@@ -553,9 +595,10 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     this.#arrived(shard, hosted, []);
   }
 
-  /** Removes a reassigned shard's copy from `frozen` and returns it, so that this group can serve the shard again. */
-  #unfreeze(shard: number, { frozenAt }: CopySource): HostedShard | null {
+  /** Removes a reassigned shard's copy from `frozen` and returns it. */
+  #unfreeze(shard: number, { frozenAt }: Pick<CopyName, "frozenAt">): HostedShard | null {
     const { frozen } = this.#state;
+    this.#freeze({ shard, frozenAt });
     const key = copyKey({ shard, frozenAt });
     const copy = frozen.get(key);
     frozen.delete(key);
@@ -563,6 +606,9 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   }
 
   #arrived(shard: number, hosted: HostedShard, later: readonly OwnerChange[]): void {
+    // A shard that starts empty after a loss supersedes the data that this group kept for the lost group.
+    const superseded = this.#state.leaving.get(shard);
+    if (superseded !== undefined) this.#freeze(superseded);
     const { store } = hosted.store.state;
     if (this.#state.keepsVersions) store.keepVersions(0);
     else store.forgetVersions();
@@ -604,9 +650,10 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   #drop(name: CopyName, since: number): GroupResult {
     // A group that is behind may not have created the copy yet. In any other group, a missing copy was already dropped.
     if (this.number < Math.max(since, name.frozenAt)) return { kind: "refused", reason: "behind" };
-    const copy = this.#state.frozen.get(copyKey(name));
+    const copy = this.#reassigned(name);
     if (copy !== undefined && this.#isWithheld(copy, since)) return { kind: "refused", reason: "givenUp" };
-    this.#state.frozen.delete(copyKey(name));
+    const dropped = this.#unfreeze(name.shard, name);
+    if (dropped !== null) this.histories.keep(name.shard, dropped.store.history);
     return accepted;
   }
 
@@ -624,7 +671,7 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
    * replacement, and may have been given up too. To exclude that group as well, the requester must have applied the
    * latest configuration that gave up any group.
    */
-  #isWithheld({ to }: FrozenCopy, since: number): boolean {
+  #isWithheld({ to }: LeavingShard, since: number): boolean {
     const { configuration } = this.#state;
     return configuration !== null && isGivenUp(configuration, to) && since < lastGivenUpAt(configuration);
   }

@@ -8,6 +8,7 @@
  * | first, exactly one | `["balsa-shards", version, group, configuration, openTerm, quotaBytes]`. The version is 4, and the configuration is null if the group has none yet. `true` is appended if the group uses monotonic key versions |
  * | if the quota counts memory | `[7]`. It is not in the header, so that older clients can still merge backups |
  * | a served shard | `[1, shard]`; its content follows |
+ * | a served shard has been reassigned (since cluster version 8) | `[8, shard, frozenAt, to]` |
  * | a reassigned shard | `[2, shard, frozenAt, to]`; its content follows |
  * | a shard that is still being fetched | `[3, shard, source, [change, …]]`; the chunks that have arrived follow |
  * | content, in any number of frames (omitted if the shard has executed no command and does not use monotonic key versions) | `[4, bytes]`: a part of the shard's own snapshot (`raft/service/server/sessions.ts`) |
@@ -18,7 +19,8 @@
  * former owner keeps the shard's frozen data, called a *copy*, until the next owner has fetched it. A `source`
  * identifies such a copy; `shards/commands.ts` defines its encoding. A `change` is a change of owner that is deferred
  * until the shard has been fetched. It is `[source]` if this group gains the shard again, and `[frozenAt, to]` if the
- * shard is reassigned. The frames of each kind are ordered by shard, then by `frozenAt`.
+ * shard is reassigned, with `true` appended if it is then served until it is frozen. The frames of each kind are
+ * ordered by shard, then by `frozenAt`.
  *
  * @module
  */
@@ -35,7 +37,7 @@ import { copyKey, emptyGroupState, GainingShard, type GroupState, HostedShard, t
 import type { CborValue } from "../../../raft/encoding/cbor.ts";
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
 import { arrayFrom, arrayOf, counterFrom, formatValue, ShapeError } from "../../../raft/encoding/fields.ts";
-import { fromValue, nullable, toValue } from "../../../raft/encoding/layout.ts";
+import { boolean, fromValue, nullable, optional, struct, toValue, unsigned } from "../../../raft/encoding/layout.ts";
 import { endFrame, frameOf, FrameReader } from "../../../raft/encoding/snapshot_frames.ts";
 
 const magic = "balsa-shards";
@@ -47,6 +49,7 @@ const contentFrame = 4;
 const obligationFrame = 5;
 const lastFrame = 6;
 const countsMemoryFrame = 7;
+const leavingFrame = 8;
 
 /** A frame's item, and the content that follows it. */
 interface Part {
@@ -70,13 +73,17 @@ export function groupSlices(group: GroupId, state: Readonly<GroupState>): Iterab
   return { [Symbol.iterator]: () => slicesOf(header, parts) };
 }
 
-function partsOf({ serving, frozen, gaining, obligations, countsMemory }: Readonly<GroupState>): Part[] {
+function partsOf({ serving, leaving, frozen, gaining, obligations, countsMemory }: Readonly<GroupState>): Part[] {
   const byShard = ([left]: [number, unknown], [right]: [number, unknown]): number => left - right;
   return [
     ...(countsMemory ? [{ item: [countsMemoryFrame], content: [] }] : []),
     ...[...serving].sort(byShard).map(([shard, hosted]): Part => ({
       item: [servingFrame, shard],
       content: contentOf(hosted),
+    })),
+    ...[...leaving.values()].sort(byName).map(({ shard, frozenAt, to }): Part => ({
+      item: [leavingFrame, shard, frozenAt, to],
+      content: [],
     })),
     ...[...frozen.values()].sort(byName).map(({ shard, frozenAt, to, hosted }): Part => ({
       item: [lostFrame, shard, frozenAt, to],
@@ -117,15 +124,22 @@ function* slicesOf(header: CborValue, parts: readonly Part[]): IterableIterator<
   yield endFrame;
 }
 
+const copyLayout = struct({ frame: unsigned, shard: shardLayout, frozenAt: frozenAtLayout, to: ownerLayout });
+const gainLayout = struct({ source: nullable(sourceLayout) });
+const reassignmentLayout = struct<Omit<Extract<OwnerChange, { kind: "reassigned" }>, "kind">>({
+  frozenAt: frozenAtLayout,
+  to: ownerLayout,
+  isGradual: optional(boolean),
+});
+
 function changeToCbor(change: OwnerChange): CborValue {
-  return change.kind === "gained" ? [toValue(nullable(sourceLayout), change.source)] : [change.frozenAt, change.to];
+  return change.kind === "gained" ? toValue(gainLayout, change) : toValue(reassignmentLayout, change);
 }
 
 function changeFromCbor(cbor: CborValue): OwnerChange {
-  const items = arrayFrom(cbor, "a change of a shard's owner");
-  if (items.length === 1) return { kind: "gained", source: fromValue(nullable(sourceLayout), items[0]) };
-  const [frozenAt, to] = arrayOf(items, 2, "the reassignment of a shard");
-  return { kind: "reassigned", frozenAt: fromValue(frozenAtLayout, frozenAt), to: fromValue(ownerLayout, to) };
+  return arrayFrom(cbor, "a change of a shard's owner").length === 1
+    ? { kind: "gained", ...fromValue(gainLayout, cbor) }
+    : { kind: "reassigned", ...fromValue(reassignmentLayout, cbor) };
 }
 
 function headerFrom(items: readonly CborValue[]): {
@@ -212,13 +226,15 @@ export class GroupSnapshotReader {
         const shard = fromValue(shardLayout, arrayOf(items, 2, "a shard")[1]);
         return this.#hosted((hosted) => this.#state.serving.set(shard, hosted));
       }
+      case leavingFrame: {
+        const { frame: _, ...leaving } = fromValue(copyLayout, items);
+        if (!this.#state.serving.has(leaving.shard)) throw new ShapeError(`leaving shard ${leaving.shard} is missing`);
+        this.#state.leaving.set(leaving.shard, leaving);
+        return;
+      }
       case lostFrame: {
-        const [, shard, frozenAt, to] = arrayOf(items, 4, "a reassigned shard");
-        const name = { shard: fromValue(shardLayout, shard), frozenAt: fromValue(frozenAtLayout, frozenAt) };
-        const owner = fromValue(ownerLayout, to);
-        return this.#hosted((hosted) => {
-          this.#state.frozen.set(copyKey(name), { ...name, to: owner, hosted });
-        });
+        const { frame: _, ...copy } = fromValue(copyLayout, items);
+        return this.#hosted((hosted) => this.#state.frozen.set(copyKey(copy), { ...copy, hosted }));
       }
       case gainingFrame: {
         const [, shard, source, later] = arrayOf(items, 4, "a gained shard");
@@ -333,7 +349,9 @@ export interface SnapshotIndex {
   readonly offsets: ReadonlyMap<number, number>;
 }
 
-/** Finds the shards in a merged snapshot. Throws {@link ShapeError} or a CborError if it is invalid, or lacks a shard. */
+/**
+ * Finds the shards in a merged snapshot. Throws {@link ShapeError} or a CborError if it is invalid, or lacks a shard.
+ */
 export async function indexOfSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<SnapshotIndex> {
   let configuration: ShardConfiguration | null = null;
   let [count, expected] = [0, -1];

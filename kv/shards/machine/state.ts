@@ -107,6 +107,9 @@ export class HostedShard extends Sessions<Operation, Outcome, KvQuery, KvAnswer>
   }
 }
 
+/** A shard that was reassigned from this group, which still serves it. It becomes a {@link FrozenCopy} on demand. */
+export type LeavingShard = Omit<FrozenCopy, "hosted">;
+
 /** The copy of a shard that was reassigned from this group to another. */
 export interface FrozenCopy {
   /** The shard. */
@@ -123,8 +126,9 @@ export interface FrozenCopy {
 export type OwnerChange =
   /** This group now owns the shard. `source` is null if the shard never had an owner. */
   | { readonly kind: "gained"; readonly source: CopySource | null }
-  /** Since configuration `frozenAt`, the shard belongs to another group or to no group. */
-  | { readonly kind: "reassigned"; readonly frozenAt: number; readonly to: GroupId };
+  /** Since configuration `frozenAt`, the shard belongs to another group or to no group. With `isGradual`, it is
+   * served until that group asks for it. */
+  | { readonly kind: "reassigned"; readonly frozenAt: number; readonly to: GroupId; readonly isGradual?: boolean };
 
 /** The result of adding a chunk of a copy. */
 type ChunkOutcome =
@@ -244,6 +248,11 @@ export interface GroupState {
   keepsVersions: boolean;
   /** Shards that the group serves. */
   readonly serving: Map<number, HostedShard>;
+  /**
+   * The shards in `serving` that were reassigned. If a later configuration has returned such a shard to this group, it
+   * is in `gaining` too.
+   */
+  readonly leaving: Map<number, LeavingShard>;
   /** Shards that the group owns and is still fetching. */
   readonly gaining: Map<number, GainingShard>;
   /** Copies of the shards that were reassigned from this group, by {@link copyKey}. */
@@ -254,7 +263,13 @@ export interface GroupState {
 
 /** Returns the state before the first configuration. */
 export function emptyGroupState(): GroupState {
-  const maps = { serving: new Map(), gaining: new Map(), frozen: new Map(), obligations: new Map() };
+  const maps = {
+    serving: new Map(),
+    leaving: new Map(),
+    gaining: new Map(),
+    frozen: new Map(),
+    obligations: new Map(),
+  };
   return { configuration: null, openTerm: 0, quotaBytes: 0, countsMemory: false, keepsVersions: false, ...maps };
 }
 
@@ -288,8 +303,8 @@ export function keepsVersionsIn(chunks: readonly Uint8Array[]): boolean {
 }
 
 /**
- * Reads the copies of reassigned shards, chunk by chunk. A copy never changes, so a reader can restart at any time and gets
- * the same bytes. Sequential reads reuse the reader, so no work is repeated.
+ * Reads the copies of reassigned shards, chunk by chunk. A copy never changes, so a reader can restart at any time and
+ * gets the same bytes. Sequential reads reuse the reader, so no work is repeated.
  */
 export class CopyReaders {
   readonly #chunkBytes: number;

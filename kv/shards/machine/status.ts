@@ -162,7 +162,7 @@ function bytesOf(rows: GroupStatus["shards"]): number {
 }
 
 /** Returns why a group's status is unknown; empty if it is known. */
-function silenceOf(report: GroupReport | undefined): string {
+export function silenceOf(report: GroupReport | undefined): string {
   if (report === undefined || report.latest !== null) return "";
   return report.servers.some((status) => status !== null)
     ? "its servers have different data directories than when it joined"
@@ -298,7 +298,8 @@ export function groupStatusOf(
   const shards: ShardStatus[] = [
     ...[...state.serving].map(([shard, hosted]): ShardStatus => {
       const { keys } = hosted.store.figures();
-      return { shard, state: "serving", keys, bytes: hosted.bytesIn(state), peer: noGroup, frozenAt: 0 };
+      const { to: peer = noGroup, frozenAt = 0 } = state.leaving.get(shard) ?? {};
+      return { shard, state: frozenAt === 0 ? "serving" : "lost", keys, bytes: hosted.bytesIn(state), peer, frozenAt };
     }),
     ...[...state.gaining].map(([shard, copy]): ShardStatus => (
       { shard, state: "gaining", keys: 0, bytes: copy.bytes, peer: copy.source.group, frozenAt: copy.source.frozenAt }

@@ -9,7 +9,7 @@
 import { Clerk } from "../../client/clerk.ts";
 import { ClerkError } from "../../client/errors.ts";
 import type { CallOptions, ClerkOptions, GetOptions } from "../../client/options.ts";
-import { scopedShardsSince } from "../../version.ts";
+import { gradualMovesSince, scopedShardsSince } from "../../version.ts";
 import {
   answerOf,
   askingIn,
@@ -250,7 +250,7 @@ export class ConfigurationWatch {
    * for the failure, which may be an empty string.
    */
   async #takeNext(configuration: ShardConfiguration | null): Promise<string | null> {
-    const { leader, controller, askTimeoutMs } = this.#options;
+    const { machine, leader, members, controller, askTimeoutMs } = this.#options;
     const number = configuration === null ? 0 : configuration.number + 1;
     const next = await controller.at(number, { timeoutMs: 4 * askTimeoutMs });
     if (next === null) {
@@ -259,7 +259,11 @@ export class ConfigurationWatch {
     const problem = this.#mismatch(next);
     if (problem !== "") return problem;
     const isScoped = leader.clusterVersion >= scopedShardsSince;
-    return await leader.submit({ kind: "configure", configuration: next, isScoped }) ? null : "";
+    // A recovered group may have applied this configuration before, and handed the shards over, in entries that are
+    // lost.
+    const mayBeReplay = members.isContinuation && !machine.isOpenIn(leader.term);
+    const isGradual = leader.clusterVersion >= gradualMovesSince && !mayBeReplay;
+    return await leader.submit({ kind: "configure", configuration: next, isScoped, isGradual }) ? null : "";
   }
 
   /**

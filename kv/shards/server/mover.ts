@@ -6,6 +6,9 @@
  * group held are then lost. If the mover needs such a copy, it fetches a *replacement*: an older copy of the shard,
  * kept by an earlier owner.
  *
+ * A shard is unavailable from its first fetch until its last chunk is installed. Transfers that share a link prolong
+ * each other, so the mover fetches one shard at a time from each group, and more only while transfers are quick.
+ *
  * The mover is stateless: the group's replicated state determines what to do. A move consists of *steps*, such as
  * fetching a shard or dropping a copy. Each step ends with a command in the group's log. The state machine refuses a
  * command that is not valid in the current state. So neither two concurrent leaders nor a leader that resumes after a
@@ -18,8 +21,17 @@ import { keepVersionsSince, keyTtlsSince } from "../../version.ts";
 import type { Connections, RequestFor } from "../connections.ts";
 import type { ConfigurationReader } from "../controller/configurations.ts";
 import { type CopyChunk, type GroupCommand, isReplacement } from "../commands.ts";
+import { Attempts, type StepOutcome } from "./attempts.ts";
 import type { GroupReplica } from "./service.ts";
-import { clusterNameOf, type GroupId, isGivenUp, noGroup, ownsSame, type ShardConfiguration } from "../config.ts";
+import {
+  backupGroup,
+  clusterNameOf,
+  type GroupId,
+  isGivenUp,
+  noGroup,
+  ownsSame,
+  type ShardConfiguration,
+} from "../config.ts";
 import {
   copyKey,
   type FrozenCopy,
@@ -42,7 +54,6 @@ import { ShapeError } from "../../../raft/encoding/fields.ts";
 import { NotDoneError, UnknownOutcomeError } from "../../../raft/node/errors.ts";
 import type { VersionObstacle } from "../../../raft/node/members_port.ts";
 import { type Clock, sleep } from "../../../raft/ports/clock.ts";
-import { defineThresholds } from "../../../raft/ports/thresholds.ts";
 
 interface MoverOptions {
   readonly machine: ShardGroupMachine;
@@ -67,12 +78,19 @@ interface Step {
   /** A unique name. */
   readonly name: string;
   readonly run: () => Promise<StepOutcome>;
+  /** Whether the step makes a shard unavailable while it runs. */
+  readonly freezes?: boolean;
 }
+
+/** Transfers run concurrently only while each takes less than this, in milliseconds. */
+const quickTransferMs = 100;
 
 /** Performs the steps that the group's state requires, while this server is the leader. */
 export class Mover {
   readonly #options: MoverOptions;
   readonly #attempts: Attempts;
+  /** The steps that freeze a shard. They have their own, lower limit. */
+  readonly #transfers: Attempts;
   readonly #pause: Pause;
   /** For each group, the server that gave the last useful answer. That server is asked first. */
   readonly #answering = new Map<GroupId, string>();
@@ -81,6 +99,7 @@ export class Mover {
   constructor(options: MoverOptions) {
     this.#options = options;
     this.#attempts = new Attempts(options.clock, options.pollMs);
+    this.#transfers = new Attempts(options.clock, options.pollMs, quickTransferMs);
     this.#pause = new Pause(options.clock);
   }
 
@@ -108,8 +127,9 @@ export class Mover {
 
   /** Runs until the server stops. */
   async run(): Promise<void> {
-    const { leader, pollMs } = this.#options;
+    const { machine, leader, pollMs } = this.#options;
     while (!leader.stopped.aborted) {
+      if (machine.state.gaining.size === 0) this.#transfers.reset();
       if (leader.leads) {
         for (const step of this.#steps()) this.#start(step);
       }
@@ -125,11 +145,12 @@ export class Mover {
     // Wait until this term's leader has compared the group's configuration with the controller's configuration. If the
     // two differ, the group might fetch a copy that is meant for another group.
     if (!machine.isOpenIn(leader.term)) return;
-    for (const [shard, incoming] of gaining) {
+    // A shard whose transfer has begun is unavailable, so it comes first.
+    for (const [shard, incoming] of [...gaining].sort(([, left], [, right]) => right.bytes - left.bytes)) {
       const { group } = incoming.source;
       yield isGivenUp(configuration, group)
         ? { group: noGroup, name: `replace ${shard}`, run: () => this.#replace(shard, incoming, configuration) }
-        : { group, name: `fetch ${shard}`, run: () => this.#fetch(shard, incoming) };
+        : { group, name: `fetch ${shard}`, run: () => this.#fetch(shard, incoming), freezes: group !== backupGroup };
     }
     for (const [key, obligation] of obligations) {
       yield { group: obligation.group, name: `drop ${key}`, run: () => this.#drop(obligation) };
@@ -145,10 +166,11 @@ export class Mover {
    * Runs a step, unless {@link Attempts} holds it back. A failed step runs again after a pause, because `#steps` keeps
    * yielding it.
    */
-  #start({ group, name, run }: Step): void {
-    if (!this.#attempts.begin(group, name)) return;
+  #start({ group, name, run, freezes }: Step): void {
+    const attempts = freezes ? this.#transfers : this.#attempts;
+    if (!attempts.begin(group, name)) return;
     run().then((end) => {
-      this.#attempts.end(group, name, end);
+      attempts.end(group, name, end);
       this.wake();
     }).catch((error) => this.#options.onFailed(error));
   }
@@ -162,19 +184,23 @@ export class Mover {
       if (!machine.mayFetch(shard, incoming)) return "later";
       if (this.#awaitsUpgrade(incoming) && await leader.raiseVersion(incoming.neededVersion) !== null) return "later";
       const wanted = { shard, source, offset: incoming.bytes, by: machine.group };
+      let isUnclear = false;
       const answer = await this.#askAll(source.group, (version) => fetchToCbor(wanted, version), (reply) => {
         const found = chunkFromReply(shard, reply);
+        isUnclear ||= found === null;
         if (typeof found !== "string") return found;
         // The server has refused to send the copy. If the copy is not a replacement, it exists or will exist, so keep
         // retrying. For a replacement, `#stepAfter` handles two refusals: "gone" (the copy was dropped already) and
         // "givenUp" (the request must name a newer configuration).
         return isReplacement(source) && (found === "gone" || found === "givenUp") ? found : null;
       });
-      if (answer === "later" || answer === "silent") return answer;
+      // A server that gave no reason may have frozen the shard. Going on with other shards could freeze them all.
+      if (answer === "later" || answer === "silent") return isUnclear ? "silent" : answer;
       const isComplete = typeof answer !== "string" && answer.isLast;
       if (isComplete && isReplacement(source) && !await this.#isConfirmed()) return "later";
       if (isComplete && !await this.#prepareVersions(incoming, answer)) return "later";
-      if (isWanted() && !await leader.submit(this.#stepAfter(answer, shard, incoming))) return "later";
+      // A chunk may take any time to reach the followers. If it fails, pause instead of freezing the next shard.
+      if (isWanted() && !await leader.submit(this.#stepAfter(answer, shard, incoming), Infinity)) return "silent";
     }
     return "done";
   }
@@ -264,7 +290,7 @@ export class Mover {
   async #release({ shard, frozenAt }: FrozenCopy, owner: GroupId, newest: ShardConfiguration): Promise<StepOutcome> {
     const { machine, leader } = this.#options;
     if (owner === machine.group) {
-      if (!machine.state.serving.has(shard)) return "later";
+      if (!machine.state.serving.has(shard) || machine.state.leaving.has(shard)) return "later";
     } else {
       const answer = await this.#askAll(owner, groupStatusRequest, (reply) => {
         const { number, shards } = groupStatusFromReply(reply);
@@ -309,69 +335,6 @@ export class Mover {
       }
     }
     return end;
-  }
-}
-
-/** The result of a step. */
-type StepOutcome =
-  /** The step is complete. */
-  | "done"
-  /** The group has answered, but the step is not possible yet. */
-  | "later"
-  /** No server of the group has answered. */
-  | "silent";
-
-const thresholds = defineThresholds("mover", {
-  /** Maximum number of steps in flight to one other group. */
-  maxStepsInFlight: { normal: 8, tiny: 1 },
-});
-
-/**
- * Limits the number of concurrent requests to other groups. The limit applies to each group separately, and a failed
- * step does not count towards it while the step backs off. So a dead or slow group does not delay requests to other
- * groups or for other shards.
- */
-export class Attempts {
-  readonly #clock: Clock;
-  readonly #backoffMs: number;
-  /** Names of the steps in flight, by group. */
-  readonly #inFlight = new Map<GroupId, Set<string>>();
-  /** The time at which each failed step may run again, by step name. */
-  readonly #retryAtMs = new Map<string, number>();
-  /**
-   * For each unresponsive group, the time at which it may be asked again. Only one step at a time runs for such a
-   * group.
-   */
-  readonly #silent = new Map<GroupId, number>();
-
-  /** A failed step is not retried for `backoffMs`. */
-  constructor(clock: Clock, backoffMs: number) {
-    this.#clock = clock;
-    this.#backoffMs = backoffMs;
-  }
-
-  /**
-   * If the step may run now, marks it as in flight and returns true. Otherwise returns false. `name` must be unique.
-   */
-  begin(group: GroupId, name: string): boolean {
-    const nowMs = this.#clock.monotonicMs();
-    const inFlight = this.#inFlight.get(group) ?? new Set();
-    if (inFlight.has(name) || (this.#retryAtMs.get(name) ?? 0) > nowMs) return false;
-    const silentUntilMs = this.#silent.get(group);
-    if (silentUntilMs !== undefined && (inFlight.size > 0 || silentUntilMs > nowMs)) return false;
-    if (inFlight.size >= thresholds.maxStepsInFlight) return false;
-    this.#inFlight.set(group, inFlight.add(name));
-    return true;
-  }
-
-  /** Records the result of a step. */
-  end(group: GroupId, name: string, end: StepOutcome): void {
-    const retryAtMs = this.#clock.monotonicMs() + this.#backoffMs;
-    this.#inFlight.get(group)?.delete(name);
-    if (end === "done") this.#retryAtMs.delete(name);
-    else this.#retryAtMs.set(name, retryAtMs);
-    if (end === "silent") this.#silent.set(group, retryAtMs);
-    else this.#silent.delete(group);
   }
 }
 
@@ -433,9 +396,9 @@ export class GroupLeader {
    * Submits a command and returns whether it was accepted. Also returns false if the outcome is unknown; the group's
    * state shows later whether it took effect.
    */
-  async submit(command: GroupCommand): Promise<boolean> {
+  async submit(command: GroupCommand, timeoutMs = submitTimeoutMs): Promise<boolean> {
     try {
-      const options = { timeoutMs: submitTimeoutMs, signal: this.stopped };
+      const options = { timeoutMs, signal: this.stopped };
       return (await this.#replica.submit(command, options)).kind === "accepted";
     } catch (error) {
       if (error instanceof NotDoneError || error instanceof UnknownOutcomeError) return false;

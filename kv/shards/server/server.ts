@@ -42,7 +42,7 @@ export type ShardServerOptions =
     readonly controllers: readonly string[];
     /** Interval at which the group's leader checks for a new configuration, in milliseconds; 100 by default. */
     readonly pollMs?: number;
-    /** Timeout of a request to another group's server, in milliseconds; 1000 by default. */
+    /** How long another group's server may send nothing after a request, in milliseconds; 1000 by default. */
     readonly askTimeoutMs?: number;
     /** Size of the chunks of a moving shard, in bytes: up to 1 MiB; 512 KiB by default. */
     readonly pieceBytes?: number;
@@ -78,10 +78,10 @@ const defaultAskTimeoutMs = 1_000;
  *
  * const dir = await Deno.makeTempDir();
  * const start = { listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" }, id: "n1" };
- * await using server = await KvServer.start({ ...start, clusterName: "shard-controller", dataDir: `${dir}/controller` });
- * const controllers = [server.address];
- * await using one = await ShardServer.start({ ...start, group: 1, controllers, dataDir: `${dir}/1` });
- * await using two = await ShardServer.start({ ...start, group: 2, controllers, dataDir: `${dir}/2` });
+ * await using server = await KvServer.start({ ...start, clusterName: "shard-controller", dataDir: `${dir}/controller`
+ * }); const controllers = [server.address]; await using one = await ShardServer.start({ ...start, group: 1,
+ * controllers, dataDir: `${dir}/1` }); await using two = await ShardServer.start({ ...start, group: 2, controllers,
+ * dataDir: `${dir}/2` });
  *
  * await using controller = new ShardController(controllers, { shardCount: 8 });
  * await controller.join({ 1: [one.address] });
@@ -175,6 +175,8 @@ export class ShardServer implements AsyncDisposable {
       node: serving,
       problem: () => this.#watch.problem || this.#mover.problem,
       pieceBytes: options.pieceBytes ?? copyThresholds.pieceBytes,
+      connections,
+      askTimeoutMs,
     });
     this.#running = Promise.all([this.#watch.run(), this.#addresses.run(), this.#mover.run()]).then(() => {}, onFailed);
   }

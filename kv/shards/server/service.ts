@@ -8,13 +8,16 @@ import type { KvAnswer } from "../../operations/answers.ts";
 import { type Operation, operations, rejectInternalOperation } from "../../operations/mod.ts";
 import { type KvQuery, queries } from "../../operations/queries.ts";
 import { kvProtocol } from "../../protocol.ts";
+import { gradualMovesSince } from "../../version.ts";
+import type { Connections } from "../connections.ts";
 import { encodeForShard, type GroupCommand } from "../commands.ts";
 import { groupStatusOf, sumOfStatistics } from "../machine/status.ts";
-import { type ShardConfiguration, shardIn, tokensElsewhere } from "../config.ts";
+import { backupGroup, clusterNameOf, isGivenUp, type ShardConfiguration, shardIn, tokensElsewhere } from "../config.ts";
 import { CopyReaders, type HostedShard } from "../machine/state.ts";
 import type { Elsewhere, GroupAnswer, GroupQuery, GroupResult, ShardGroupMachine } from "../machine/machine.ts";
 import {
   chunkReply,
+  fetchToCbor,
   type GroupRequest,
   type GroupStatus,
   groupStatusReply,
@@ -48,10 +51,14 @@ interface GroupServiceOptions {
   readonly problem: () => string;
   /** Size of the chunks in which a shard is sent to other groups, in bytes. */
   readonly pieceBytes: number;
+  /** Connections to the servers of groups, and the timeout of a request to one of them in milliseconds. */
+  readonly connections: Connections;
+  readonly askTimeoutMs: number;
 }
 
 type Respond = (reply: CborValue | BodyWriter) => void;
-type Client = Pick<RpcServerConnection, "isOpen" | "caller">;
+type Client = Pick<RpcServerConnection, "isOpen" | "caller" | "version">;
+type Fetch = Extract<GroupRequest, { readonly kind: "fetch" }>;
 
 /** Answers the requests to one server. */
 export class GroupService {
@@ -151,9 +158,9 @@ export class GroupService {
       const refusal = this.#access(client.caller).authorize("read", [request.query]);
       if (refusal !== null) return respond(refusalReply(refusal));
       const rest = this.#remainingChanges(shard, request.query);
-      return respond(rest === null ? refusalReply(this.#elsewhere) : itemReply(rest, kvProtocol.answer));
+      return respond(rest === null ? refusalReply(this.#elsewhere(shard, client)) : itemReply(rest, kvProtocol.answer));
     }
-    answerRequest(this.#access(client.caller, this.#served(shard, hosted)), request, respond, client, hold);
+    answerRequest(this.#access(client.caller, this.#served(shard, hosted, client)), request, respond, client, hold);
   }
 
   /** Returns the wait queue for a shard's queries. A query can only wait while the group serves the shard. */
@@ -173,13 +180,14 @@ export class GroupService {
   /**
    * Answers a watch on a shard that has moved to another group. The watch may not have seen the last changes before the
    * move. Only this group can return them, because the watch history does not move with the shard. Returns null if the
-   * watch has seen them all, or if this group has dropped its copy of the shard.
+   * watch has seen them all, or if this group no longer has the history.
    */
   #remainingChanges(shard: number, query: KvQuery): KvAnswer | null {
     if (query.kind !== "watch" || query.index === 0) return null;
-    const copies = [...this.#options.machine.state.frozen.values()].filter((copy) => copy.shard === shard);
+    const { state, histories } = this.#options.machine;
+    const copies = [...state.frozen.values()].filter((copy) => copy.shard === shard);
     const newest = copies.sort((left, right) => right.frozenAt - left.frozenAt)[0];
-    const found = newest?.hosted.store.history.read(query, query, query.maxBytes);
+    const found = (newest?.hosted.store.history ?? histories.get(shard))?.read(query, query, query.maxBytes);
     const hasProgress = found?.kind === "changes" && (found.changes.length > 0 || found.index > query.index);
     return hasProgress ? found : null;
   }
@@ -188,6 +196,7 @@ export class GroupService {
   #served(
     shard: number,
     hosted: HostedShard | undefined,
+    client?: Client,
   ): Served<Operation, Outcome, KvQuery, KvAnswer> {
     const { machine, node } = this.#options;
     const { replica } = node;
@@ -197,7 +206,7 @@ export class GroupService {
         // If the group cannot serve the shard now, the leader refuses the command without proposing it. This is only a
         // shortcut: the same check is made again when a log entry is applied.
         if (replica.leader === replica.id && !(this.#isOpen && machine.state.serving.has(shard))) {
-          return callback({ kind: "done", result: this.#elsewhere });
+          return callback({ kind: "done", result: this.#elsewhere(shard, client) });
         }
         // The cast is safe, because a command for a shard never returns the result of an internal group command.
         const onDone = callback as (outcome: SubmitOutcome<GroupResult>) => void;
@@ -209,7 +218,7 @@ export class GroupService {
           const answer = this.#isOpen ? outcome.answer : null;
           const [first] = queries;
           const rest = answer === null && first !== undefined ? this.#remainingChanges(shard, first) : null;
-          callback({ kind: "done", answer: answer ?? (rest === null ? this.#elsewhere : [rest]) });
+          callback({ kind: "done", answer: answer ?? (rest === null ? this.#elsewhere(shard, client) : [rest]) });
         }),
       node: replica.node,
       refusal: (reason, leader) => node.refusal(reason, leader),
@@ -229,13 +238,21 @@ export class GroupService {
       views: this.#views,
       read: (_queries, consistency, callback) =>
         replica.readWith({ shard: 0, queries: [] }, consistency, (outcome) => {
-          callback(outcome.kind === "done" ? { kind: "done", answer: this.#isOpen ? [] : this.#elsewhere } : outcome);
+          callback(
+            outcome.kind === "done" ? { kind: "done", answer: this.#isOpen ? [] : this.#elsewhere(0) } : outcome,
+          );
         }),
     };
   }
 
-  get #elsewhere(): Elsewhere {
-    return { kind: "elsewhere", number: this.#options.machine.number };
+  /** Returns the refusal for a shard that is not served here, with a hint if its former owner may still serve it. */
+  #elsewhere(shard: number, client?: Client): Elsewhere {
+    const { number, state: { gaining, configuration } } = this.#options.machine;
+    const refusal = { kind: "elsewhere", number } as const;
+    const incoming = gaining.get(shard);
+    if (configuration === null || incoming?.bytes !== 0 || (client?.version ?? 0) < gradualMovesSince) return refusal;
+    const { group } = incoming.source;
+    return group === backupGroup || isGivenUp(configuration, group) ? refusal : { ...refusal, group };
   }
 
   /** Whether the group may serve. In each term, its leader must first check that there is no newer configuration. */
@@ -264,15 +281,36 @@ export class GroupService {
     return refusalReply({ kind: "unavailable", message });
   }
 
-  #fetch({ shard, source, offset, by }: Extract<GroupRequest, { readonly kind: "fetch" }>, respond: Respond): void {
+  #fetch(request: Fetch, respond: Respond): void {
+    const { shard, source, offset, by } = request;
     const { machine } = this.#options;
     const { group, frozenAt, since } = source;
     if (group !== machine.group) return respond(this.#notThisGroup(group));
     const copy = machine.copyFor({ shard, frozenAt }, since, by);
     if (typeof copy === "string") return respond(notGivenReply(copy));
+    if (!("hosted" in copy)) return this.#freeze(request, respond);
     const chunk = this.#copies.read(copy, offset);
     if (chunk !== null) return respond(chunkReply(chunk));
     respond(refusalReply({ kind: "unavailable", message: `shard ${shard} has no data at offset ${offset}` }));
+  }
+
+  /**
+   * Freezes a leaving shard, and then answers the fetch. A follower relays the fetch to its leader, so that a shard can
+   * move as long as the new owner reaches any server of this group.
+   */
+  #freeze(request: Fetch, respond: Respond): void {
+    const { machine, node, connections, askTimeoutMs } = this.#options;
+    const { shard, source: { frozenAt } } = request;
+    const failure = refusalReply({ kind: "unavailable", message: `shard ${shard} cannot be frozen without a leader` });
+    const command = { kind: "freeze", shard, frozenAt } as const;
+    node.replica.submitDecoded(command, machine.commandCodec.encode(command), (outcome) => {
+      if (outcome.kind === "done") return queueMicrotask(() => this.#fetch(request, respond));
+      const refusal = outcome.kind === "notDone" ? node.refusal(outcome.reason, outcome.leader) : null;
+      if (refusal?.kind !== "notLeader" || refusal.address === null) return respond(failure);
+      const leader = { address: refusal.address, clusterName: clusterNameOf(machine.group) };
+      void connections.ask(leader, (version) => fetchToCbor(request, version), askTimeoutMs)
+        .then((reply) => respond(reply ?? failure));
+    });
   }
 }
 

@@ -62,6 +62,7 @@ export class Group {
   chunks(by: GroupId, shard: number, frozenAt: number, chunkBytes: number, since = frozenAt): CopyChunk[] {
     const copy = this.machine.copyFor({ shard, frozenAt }, since, by);
     if (typeof copy === "string") throw new Error(`no copy of shard ${shard}: ${copy}`);
+    if (!("hosted" in copy)) throw new Error(`shard ${shard} is not frozen`);
     const readers = new CopyReaders(chunkBytes);
     const chunks: CopyChunk[] = [];
     for (let offset = 0;;) {

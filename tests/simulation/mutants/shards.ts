@@ -5,6 +5,7 @@
  */
 import type { Mutant } from "./mutant.ts";
 import { storeMutants } from "./shard_stores.ts";
+import { transferMutants } from "./shard_transfers.ts";
 
 const group = "kv/shards/machine/machine.ts";
 const copies = "kv/shards/machine/state.ts";
@@ -38,7 +39,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     name: "lost-shard-served-on",
     origin: "rule 2 of shards/machine/machine.ts",
     file: group,
-    find: "      serving.delete(shard);\n",
+    find: "    serving.delete(shard);\n",
     replace: "",
     whyItMatters: "two groups execute commands for one shard",
   },
@@ -71,12 +72,12 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     name: "dead-group-has-all-slots",
     origin: "a past failure: with one group dead and two leaving, no key of the live groups could be read",
     file: mover,
-    find: "if (!this.#attempts.begin(group, name)) return;",
-    replace: "if (!this.#attempts.begin(noGroup, name)) return;",
+    find: "if (!attempts.begin(group, name)) return;",
+    replace: "if (!attempts.begin(noGroup, name)) return;",
     also: [{
       file: mover,
-      find: "this.#attempts.end(group, name, end);",
-      replace: "this.#attempts.end(noGroup, name, end);",
+      find: "attempts.end(group, name, end);",
+      replace: "attempts.end(noGroup, name, end);",
     }],
     whyItMatters: "shards of live groups wait for a dead group",
   },
@@ -116,7 +117,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     name: "drop-of-another-copy",
     origin: "rule 3 of shards/machine/machine.ts",
     file: group,
-    find: "    this.#state.frozen.delete(copyKey(name));\n",
+    find: "    if (dropped !== null) this.histories.keep(name.shard, dropped.store.history);\n",
     replace:
       "    for (const [key, one] of this.#state.frozen) if (one.shard === name.shard) this.#state.frozen.delete(key);\n",
     whyItMatters: "the confirmation of an old move drops the copy that a new move needs",
@@ -192,10 +193,10 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     origin: "rule 1 of shards/machine/machine.ts",
     file: group,
     find: '    if (configuration === null || this.number < Math.max(since, name.frozenAt)) return "behind";\n' +
-      "    const copy = frozen.get(copyKey(name));\n",
+      "    const copy = this.#reassigned(name);\n",
     replace: '    if (configuration === null) return "behind";\n' +
       "    const early = this.#state.serving.get(name.shard);\n" +
-      "    const copy = frozen.get(copyKey(name)) ??\n" +
+      "    const copy = this.#reassigned(name) ??\n" +
       "      (this.number < name.frozenAt && early !== undefined ? { ...name, to: 0, hosted: early } : undefined);\n",
     whyItMatters: "a replica that has not applied the configuration hands out a shard that is still changing",
   },
@@ -204,7 +205,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     origin: "rule 3 of shards/machine/machine.ts",
     file: group,
     find: "    if (copy !== undefined) {\n      const { to } = copy;\n",
-    replace: "    const oldest = [...frozen.values()].find(({ shard }) => shard === name.shard);\n" +
+    replace: "    const oldest = [...this.#state.frozen.values()].find(({ shard }) => shard === name.shard);\n" +
       "    if (copy !== undefined && oldest !== undefined) return { ...oldest, ...name };\n" +
       "    if (copy !== undefined) {\n      const { to } = copy;\n",
     whyItMatters: "a shard that moved away twice reverts to its state at the first move",
@@ -240,7 +241,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     name: "those-who-wait-not-told-of-a-move",
     origin: "Waiting.close in served_machine.ts",
     file: group,
-    find: "      hosted.store.waiting.close();\n",
+    find: "    hosted.store.waiting.close();\n",
     replace: "",
     whyItMatters: "a watch misses all changes at the new owner",
     focus: "moves",
@@ -403,7 +404,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
   },
 ];
 
-export const shardMutants: readonly Mutant[] = [...mutants, ...storeMutants].map((mutant) => ({
+export const shardMutants: readonly Mutant[] = [...mutants, ...storeMutants, ...transferMutants].map((mutant) => ({
   ...mutant,
   swarm: "shards",
 }));

@@ -33,7 +33,7 @@ export async function giveUpNewOwner(context: ForgetfulContext, controller: Shar
   const group = random.pick(world.groupsInUse);
   const others = world.groupsInUse.filter((other) => other !== group);
   const join = (groups: GroupId[]) => inOneStep(simulation, "a join", controller.join(world.groups(...groups)));
-  const leave = (groups: GroupId[]) => inOneStep(simulation, "a leave", controller.leave(groups));
+  const leave = (groups: GroupId[]) => inOneStep(simulation, "a leave", controller.leave(groups, { force: true }));
   for (const other of others) if (!joined.includes(other)) await join([other]);
   if (joined.includes(group)) await leave([group]);
   await comeToRest(context, (await finalConfiguration(context, controller)).number);
@@ -75,7 +75,9 @@ export async function forgetGroup(context: ForgetfulContext, controller: ShardCo
   const others = joined.filter((other) => other !== group);
   if (others.length === 0) return;
   const isMember = joined.includes(group) && random.chance(0.5);
-  if (joined.includes(group) && !isMember) await inOneStep(simulation, "a leave", controller.leave([group]));
+  if (joined.includes(group) && !isMember) {
+    await inOneStep(simulation, "a leave", controller.leave([group], { force: true }));
+  }
   const { shards } = await controller.settled(0, { timeoutMs: 4 * maxStepMs });
 
   const backup = await world.backup();
@@ -83,7 +85,7 @@ export async function forgetGroup(context: ForgetfulContext, controller: ShardCo
   // Groups that were given up may still be running.
   const reunite = world.cutOff(world.groupNames.filter((name) => !own.includes(name)), world.controllerNames);
   const taken = Math.max(0, shards.findIndex((owner) => owner !== group));
-  const change = isMember ? controller.move(taken, group) : controller.join(world.groups(group));
+  const change = isMember ? controller.move(taken, group, { force: true }) : controller.join(world.groups(group));
   await inOneStep(simulation, "a change that is forgotten", change);
   const before = await awaitNewest(context, controller, group);
   const had = operators.shardsAt(group);
@@ -96,7 +98,9 @@ export async function forgetGroup(context: ForgetfulContext, controller: ShardCo
   // Reassign the partitioned group's shards. Their new owners and the partitioned group may then ask for the same shard
   // under the same configuration number.
   for (const [shard, owner] of before.shards.entries()) {
-    if (owner === group) await inOneStep(simulation, "a move", controller.move(shard, random.pick(others)));
+    if (owner === group) {
+      await inOneStep(simulation, "a move", controller.move(shard, random.pick(others), { force: true }));
+    }
   }
   await controller.settled(0, { timeoutMs: 4 * maxStepMs });
   const serves = (): boolean =>

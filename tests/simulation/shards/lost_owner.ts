@@ -27,7 +27,7 @@ export async function loseOwner(
   const random = simulation.random.stream("lost owner");
   const joined = groupsOf(await finalConfiguration(context, controller));
   const away = world.groupsInUse.filter((group) => !joined.includes(group));
-  const joining = away.length === 0 ? controller.rebalance() : controller.join(world.groups(...away));
+  const joining = away.length === 0 ? controller.rebalance({ force: true }) : controller.join(world.groups(...away));
   await inOneStep(simulation, "the groups' return", joining);
   const { number, shards } = await finalConfiguration(context, controller);
   await comeToRest(context, number);

@@ -55,7 +55,7 @@ export async function checkOwnProtocol(
   const watch = (address: string) => askAt(address, [wait, 4 * maxStepMs, [7, true, "", 0, 0, 1_000]]);
   const waiting = waitsAtFollowers ? Promise.all((groups[owner] ?? []).map(watch)) : watch(leader.address);
   await simulation.sleep(100);
-  await inOneStep(simulation, "the last move", world.controller().move(shard, other));
+  await inOneStep(simulation, "the last move", world.controller().move(shard, other, { force: true }));
   await inOneStep<unknown>(simulation, "the reply to a request that waits on a moved shard", waiting);
 }
 

@@ -24,13 +24,13 @@ export async function restoreUnseen(
   const { shards, number } = await finalConfiguration(context, controller);
   const [first = 0, second = 0] = world.groupsInUse.filter((group) => group !== shards[0]);
   const backup = await world.backup();
-  await inOneStep(simulation, "a move that the backup lacks", controller.move(0, first));
+  await inOneStep(simulation, "a move that the backup lacks", controller.move(0, first, { force: true }));
   await comeToRest(context, number + 1);
 
   const reconnect = world.cutOff(world.groupNames, world.controllerNames);
   await world.restoreController(backup);
   operators.counts["restored controllers"]++;
-  const change = await world.controller().move(0, second, { timeoutMs: maxStepMs }).catch((error) => {
+  const change = await world.controller().move(0, second, { timeoutMs: maxStepMs, force: true }).catch((error) => {
     if (error instanceof ClerkError) return null;
     throw error;
   });
@@ -38,5 +38,10 @@ export async function restoreUnseen(
     throw new Violation("operators", `a restored controller has written a second configuration ${number + 1}`);
   }
   reconnect();
-  await inOneStep(simulation, "a move after the groups have reported", world.controller().move(0, second), maxStepMs);
+  await inOneStep(
+    simulation,
+    "a move after the groups have reported",
+    world.controller().move(0, second, { force: true }),
+    maxStepMs,
+  );
 }

@@ -2,11 +2,13 @@
  * One seeded run of the sharded swarm. Groups join and leave under faults. Then the faults are healed, and the run
  * checks that calls were linearizable, no write was lost or applied twice, every shard is served by one group, no
  * former owner still keeps a copy of a shard, and replicas are equal. No server may stop except by an injected fault.
- * Finally, unless the run has a focus, separate small stores are restored and rebuilt.
+ * Finally, unless the run has a focus, separate small stores are restored and rebuilt, and the scenario of
+ * `steady_moves.ts` runs.
  *
  * @module
  */
 import { checkLinearizability, Simulation, SimulationError } from "../../../raft/testing/mod.ts";
+import { combined, runScenario } from "../scenario.ts";
 import type { RunOptions, SeedReport } from "../seed_report.ts";
 import { shrinkThresholds } from "../../support/thresholds.ts";
 import { Violation } from "../violation.ts";
@@ -23,6 +25,7 @@ import { longestChangeMs, ShardOperators } from "./shard_operators.ts";
 import { drawShardPlan, type ShardPlan } from "./shard_plan.ts";
 import { ShardSurveys } from "./shard_surveys.ts";
 import { ShardedWorld } from "./sharded_world.ts";
+import { SteadyMoves } from "./steady_moves.ts";
 
 /** Default mean duration of the fault phase, in milliseconds of virtual time. */
 const defaultShardChaosMs = 40_000;
@@ -42,7 +45,9 @@ class ShardRun {
   constructor(seed: number, options: RunOptions) {
     this.simulation = new Simulation({ seed: `shards ${seed}`, record: options.record === true });
     const { chaosMs = defaultShardChaosMs, focus } = options;
-    if (focus !== undefined && !isShardFocus(focus)) throw new RangeError(`The sharded swarm has no focus ${focus}`);
+    if (focus !== undefined && (!isShardFocus(focus) || focus === "transfers")) {
+      throw new RangeError(`The sharded swarm has no focus ${focus}`);
+    }
     const random = this.simulation.random.stream("plan");
     this.plan = focus === undefined ? drawShardPlan(random, chaosMs) : drawFocusedShardPlan(random, chaosMs, focus);
     const { simulation, plan } = this;
@@ -151,6 +156,14 @@ class ShardRun {
 
 /** Runs a seed. Failures of the system under test are reported, not thrown. */
 export async function runShardSeed(seed: number, options: RunOptions = {}): Promise<SeedReport> {
+  const runTransfers = (): Promise<SeedReport> => runScenario(seed, options, new SteadyMoves(seed, options));
+  if (options.focus === "transfers") return await runTransfers();
+  const report = await runUnderFaults(seed, options);
+  const isOver = report.violation !== null || options.focus !== undefined || options.skipScenarios;
+  return isOver ? report : combined(report, await runTransfers());
+}
+
+async function runUnderFaults(seed: number, options: RunOptions): Promise<SeedReport> {
   const startedMs = performance.now();
   const run = new ShardRun(seed, options);
   const { simulation, plan, clients, operators, nemesis, surveys } = run;

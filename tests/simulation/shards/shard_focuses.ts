@@ -7,11 +7,13 @@
 import type { SeededRandom } from "../../../raft/testing/mod.ts";
 import { drawShardPlan, type ShardPlan } from "./shard_plan.ts";
 
-/** The values of `--focus` for the sharded swarm. */
-export const shardFocusNames = ["moves", "losses", "restores"] as const;
+/** The values of `--focus` for the sharded swarm. "transfers" is a scenario of its own; see `steady_moves.ts`. */
+export const shardFocusNames = ["moves", "losses", "restores", "transfers"] as const;
 
 /** A focus of the sharded swarm. */
 export type ShardFocus = typeof shardFocusNames[number];
+
+type PlannedFocus = Exclude<ShardFocus, "transfers">;
 
 /** Whether `name` is a focus of the sharded swarm. */
 export function isShardFocus(name: string): name is ShardFocus {
@@ -38,7 +40,7 @@ const calm: Partial<ShardPlan> = {
   replacesStores: false,
 };
 
-const focuses: Readonly<Record<ShardFocus, Partial<ShardPlan>>> = {
+const focuses: Readonly<Record<PlannedFocus, Partial<ShardPlan>>> = {
   // A write is proposed after the configuration that takes its shard away, but before that configuration is applied.
   // And a watch waits at a server that neither sends the moving shard nor takes a snapshot. Either would answer the
   // watch with a progress report, even if the move itself did not.
@@ -89,6 +91,6 @@ const focuses: Readonly<Record<ShardFocus, Partial<ShardPlan>>> = {
 };
 
 /** Draws a plan with a focus. `chaosMs` is the mean duration of an unfocused run's fault phase. */
-export function drawFocusedShardPlan(random: SeededRandom, chaosMs: number, focus: ShardFocus): ShardPlan {
+export function drawFocusedShardPlan(random: SeededRandom, chaosMs: number, focus: PlannedFocus): ShardPlan {
   return { ...drawShardPlan(random, chaosMs * focusedTime), ...calm, ...focuses[focus] };
 }

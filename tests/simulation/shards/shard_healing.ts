@@ -83,13 +83,13 @@ export async function outliveDeadGroup(
 ): Promise<void> {
   const { groups, shards } = await finalConfiguration({ simulation, world }, controller);
   const away = world.groupsInUse.filter((group) => !Object.hasOwn(groups, group));
-  const joining = away.length === 0 ? controller.rebalance() : controller.join(world.groups(...away));
+  const joining = away.length === 0 ? controller.rebalance({ force: true }) : controller.join(world.groups(...away));
   await inOneStep(simulation, "the groups' return", joining);
   const before = await controller.settled(0, { timeoutMs: manyStepsMs });
   const [dead, leaving, staying] = groupsOf(before);
   if (dead === undefined || leaving === undefined || staying === undefined) return;
   world.turnOff(dead);
-  await inOneStep(simulation, "a leave", controller.leave([dead, leaving]));
+  await inOneStep(simulation, "a leave", controller.leave([dead, leaving], { force: true }));
   await inOneStep(simulation, "a return", controller.join(world.groups(leaving)));
   const living = [...shards.keys()].filter((shard) => before.shards[shard] !== dead);
   await controller.settled(0, { shards: living, timeoutMs: manyStepsMs });

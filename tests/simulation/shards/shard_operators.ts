@@ -154,11 +154,13 @@ export class ShardOperators {
     if (configuration === null) return null;
     const here = groupsOf(configuration);
     const away = this.#world.groupsInUse.filter((group) => !here.includes(group) && group !== this.#doomed);
+    // Most operators do not wait for the receiving groups, so that shards are also assigned to groups that are down.
+    const reassigning = { ...options, force: random.chance(0.7) };
     const draw = random.next();
     if (here.length > 0 && draw < 0.4) {
-      return await controller.move(random.integer(this.#plan.shardCount), random.pick(here), options);
+      return await controller.move(random.integer(this.#plan.shardCount), random.pick(here), reassigning);
     }
-    if (draw < 0.45) return await controller.rebalance(options);
+    if (draw < 0.45) return await controller.rebalance(reassigning);
     if (away.length > 0 && (draw < 0.75 || here.length === 0)) {
       return await controller.join(
         this.#world.groups(...away.filter((_, at) => at === 0 || random.chance(0.5))),
@@ -166,7 +168,7 @@ export class ShardOperators {
       );
     }
     // Now and then the last group leaves, and the shards have no group for a while.
-    if (here.length > 1 || random.chance(0.2)) return await controller.leave([random.pick(here)], options);
+    if (here.length > 1 || random.chance(0.2)) return await controller.leave([random.pick(here)], reassigning);
     return null;
   }
 
@@ -315,7 +317,7 @@ export class ShardOperators {
         return await this.#simulation.sleep(this.#random.between(0, 1_000));
       }
       for (const to of [group, this.#random.pick(this.#world.groupsInUse)]) {
-        await controller.move(shard, to, { timeoutMs: changeTimeoutMs });
+        await controller.move(shard, to, { timeoutMs: changeTimeoutMs, force: true });
         await this.#simulation.sleep(this.#random.between(0, 400));
       }
     } catch (error) {

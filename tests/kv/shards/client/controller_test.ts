@@ -6,7 +6,7 @@ import type { Operation } from "../../../../kv/operations/mod.ts";
 import { writeOf } from "../../../../kv/shards/controller/configurations.ts";
 import { validateControllerRequest } from "../../../../kv/shards/controller/state.ts";
 import { identityFrom, type Introduction } from "../../../../kv/shards/server/addresses.ts";
-import { Attempts } from "../../../../kv/shards/server/mover.ts";
+import { Attempts } from "../../../../kv/shards/server/attempts.ts";
 import { firstConfiguration } from "../../../../kv/shards/config.ts";
 import type { GroupStatus } from "../../../../kv/shards/protocol.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
@@ -99,4 +99,16 @@ Deno.test("attempts: each group has its own limit on concurrent steps; failed st
   assertEquals([begin(1, ...names), begin(2, "y")], [["a"], ["y"]]);
   attempts.end(1, "a", "later");
   assertEquals(begin(1, ...names), names.slice(1, 9));
+});
+
+Deno.test("attempts: transfers run one at a time, and concurrently only while they are quick", () => {
+  const clock = new ManualClock();
+  const attempts = new Attempts(clock, 100, 50);
+  const round = (tookMs: number): number => {
+    const begun = [..."abcdefghij"].filter((name) => attempts.begin(1, name));
+    clock.stall(tookMs);
+    for (const name of begun) attempts.end(1, name, "done");
+    return begun.length;
+  };
+  assertEquals([50, 50, 1, 1, 1, 1, 50, 1].map(round), [1, 1, 1, 2, 4, 8, 8, 1]);
 });

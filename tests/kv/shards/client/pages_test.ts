@@ -2,7 +2,7 @@
 import { assertEquals } from "@std/assert";
 import type { KeyAndVersion, Page } from "../../../../kv/client/options.ts";
 import { shardOf } from "../../../../kv/shards/config.ts";
-import { limitPerShard, mergedPage } from "../../../../kv/shards/client/pages.ts";
+import { filledPage, limitPerShard, mergedPage } from "../../../../kv/shards/client/pages.ts";
 
 Deno.test("pages of several shards: the merged page ends where a shard may have unread keys", () => {
   const page = (cursor: string | null, ...keys: string[]) => {
@@ -38,4 +38,33 @@ Deno.test("pages of several shards: each shard is asked for a little more than i
 
 Deno.test("pages of several shards: an invalid limit is passed on, for the shards to reject", () => {
   assertEquals([3, 0, -1, 1.5, 20_000].map((limit) => limitPerShard(limit, 256)), [3, 0, -1, 1.5, 20_000]);
+});
+
+Deno.test("pages of several shards: a shard that cuts the page short is asked again, unless its bytes were the limit", async () => {
+  const keys = Array.from({ length: 1_500 }, (_, at) => `${1_000 + at}`);
+  for (
+    const [reverse, maxEntries, expected] of [[false, Infinity, 1_000], [true, Infinity, 1_000], [
+      false,
+      50,
+      70,
+    ]] as const
+  ) {
+    const all = reverse ? keys.toReversed() : keys;
+    const shards = [all.slice(600), [], all.slice(0, 600)];
+    let requests = 0;
+    const read = (at: number, cursor: string | null, limit: number): Page<KeyAndVersion> => {
+      requests++;
+      const rest = shards[at]?.filter((key) => cursor === null || (reverse ? key < cursor : key > cursor)) ?? [];
+      const entries = rest.slice(0, Math.min(limit, maxEntries)).map((key) => ({ key, version: 1 }));
+      return { entries, cursor: rest.length > entries.length ? entries.at(-1)?.key ?? null : null, index: 1 };
+    };
+    const first = shards.map((_, at) => read(at, null, 20));
+    const page = await filledPage(
+      first,
+      { limit: 1_000, asked: 20, reverse },
+      (...request) => Promise.resolve(read(...request)),
+    );
+    assertEquals([page.entries.map(({ key }) => key), page.cursor], [all.slice(0, expected), all[expected - 1]]);
+    assertEquals(requests, expected === 70 ? 4 : 8);
+  }
 });

@@ -91,8 +91,24 @@ Deno.test("shards: a watch of a constantly changing key misses nothing while its
   });
 });
 
+Deno.test("shards: a watch whose consumer is busy during a move misses nothing", async () => {
+  await inWorld({ groups: [1, 2], shardCount: 1, servers: 1 }, async (world, simulation) => {
+    const controller = world.controller();
+    await controller.join(world.groups(1, 2));
+    const clerk = world.clerk();
+    const watches = [clerk.watch({ key: "a" }), world.clerk().watch({ prefix: "b" })] as const;
+    await Promise.all(watches.map(({ started }) => started));
+    await clerk.put("b", "1");
+    await world.settled(numberOf(await controller.move(0, 2)), [1, 2]);
+    await simulation.sleep(30_000);
+    await clerk.put("a", "2");
+    await clerk.put("b", "2");
+    assertEquals([await nextEvents(watches[0], 1), await nextEvents(watches[1], 2)], [["a=2"], ["b=1", "b=2"]]);
+  });
+});
+
 Deno.test("shards: a watch that has missed changes because of a move fails, or yields a snapshot", async () => {
-  await inWorld({ groups: [1, 2], shardCount: 1, servers: 1 }, async (world) => {
+  await inWorld({ groups: [1, 2], shardCount: 1, servers: 1 }, async (world, simulation) => {
     const controller = world.controller();
     await controller.join(world.groups(1));
     const clerk = world.clerk();
@@ -105,6 +121,8 @@ Deno.test("shards: a watch that has missed changes because of a move fails, or y
     await controller.join(world.groups(2));
     await controller.move(0, 2);
     await controller.settled();
+    // The former owner keeps the history for a minute.
+    await simulation.sleep(62_000);
     const { code, firstIndex } = await assertRejects(() => strict.next(), CompactedError);
     assertEquals([code, firstIndex > 1], ["compacted", true]);
     assertEquals(await nextEvents(lenient, 1), ["[a=1 b=1]"]);

@@ -62,7 +62,7 @@ class Group {
     for (const [shard, { source, bytes }] of gaining) {
       const former = groups.find(({ id }) => id === source.group)?.machine;
       const copy = former?.copyFor({ shard, ...source }, source.since, this.id);
-      if (copy === undefined || typeof copy === "string") continue;
+      if (copy === undefined || typeof copy === "string" || !("hosted" in copy)) continue;
       const chunk = new CopyReaders(1_000_000).read(copy, bytes);
       if (chunk !== null) return this.run({ kind: "install", chunk }) === "accepted";
     }

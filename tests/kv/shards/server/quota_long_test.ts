@@ -40,7 +40,7 @@ Deno.test("shards: a move into a full group waits until the group has space", ()
       for (const key of keys) if (await isDone(clerk.put(key, wide.slice(0, 50_000)))) stored.push(key);
       assertEquals(stored.length, 20);
 
-      const number = numberOf(await controller.leave([1]));
+      const number = numberOf(await controller.leave([1], { force: true }));
       await simulation.sleep(10_000);
       const isReadable = await Promise.all(stored.map((key) => isDone(clerk.get(key, { timeoutMs: 1_000 }))));
       assertEquals(isReadable.filter(Boolean).length, 10);
@@ -61,7 +61,7 @@ Deno.test("shards: if a full group cannot take the shards of a group that has le
       await controller.join(world.groups(1, 2));
       let stored = 0;
       for (let at = 0; at < 400; at++) await clerk.put(`key${at}`, "x".repeat(35_000)).then(() => stored++, () => {});
-      await controller.leave([2]);
+      await controller.leave([2], { force: true });
       const isWaiting = async (): Promise<boolean> =>
         JSON.stringify(await controller.statuses()).includes("do not fit in its memory");
       while (!await isWaiting()) await simulation.sleep(200);

@@ -1,0 +1,35 @@
+/** `leave`, `move` and `rebalance` ask the groups that would receive shards. */
+import { assert, assertEquals } from "@std/assert";
+import { inWorld, numberOf } from "../in_world.ts";
+
+Deno.test("a change that gives shards to a dead group is refused unless forced, and other changes are not", async () => {
+  await inWorld({ groups: [1, 2, 3], servers: 1, shardCount: 6 }, async (world) => {
+    const controller = world.controller();
+    await controller.join(world.groups(1, 2, 3));
+    await world.settled(numberOf(await controller.move(5, 1)), [1, 2, 3]);
+    world.turnOff(3);
+    const refusal = { kind: "silentReceiver", group: 3, problem: "none of its servers answers" } as const;
+    assertEquals(await controller.leave([1]), refusal);
+    assertEquals(await controller.move(0, 3, { timeoutMs: 1_000 }), refusal);
+    assertEquals(await controller.rebalance(), refusal);
+    assertEquals(numberOf(await controller.move(0, 2)), 3);
+    assertEquals(numberOf(await controller.leave([1], { force: true })), 4);
+  });
+});
+
+Deno.test("a change that would exceed a group's quota is refused unless forced", async () => {
+  const heapLimitOf = (group: number): number => group === 2 ? 1 : 2 ** 32;
+  await inWorld({ groups: [1, 2], servers: 1, shardCount: 2, maxRaftState: 2 ** 24, heapLimitOf }, async (world) => {
+    const controller = world.controller();
+    await world.settled(numberOf(await controller.join(world.groups(1, 2))), [1, 2]);
+    const clerk = world.clerk();
+    // These keys belong to shard 0, in group 1.
+    for (const key of ["a", "c", "e"]) await clerk.put(key, "x".repeat(400_000));
+    const refusal = await controller.leave([1]);
+    assert(refusal.kind === "fullReceiver" && refusal.bytes > 1_200_000, JSON.stringify(refusal));
+    assertEquals([refusal.group, refusal.quotaBytes], [2, 2 ** 20]);
+    assertEquals((await controller.move(0, 2)).kind, "fullReceiver");
+    assertEquals((await controller.move(1, 1)).kind, "changed");
+    assertEquals((await controller.move(0, 2, { force: true })).kind, "changed");
+  });
+});

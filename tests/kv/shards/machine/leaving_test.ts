@@ -1,0 +1,82 @@
+/** A reassigned shard is served until it is frozen; see rule 10 of `kv/shards/machine/machine.ts`. */
+import { assertEquals } from "@std/assert";
+import type { ShardConfiguration } from "../../../../kv/shards/config.ts";
+import { unfinishedMovesOf } from "../../../../kv/shards/controller/configurations.ts";
+import { configuration, Group, known, threeGroups, transfer } from "../some_groups.ts";
+
+const written = "x".repeat(100);
+
+function reassign(groups: readonly Group[], ...configurations: readonly ShardConfiguration[]): void {
+  for (const configuration of configurations) {
+    for (const group of groups) {
+      assertEquals(group.run({ kind: "configure", configuration, isGradual: true }).kind, "accepted");
+    }
+  }
+}
+
+function withLost(next: ShardConfiguration, group: number): ShardConfiguration {
+  return { ...next, known: { ...known, [group]: { clusterId: "", servers: ["x:1"], givenUpAt: next.number } } };
+}
+
+/** Returns a replica that has restored the group's snapshot. */
+async function restored(group: Group): Promise<Group> {
+  const replica = new Group(group.machine.group);
+  await replica.machine.restore(ReadableStream.from(group.bytes()));
+  return replica;
+}
+
+Deno.test("a leaving shard is served until its freeze, and its copy has the writes up to then", async () => {
+  const { one: first, two, session } = threeGroups();
+  reassign([first, two], configuration(2, 2, 2));
+  const one = await restored(first);
+  assertEquals(one.append(1, session, 2, "y").kind, "results");
+  assertEquals(one.machine.copyFor({ shard: 1, frozenAt: 2 }, 2, 2), { shard: 1, frozenAt: 2, to: 2 });
+  assertEquals(one.machine.copyFor({ shard: 1, frozenAt: 2 }, 2, 3), "another");
+  assertEquals(unfinishedMovesOf(1, one.machine.state).length, 2);
+  one.run({ kind: "freeze", shard: 1, frozenAt: 1 });
+  assertEquals(one.value(1), `${written}y`);
+  one.run({ kind: "freeze", shard: 1, frozenAt: 2 });
+  assertEquals([one.append(1, session, 3, "z").kind, one.value(0)], ["elsewhere", ""]);
+  transfer(one, two, 1, 2);
+  assertEquals(two.value(1), `${written}y`);
+});
+
+Deno.test("a shard that is reassigned again before it has moved is served at each station", async () => {
+  const { one, two: first } = threeGroups();
+  reassign([one, first], configuration(2, 1, 2), configuration(3, 1, 1));
+  const two = await restored(first);
+  const values = () => [one.value(1), two.value(1)];
+  assertEquals(values(), [written, null]);
+  one.run({ kind: "freeze", shard: 1, frozenAt: 2 });
+  transfer(one, two, 1, 2);
+  assertEquals(values(), [null, written]);
+  two.run({ kind: "freeze", shard: 1, frozenAt: 3 });
+  transfer(two, one, 1, 3);
+  one.run({ kind: "freeze", shard: 1, frozenAt: 2 });
+  assertEquals(values(), [written, null]);
+});
+
+Deno.test("a leaving shard is frozen at once if it has no next owner, or its group is given up or recovered", () => {
+  const causes: readonly ((one: Group) => void)[] = [
+    (one) => reassign([one], { ...configuration(2, 0, 0), groups: {}, abandoned: [1, 1] }),
+    (one) => reassign([one], configuration(2, 1, 2), withLost(configuration(3, 2, 2), 1)),
+    (one) => {
+      reassign([one], configuration(2, 1, 2));
+      one.machine.recovered(2_000);
+    },
+  ];
+  for (const cause of causes) {
+    const { one } = threeGroups();
+    cause(one);
+    assertEquals([one.value(1), one.machine.state.frozen.has("1/2")], [null, true]);
+  }
+});
+
+Deno.test("a leaving shard whose next owner is given up returns with all its writes", () => {
+  const { one, session } = threeGroups();
+  reassign([one], configuration(2, 1, 2), withLost(configuration(3, 1, 1), 2));
+  one.append(1, session, 2, "y");
+  one.run({ kind: "replace", shard: 1, frozenAt: 3, source: { group: 1, frozenAt: 2, since: 3 } });
+  const { leaving, frozen, gaining } = one.machine.state;
+  assertEquals([one.value(1), leaving.size + frozen.size + gaining.size], [`${written}y`, 0]);
+});
