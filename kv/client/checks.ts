@@ -114,7 +114,7 @@ export const checks = {
   }),
   /** The other calls that write a value. */
   write: checkOf<WriteOptions>(writeKinds, valueRules),
-  txn: checkOf<TxnOptions>({ ...writeKinds, fallback: "boolean" }, valueRules),
+  txn: checkOf<TxnOptions>({ ...writeKinds, fallback: "unchecked" }, valueRules),
   increment: checkOf<TtlOptions>({ ttlMs: "unchecked", ...writeKinds }, {
     ...valueRules,
     rejected: { ...conditions, lease: "to make a key expire, give ttlMs" },

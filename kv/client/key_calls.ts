@@ -62,7 +62,9 @@ import { warnAbout } from "../../raft/encoding/arguments.ts";
 import { describeType } from "../../raft/encoding/fields.ts";
 import { quote } from "../../raft/encoding/truncate.ts";
 
-/** After the cluster has refused a `txn` that has a fallback, how long the fallback is used at once, in milliseconds. */
+/**
+ * After the cluster has refused a `txn` that has a fallback, how long the fallback is used at once, in milliseconds.
+ */
 const fallbackMs = 10_000;
 
 /** Calls for keys and locks. */
@@ -183,7 +185,8 @@ export abstract class KeyCalls {
   }
 
   /**
-   * Executes a put or an append, and returns the key's new version. Unlike {@link txn}, it works in every cluster version.
+   * Executes a put or an append, and returns the key's new version. Unlike {@link txn}, it works in every cluster
+   * version.
    *
    * @internal
    */
@@ -197,8 +200,8 @@ export abstract class KeyCalls {
   /**
    * Replaces the string value of a key with the result of `change`, and returns that result. Null stands for a missing
    * key, so returning null deletes the key. If another client writes the key meanwhile, `change` is called again with
-   * the new value, until the call times out. Only one of its results is written. If it throws, nothing is written. Fails
-   * with "wrongType" if the key holds bytes. Needs cluster version 8.
+   * the new value, until the call times out. Only one of its results is written. If it throws, nothing is written.
+   * Fails with "wrongType" if the key holds bytes. Needs cluster version 8.
    */
   async update(
     key: string,
@@ -273,8 +276,8 @@ export abstract class KeyCalls {
    * import { Clerk, KvServer } from "@balsa/balsa";
    *
    * const dataDir = await Deno.makeTempDir();
-   * await using server = await KvServer.start({ id: "n1", listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" }, dataDir });
-   * await using clerk = new Clerk([server.address]);
+   * await using server = await KvServer.start({ id: "n1", listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" }, dataDir
+   * }); await using clerk = new Clerk([server.address]);
    *
    * async function increment(): Promise<number> {
    *   for (;;) {
@@ -385,8 +388,8 @@ export abstract class KeyCalls {
    * import { Clerk, KvServer } from "@balsa/balsa";
    *
    * const dataDir = await Deno.makeTempDir();
-   * await using server = await KvServer.start({ id: "n1", listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" }, dataDir });
-   * await using clerk = new Clerk([server.address]);
+   * await using server = await KvServer.start({ id: "n1", listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" }, dataDir
+   * }); await using clerk = new Clerk([server.address]);
    *
    * await clerk.put("alice", "1");
    * const move = {
@@ -436,6 +439,7 @@ export abstract class KeyCalls {
       if (!needsNewerCluster(error)) throw error;
       this.#fallbackUntilMs = this.clock.monotonicMs() + fallbackMs;
     }
+    if (typeof options.fallback === "function") return await options.fallback();
     return { succeeded: await this.execute({ kind: "transaction", ...branches }, options, isOne), results: [] };
   }
 
@@ -638,8 +642,8 @@ export abstract class KeyCalls {
    * import { Clerk, KvServer, type Value } from "@balsa/balsa";
    *
    * const dataDir = await Deno.makeTempDir();
-   * await using server = await KvServer.start({ id: "n1", listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" }, dataDir });
-   * await using clerk = new Clerk([server.address]);
+   * await using server = await KvServer.start({ id: "n1", listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" }, dataDir
+   * }); await using clerk = new Clerk([server.address]);
    *
    * await clerk.put("jobs/1", "sort");
    * const jobs = new Map<string, Value>();

@@ -15,11 +15,15 @@
  * 4. Once the caller has the lock, renewals identify it by the fencing token, never by the ticket. The reason is that
  *    restoring a backup may put the ticket back into the queue. A renewal with the ticket would then succeed even
  *    though another client holds the lock.
+ * 5. Waiters with the same idempotency key share one ticket, and have one outcome. Each ends by either leaving the
+ * queue
+ *    or claiming the lock, under the same part of the key, so the cluster accepts only one of the two. A waiter that
+ *    gives up therefore never releases a lock that another has returned to its caller.
  *
  * @module
  */
 import { ClerkError } from "./errors.ts";
-import { anyOf, type CallOptions, defaultTimeoutMs } from "./options.ts";
+import { anyOf, defaultTimeoutMs, type WriteOptions } from "./options.ts";
 import { renewalShare } from "./renewed_lease.ts";
 import { expectAnswer, numberOf, type ToResult } from "./results.ts";
 import { clerkWatchWaitMs } from "../limits.ts";
@@ -46,7 +50,11 @@ const refusedPauseMs = 250;
 /** The calls of a Clerk that a {@link LockQueue} uses. */
 interface QueueCalls {
   readonly clock: () => Clock;
-  readonly execute: <Result>(operation: Operation, options: CallOptions, toResult: ToResult<Result>) => Promise<Result>;
+  readonly execute: <Result>(
+    operation: Operation,
+    options: WriteOptions,
+    toResult: ToResult<Result>,
+  ) => Promise<Result>;
   readonly wait: (query: KvQuery, options: ServiceWaitOptions) => Promise<KvAnswer>;
 }
 
@@ -76,13 +84,23 @@ export class LockQueue {
     this.#calls = calls;
   }
 
-  /** Waits for the lock until `signal` is aborted or the monotonic time `deadlineMs` is reached. */
-  async wait(name: string, leaseMs: number, deadlineMs: number, signal?: AbortSignal): Promise<QueueOutcome> {
+  /**
+   * Waits for the lock until `signal` is aborted or the monotonic time `deadlineMs` is reached. Uses the parts 1 and 2
+   * of `idempotencyKey`.
+   */
+  async wait(
+    name: string,
+    leaseMs: number,
+    deadlineMs: number,
+    signal?: AbortSignal,
+    idempotencyKey?: string,
+  ): Promise<QueueOutcome> {
     const clock = this.#calls.clock();
     const stop = new AbortController();
     const timer = deadlineMs === Infinity ? null : clock.after(deadlineMs - clock.monotonicMs(), () => stop.abort());
     try {
-      const outcome = this.#isClosed ? left : await this.#run(name, leaseMs, stop, signal);
+      const waiter = new QueuedWaiter(this.#calls, name, leaseMs, anyOf(stop.signal, signal));
+      const outcome = this.#isClosed ? left : await this.#run(waiter, stop, idempotencyKey);
       if (!this.#isClosed) return outcome;
       throw new ClerkError("closed", `Cannot acquire lock ${quote(name)}: the client was closed`);
     } finally {
@@ -100,8 +118,8 @@ export class LockQueue {
     return this.#waiters.size === 0 ? null : Promise.allSettled(this.#waiters.values());
   }
 
-  #run(name: string, leaseMs: number, stop: AbortController, signal?: AbortSignal): Promise<QueueOutcome> {
-    const outcome = new QueuedWaiter(this.#calls, name, leaseMs, anyOf(stop.signal, signal)).run();
+  #run(waiter: QueuedWaiter, stop: AbortController, idempotencyKey?: string): Promise<QueueOutcome> {
+    const outcome = idempotencyKey === undefined ? waiter.run() : waiter.runOnce(idempotencyKey);
     this.#waiters.set(stop, outcome);
     return outcome;
   }
@@ -150,6 +168,28 @@ class QueuedWaiter {
     }
     await this.#within(leaveWaitMs, enqueuing.then((ticket) => this.#leave(ticket)).catch(() => {}));
     return left;
+  }
+
+  /** Like {@link run}, for a request that may be repeated; see invariant 5. After "unknown", it should be. */
+  async runOnce(idempotencyKey: string): Promise<QueueOutcome> {
+    const [name, keyed] = [this.#name, { idempotencyKey, scope: this.#scope }];
+    const enqueue = { kind: "enqueueLock", name, leaseMs: this.#leaseMs } as const;
+    const ticket = await this.#calls.execute(enqueue, { ...keyed, idempotencyPart: 1 }, ticketOf);
+    const end = (kind: "dequeueLock" | "renewLockWaiter"): Promise<number | null | "refused"> =>
+      this.#calls.execute({ kind, name, ticket }, { ...keyed, idempotencyPart: 2 }, tokenOf).catch((error) => {
+        if (error instanceof ClerkError && error.code === "idempotencyKeyReused") return "refused";
+        const text = `Cannot tell whether lock ${quote(name)} was acquired; repeat the request. ${error.message}`;
+        throw new ClerkError("unknown", text, { cause: error });
+      });
+    // The ticket of a repeated request may have been granted, or have ended, long ago.
+    const found = await this.#renew(ticket).then((token) => token === 0 ? this.#awaitGrant(ticket) : token).catch(() =>
+      null
+    );
+    if ((found === null || this.#signal.aborted) && await end("dequeueLock") !== "refused") return left;
+    const token = await end("renewLockWaiter");
+    return token === null || token === "refused"
+      ? left
+      : { kind: "granted", token, sentAtMs: this.#sentAtMs, scope: this.#scope };
   }
 
   /**

@@ -6,6 +6,7 @@
  */
 import { ClerkError } from "./errors.ts";
 import type { OpenKvEntry } from "../state/open_kv/table.ts";
+import type { TransactionResult } from "../state/results.ts";
 import type { RangeEntry } from "../operations/answers.ts";
 import type { KeySelection } from "../operations/pages.ts";
 import type { KeyWrite } from "../operations/steps.ts";
@@ -128,12 +129,12 @@ export interface WriteOptions extends CallOptions {
 /** Settings of `Clerk.txn`. */
 export interface TxnOptions extends WriteOptions {
   /**
-   * Below cluster version 8, runs a transaction without reads as `transaction` does, and returns no results. The cluster
-   * version is then not raised, so a downgrade stays possible.
+   * Below cluster version 8, runs a transaction without reads as `transaction` does, and returns no results. The
+   * cluster version is then not raised, so a downgrade stays possible. A function is called in place of `transaction`.
    *
    * @internal
    */
-  readonly fallback?: boolean;
+  readonly fallback?: boolean | (() => Promise<TransactionResult>);
 }
 
 /** Settings of an increment. */

@@ -16,7 +16,8 @@
  *
  * Outcomes:
  * 5. **A request takes effect at most once.** The Clerk's session deduplicates its retries, and the handler never
- *    repeats a write that may have been executed. A request with an incomplete body is not executed.
+ *    repeats a write that may have been executed. A request with an incomplete body is not executed. A request that a
+ *    client or proxy resends is a new request, unless it has an `Idempotency-Key`.
  * 6. **2xx means done. 500 and 504 mean unknown. Any other status means that the write was not executed and never will
  *    be.** Without a response, the outcome is unknown.
  *
@@ -29,7 +30,7 @@ import { type Caller, Callers } from "./callers.ts";
 import { probeReply, ServerHealth } from "./health.ts";
 import { openApiDocument } from "./openapi.ts";
 import { failure, invalidToken, json, noContent, Problem, problem, type Reply, tokenMissing } from "./replies.ts";
-import { decode, type Incoming, incomingOf, invalid, type Query, readQuery } from "./request.ts";
+import { decode, idempotencyKeyOf, type Incoming, incomingOf, invalid, type Query, readQuery } from "./request.ts";
 import { type Route, routes } from "./routes.ts";
 import { checkOf, clerkKinds } from "../client/checks.ts";
 import { Clerk } from "../client/clerk.ts";
@@ -44,9 +45,11 @@ import { isLoopback } from "../../raft/ports/network.ts";
  * Options of an {@link HttpApi}; all have defaults. The inherited Clerk options configure the API's connections to the
  * cluster.
  */
-export interface HttpApiOptions
-  extends
-    Pick<ClerkOptions, "clusterName" | "timeoutMs" | "attemptTimeoutMs" | "tls" | "network" | "clock" | "random"> {
+export interface HttpApiOptions extends
+  Pick<
+    ClerkOptions,
+    "clusterName" | "timeoutMs" | "attemptTimeoutMs" | "idempotency" | "tls" | "network" | "clock" | "random"
+  > {
   /** Whether the addresses are those of a sharded store's controller; false by default. */
   readonly sharded?: boolean | undefined;
   /** The host names under which the API is served in addition to loopback, without ports. "*" allows any name. */
@@ -68,9 +71,9 @@ export interface HttpApiOptions
   readonly ownAddresses?: readonly string[] | undefined;
 }
 
-const { clusterName, timeoutMs, attemptTimeoutMs, tls, network, clock, random } = clerkKinds;
+const { clusterName, timeoutMs, attemptTimeoutMs, idempotency, tls, network, clock, random } = clerkKinds;
 const optionsCheck = checkOf<HttpApiOptions>({
-  ...{ clusterName, timeoutMs, attemptTimeoutMs, tls, network, clock, random },
+  ...{ clusterName, timeoutMs, attemptTimeoutMs, idempotency, tls, network, clock, random },
   sharded: "boolean",
   hosts: "strings",
   origins: "strings",
@@ -98,6 +101,7 @@ const maxHeavyCalls = 4;
 const tokensKnownMs = 1_000;
 
 const noQuery: Query = {};
+const noKey: Call["once"] = {};
 
 const probePaths = ["/livez", "/readyz"];
 
@@ -239,7 +243,12 @@ export class HttpApi implements AsyncDisposable {
       if (hasName) name ||= query.key ?? "";
     }
     if (hasName && name === "") throw invalid(`the path ends too early; write ${route.path}, or list /v1/keys`);
-    if (route.method !== "GET") checkWrite(request, route, query);
+    for (const name in route.query) {
+      if (route.query[name as keyof Query]?.endsWith("!") && !(name in query)) {
+        throw invalid(`the parameter ${name} is missing`);
+      }
+    }
+    if (route.method !== "GET") checkPreconditions(request, route);
     return this.#call(request, route, name, query);
   }
 
@@ -262,6 +271,9 @@ export class HttpApi implements AsyncDisposable {
 
   async #call(request: Incoming, route: Route, name: string, query: Query): Promise<Reply | Response> {
     const token = tokenOf(request);
+    const idempotencyKey = route.method === "GET" ? null : idempotencyKeyOf(request);
+    let isReplayed = false;
+    const once = idempotencyKey === null ? noKey : { idempotencyKey, onReplay: () => void (isReplayed = true) };
     if (this.#options.requireTokens) {
       if (token === "") return tokenMissing;
       await this.#requireTokens();
@@ -280,12 +292,16 @@ export class HttpApi implements AsyncDisposable {
         budget.release("requests");
       }
       const { timeoutMs = defaultTimeoutMs } = this.#options;
-      const call = { request, caller, clerk: caller.clerk, name, query, body, timeoutMs, health: this.#health };
+      const call = { request, caller, clerk: caller.clerk, name, query, body, timeoutMs, health: this.#health, once };
       const reply = await (route.isHeavy ? this.#runHeavy(route, call) : route.run(call));
       caller.isProven = true;
-      if (request.method !== "HEAD" || !(reply instanceof Response)) return reply;
+      if (!(reply instanceof Response)) return isReplayed ? replayed(reply) : reply;
+      if (request.method !== "HEAD") return reply;
       await reply.body?.cancel();
       return new Response(null, reply);
+    } catch (error) {
+      if (isReplayed) return replayed(failure(error, token !== ""));
+      throw error;
     } finally {
       upload?.release();
       requester.release("requests");
@@ -340,14 +356,11 @@ export class HttpApi implements AsyncDisposable {
   }
 }
 
-/** Throws if a write lacks a required parameter, or has a precondition that the route would ignore. */
-function checkWrite(request: Incoming, route: Route, query: Query): void {
+/** Throws if a write has a precondition that the route would ignore. */
+function checkPreconditions(request: Incoming, route: Route): void {
   for (const header of ["If-Match", "If-None-Match"] as const) {
     if (route.headers?.includes(header) || request.header(header.toLowerCase()) === null) continue;
     throw invalid(`this route does not support ${header}; use a transaction`);
-  }
-  for (const [name, text] of Object.entries(route.query ?? {})) {
-    if (text.endsWith("!") && !(name in query)) throw invalid(`the parameter ${name} is missing`);
   }
 }
 
@@ -364,12 +377,16 @@ function tokenOf(request: Incoming): string {
   );
 }
 
+function replayed(reply: Reply): Reply {
+  return { ...reply, headers: { ...reply.headers, "idempotent-replayed": "true" } };
+}
+
 const preflight: Reply = {
   ...noContent,
   headers: {
     "access-control-allow-methods": "GET, PUT, POST, DELETE",
     "access-control-allow-headers":
-      "authorization, cache-control, content-type, if-match, if-none-match, last-event-id, pragma",
+      "authorization, cache-control, content-type, idempotency-key, if-match, if-none-match, last-event-id, pragma",
     "access-control-max-age": "600",
   },
 };
@@ -377,7 +394,7 @@ const preflight: Reply = {
 function withCors(reply: Reply | Response, origin: string): Reply | Response {
   const cors = {
     "access-control-allow-origin": origin,
-    "access-control-expose-headers": "etag, retry-after",
+    "access-control-expose-headers": "etag, idempotent-replayed, retry-after",
     vary: "origin",
   };
   if (!(reply instanceof Response)) return { ...reply, headers: { ...reply.headers, ...cors } };

@@ -8,6 +8,7 @@ import type { Incoming, Query } from "./request.ts";
 import { Problem } from "./replies.ts";
 import type { ServerHealth } from "./health.ts";
 import { Clerk } from "../client/clerk.ts";
+import type { WriteOptions } from "../client/options.ts";
 import type { Value } from "../values.ts";
 
 /** A request that was matched to a route. */
@@ -23,6 +24,11 @@ export interface Call {
   /** The timeout of the Clerk's calls, in milliseconds. */
   readonly timeoutMs: number;
   readonly health: ServerHealth;
+  /**
+   * The options of the request's writes, with its idempotency key. The response must depend only on their results, so
+   * that a repeat gets the same one. Several writes need different values of `idempotencyPart`.
+   */
+  readonly once: Pick<WriteOptions, "onReplay"> & { readonly idempotencyKey?: string };
 }
 
 /**

@@ -7,7 +7,10 @@ import { asStream, type Call, plainClerk } from "./call.ts";
 import { etagOf, matches, preconditionsOf, testsOfWrite, type VersionTest } from "./preconditions.ts";
 import { json, noContent, problem, type Reply, safeHeaders, valueField, valueReply } from "./replies.ts";
 import { invalid } from "./request.ts";
+import { ClerkError, needsNewerCluster } from "../client/errors.ts";
 import type { TransactionWrite } from "../client/options.ts";
+import type { RangeEntry } from "../operations/answers.ts";
+import type { StepResult, TransactionResult } from "../state/results.ts";
 import type { ReadResult } from "../state/store.ts";
 import { quote } from "../../raft/encoding/truncate.ts";
 
@@ -58,69 +61,116 @@ function nextState(call: Call, waitMs: number, isKnown: (state: ReadResult) => b
   });
 }
 
+/**
+ * Returns the reply to a write. A transaction has no results below cluster version 8, so the version may be unknown.
+ */
+function written(version: number | undefined, reply = noContent): Reply {
+  return version ? { ...reply, headers: { ...reply.headers, etag: etagOf(version) } } : reply;
+}
+
 /** Writes a key, if the request's preconditions hold. */
 export async function putKey(call: Call): Promise<Reply> {
-  const { clerk, name: key, body: value, query: { ttl: ttlMs, lease }, request } = call;
+  const { clerk, name: key, body: value, query: { ttl: ttlMs, lease }, request, once } = call;
   if (lease !== undefined) plainClerk(call);
   if (lease !== undefined && ttlMs !== undefined) throw invalid("give either ttl or lease, not both");
+  const put = { kind: "put", key, value, ttlMs, lease } as const;
   const tests = testsOfWrite(request);
-  if (tests === null) {
-    await clerk.put(key, value, lease === undefined ? { ttlMs } : { lease });
-    return noContent;
-  }
-  if (lease !== undefined) return await writeIf(call, tests, { kind: "putWithLease", key, value, lease });
+  if (tests === null) return written(await clerk.write(put, once));
   const [test] = tests;
-  if (tests.length !== 1 || !test?.isEqual) return await writeIf(call, tests, { kind: "put", key, value, ttlMs });
-  const result = await clerk.putIfVersion(key, value, test.version, { ttlMs });
+  if (lease !== undefined || tests.length !== 1 || !test?.isEqual) return await writeIf(call, tests, put);
+  const result = await clerk.putIfVersion(key, value, test.version, { ttlMs, ...once });
   switch (result.kind) {
     case "ok":
-      return { ...noContent, headers: { etag: etagOf(result.version) } };
-    case "maybe":
-      return problem("unknown", `Cannot tell whether ${quote(key)} was written; read the key to find out`);
+      return written(result.version);
+    case "maybe": {
+      const advice = once.idempotencyKey === undefined ? "read the key to find out" : "repeat the request";
+      return problem("unknown", `Cannot tell whether ${quote(key)} was written; ${advice}`);
+    }
     default:
       return mismatch("write", key, result.kind === "noKey" ? 0 : result.version);
   }
 }
 
-async function writeIf(
-  { clerk, name: key }: Call,
-  tests: readonly VersionTest[],
-  write: TransactionWrite,
-): Promise<Reply> {
+async function writeIf(call: Call, tests: readonly VersionTest[], write: TransactionWrite): Promise<Reply> {
+  const { clerk, name: key, once } = call;
   // No version can match, but a token that may not write the key must still be refused.
-  if (tests.length === 0) await clerk.transaction({ compare: [{ key, absent: true }] });
-  for (const { version, isEqual } of tests) {
-    const hasHeld = await clerk.transaction({ compare: [{ key, version }], [isEqual ? "then" : "else"]: [write] });
-    if (hasHeld === isEqual) return noContent;
+  if (tests.length === 0) await clerk.transaction({ compare: [{ key, absent: true }] }, once);
+  for (const [idempotencyPart, { version, isEqual }] of tests.entries()) {
+    const transaction = { compare: [{ key, version }], [isEqual ? "then" : "else"]: [write] };
+    const { succeeded, results: [result] } = await clerk.txn(transaction, { ...once, idempotencyPart, fallback: true });
+    if (succeeded === isEqual) return written(result?.kind === "put" ? result.version : undefined);
   }
   return mismatch("write", key);
 }
 
-/** Deletes a key, if the request's preconditions hold. */
-export async function deleteKey(call: Call): Promise<Reply> {
-  const { clerk, name: key, request } = call;
-  const tests = testsOfWrite(request);
-  if (tests !== null) return await writeIf(call, tests, { kind: "delete", key });
-  return await clerk.delete(key) ? noContent : noKey(key);
+/** Appends the body to a key. */
+export async function appendKey({ clerk, name: key, body: value, once }: Call): Promise<Reply> {
+  return written(await clerk.write({ kind: "append", key, value }, once));
 }
 
-/** Reads a page of keys. */
-export async function listKeys({ clerk, query: { values = true, ...range } }: Call): Promise<Reply> {
-  if (!values) return json(await clerk.keys(range));
-  const { entries, cursor, index } = await clerk.range(range);
-  const fields = entries.map(({ key, value, version }) => ({ key, ...valueField(value), version }));
-  return json({ entries: fields, cursor, index });
+/** Adds to a key. Only a transaction returns both the sum and the version. */
+export async function incrementKey({ clerk, name: key, query: { by = 1, ttl: ttlMs }, once }: Call): Promise<Reply> {
+  const fallback = async (): Promise<TransactionResult> => ({
+    succeeded: true,
+    results: [{ kind: "increment", value: await clerk.increment(key, by), version: 0 }],
+  });
+  const { results } = await clerk.txn({ then: [{ kind: "increment", key, by, ttlMs }] }, { ...once, fallback })
+    .catch((error) => {
+      // The client has sent no transaction, so the message should not mention one.
+      const [, reason] = error instanceof ClerkError && /^Cannot [^:]*: operation 0: (.*)/s.exec(error.message) || [];
+      throw reason === undefined ? error : new ClerkError(error.code, `Cannot increment ${quote(key)}: ${reason}`);
+    });
+  const { value, version } = results[0] as StepResult & { kind: "increment" };
+  return written(version, json({ value }));
+}
+
+/** Deletes a key, if the request's preconditions hold. */
+export async function deleteKey(call: Call): Promise<Reply> {
+  const { clerk, name: key, request, once } = call;
+  const tests = testsOfWrite(request);
+  if (tests !== null) return await writeIf(call, tests, { kind: "delete", key });
+  return await clerk.delete(key, once) ? noContent : noKey(key);
+}
+
+/** Gives a key the TTL in the query, or none. */
+export async function expireKey({ clerk, name, query, once }: Call): Promise<Reply> {
+  return await clerk.expire(name, query.ttl ?? null, once) ? noContent : noKey(name);
+}
+
+function entryOf({ key, value, version }: RangeEntry): object {
+  return { key, ...valueField(value), version };
+}
+
+/** Reads several keys. A missing key has version 0 and no value. */
+export async function getKeys({ clerk, query: { keys = [], ...options } }: Call): Promise<Reply> {
+  const entries = (await clerk.getMany(keys, options)).map(({ value, version }, at) => {
+    const key = keys[at] ?? "";
+    return version === 0 ? { key, version } : entryOf({ key, value, version });
+  });
+  return json({ entries });
+}
+
+/** Reads a page of keys, or with a separator, of keys and folders. */
+export async function listKeys({ clerk, query: { values = true, separator, ...range } }: Call): Promise<Reply> {
+  if (separator === undefined && !values) return json(await clerk.keys(range));
+  if (separator !== undefined && (range.from !== undefined || range.to !== undefined || range.reverse)) {
+    throw invalid("a separator cannot be combined with from, to or reverse");
+  }
+  const { reverse: _reverse, ...listed } = range;
+  const page = await (separator === undefined ? clerk.range(range) : clerk.list({ ...listed, separator, values }));
+  return json({ ...page, entries: page.entries.map(values ? entryOf : ({ key, version }) => ({ key, version })) });
 }
 
 /** Deletes the keys with a prefix. */
-export async function deleteKeys({ clerk, query: { prefix = "" } }: Call): Promise<Reply> {
+export async function deleteKeys({ clerk, query: { prefix = "" }, once }: Call): Promise<Reply> {
   if (prefix === "") throw invalid("the prefix is empty, which would delete all keys; give a prefix");
   // `deletePrefix` works in batches, so when it fails, earlier batches may already have deleted keys. Its failure must
   // therefore be reported as an unknown outcome. To give a definite error for an invalid prefix or access token,
   // validate both first, using a transaction without writes.
   await clerk.transaction({ compare: [{ key: prefix, absent: true }] });
-  return await clerk.deletePrefix(prefix).then(
-    (deleted) => json({ deleted }),
-    (error) => problem("unknown", `Some keys may have been deleted; repeat the request. ${error.message}`),
-  );
+  return await clerk.deletePrefix(prefix, once).then((deleted) => json({ deleted }), (error) => {
+    // A cluster that refuses the idempotency key refuses the first batch.
+    if (error.code === "idempotencyKeyReused" || needsNewerCluster(error)) throw error;
+    return problem("unknown", `Some keys may have been deleted; repeat the request. ${error.message}`);
+  });
 }

@@ -30,6 +30,7 @@ async function acquire(call: Call, name: string): Promise<Grant | null> {
   const { clock } = clerk;
   const deadlineMs = clock.monotonicMs() + wait;
   const signal = wait === 0 ? new AbortController().signal : call.request.signal();
+  if (call.once.idempotencyKey !== undefined) return await acquireOnce(call, name, deadlineMs, signal);
   while (!signal.aborted) {
     const sentAtMs = clock.monotonicMs();
     const result = await clerk.acquireLock(name, leaseMs);
@@ -47,10 +48,38 @@ async function acquire(call: Call, name: string): Promise<Grant | null> {
   return null;
 }
 
+/** Acquires a lock under an idempotency key. All repeats of the request get the same fencing token, or none does. */
+async function acquireOnce(call: Call, name: string, deadlineMs: number, signal: AbortSignal): Promise<Grant | null> {
+  const { clerk, once, query: { ttl: leaseMs = defaultTtlMs, wait = 0 } } = call;
+  const startedMs = clerk.clock.monotonicMs();
+  let isReplayed = false;
+  const onReplay = (): void => {
+    isReplayed = true;
+    once.onReplay?.();
+  };
+  const first = await clerk.acquireLock(name, leaseMs, { ...once, onReplay });
+  if (first.kind === "acquired" && !isReplayed) return { token: first.token, expiresMs: startedMs + leaseMs };
+  const outcome = first.kind === "acquired" || wait === 0
+    ? first
+    : await asStream(call, () => clerk.lockQueue.wait(name, leaseMs, deadlineMs, signal, once.idempotencyKey));
+  if (!("token" in outcome)) return null;
+  // The grant may be old. A renewal shows whether it still holds, and needs no right to read.
+  const sentAtMs = clerk.clock.monotonicMs();
+  const { token } = outcome;
+  const isHeld = await clerk.renewLock(name, token).catch((error) => {
+    throw unfinished(name, error);
+  });
+  return { token, expiresMs: isHeld ? sentAtMs + leaseMs : sentAtMs };
+}
+
+function unfinished(name: string, { message }: Error): Problem {
+  return new Problem("unknown", `Lock ${quote(name)} may be held until its ttl ends. ${message}`);
+}
+
 /** Releases a lock that the client will not get. Throws "unknown" if the lock may still be held. */
 async function release({ clerk }: Call, name: string, token: number): Promise<void> {
   await clerk.releaseLock(name, token).catch((error) => {
-    throw new Problem("unknown", `Lock ${quote(name)} may be held until its ttl ends. ${error.message}`);
+    throw unfinished(name, error);
   });
 }
 
@@ -68,7 +97,7 @@ export async function acquireLock(call: Call): Promise<Reply> {
 /** Renews or releases the lock `name` under the request's fencing token. */
 export async function asHolder(call: Call, method: "renewLock" | "releaseLock", name: string): Promise<Reply> {
   const { token = 0 } = call.query;
-  return await call.clerk[method](name, token) ? noContent : notHeld(name, token);
+  return await call.clerk[method](name, token, call.once) ? noContent : notHeld(name, token);
 }
 
 function notHeld(name: string, token: number): Reply {
@@ -77,7 +106,7 @@ function notHeld(name: string, token: number): Reply {
 
 /** Acquires an election's lock and proclaims the body, as `Election.campaign` does. */
 export async function campaign(call: Call): Promise<Reply> {
-  const { clerk, name, body } = call;
+  const { clerk, name, body, once } = call;
   if (typeof body !== "string") throw invalid("the body is binary; proclaim text in UTF-8");
   const key = electionKey(name);
   const grant = await acquire(call, key);
@@ -87,11 +116,13 @@ export async function campaign(call: Call): Promise<Reply> {
   const { token } = grant;
   const then = [{ kind: "put", key, value: proclamation({ token, value: body }) }] as const;
   try {
-    return await clerk.transaction({ compare: [{ lock: key, token }], then })
-      ? granted(call, grant)
-      : notHeld(key, token);
+    const isHeld = await clerk.transaction({ compare: [{ lock: key, token }], then }, { ...once, idempotencyPart: 3 });
+    return isHeld ? granted(call, grant) : notHeld(key, token);
   } catch (error) {
-    if (error instanceof ClerkError) await release(call, key, token);
+    if (!(error instanceof ClerkError) || error.code === "idempotencyKeyReused") throw error;
+    // A repeat of the request may have succeeded, unless the value itself is invalid.
+    if (once.idempotencyKey !== undefined && error.code !== "invalid") throw unfinished(key, error);
+    await release(call, key, token);
     throw error;
   }
 }

@@ -18,37 +18,65 @@ function object(required: Record<string, object>, optional: Record<string, objec
   return { type: "object", ...(names.length > 0 && { required: names }), properties: { ...required, ...optional } };
 }
 
+const valueFields = {
+  value: string,
+  bytes: { ...string, description: "A binary value in hexadecimal, instead of value" },
+};
+const stepKind = { ...string, enum: ["put", "append", "increment", "delete", "expire", "get", "range"] };
+const cursor = { ...string, nullable: true, description: "The cursor for the next page; null on the last page" };
+
 const schemas = {
-  Entry: object({ key: string, version: integer }, {
-    value: string,
-    bytes: { ...string, description: "A binary value in hexadecimal, instead of value" },
-  }),
+  Entry: object({ key: string, version: { ...integer, description: "0 if the key is missing" } }, valueFields),
+  Entries: object({ entries: listOf("Entry") }),
   Page: object({
     entries: listOf("Entry"),
-    cursor: { ...string, nullable: true, description: "The cursor for the next page; null on the last page" },
+    cursor,
     index: { ...integer, description: "The position from which a watch continues this page" },
-  }),
+  }, { folders: { type: "array", items: string, description: "Only with a separator" } }),
   Count: object({ count: integer }),
   Deleted: object({ deleted: integer }),
   Sum: object({ value: integer }),
   Ttl: object({ remainingMs: { ...integer, nullable: true } }),
   Comparison: object({}, {
     key: string,
-    value: string,
+    ...valueFields,
     version: integer,
     absent: boolean,
     lock: string,
     token: integer,
   }),
-  Write: object({ kind: { ...string, enum: ["put", "append", "increment", "delete"] }, key: string }, {
-    value: string,
-    ttlMs: integer,
+  Step: object({ kind: stepKind }, {
+    key: { ...string, description: "Required, except for range" },
+    ...valueFields,
+    ttlMs: {
+      ...integer,
+      nullable: true,
+      description: "For put, increment and expire. Null makes expire remove the TTL",
+    },
     lease: integer,
+    keepTtl: boolean,
     by: integer,
+    prefix: string,
+    from: string,
+    to: string,
+    cursor: { ...string, nullable: true },
+    limit: integer,
+    reverse: boolean,
+    keysOnly: boolean,
   }),
-  Transaction: object({}, { compare: listOf("Comparison"), then: listOf("Write"), else: listOf("Write") }),
-  TransactionResult: object({ succeeded: boolean, results: listOf("StepResult") }),
-  StepResult: object({ kind: string }, { version: integer, existed: boolean }),
+  Transaction: object({}, { compare: listOf("Comparison"), then: listOf("Step"), else: listOf("Step") }),
+  TransactionResult: object({
+    succeeded: boolean,
+    results: { ...listOf("StepResult"), description: "One for each executed step; none below cluster version 8" },
+  }),
+  StepResult: object({ kind: stepKind }, {
+    ...valueFields,
+    value: { oneOf: [string, integer], description: "The value that get has read, or the sum of increment" },
+    version: integer,
+    existed: boolean,
+    entries: listOf("Entry"),
+    cursor,
+  }),
   GrantedLease: object({ id: integer, ttlMs: integer }),
   Lease: object({ id: integer, ttlMs: integer, remainingMs: integer, keys: integer }),
   Lock: object({ token: integer, remainingMs: integer }),
@@ -75,6 +103,7 @@ const schemas = {
 const headerDescriptions = {
   "If-Match": "Proceed only if the key has one of these ETags; * for any existing key",
   "If-None-Match": "Proceed only if the key has none of these ETags; * for a missing key. Otherwise a read gives 304",
+  "Idempotency-Key": "A unique string of up to 256 characters. A repeat of the request gets the first response",
   "Last-Event-ID": "Resume after this event",
 };
 
@@ -87,7 +116,9 @@ function contentOf(schema: string): object {
   return { "text/plain": { schema: string }, "application/octet-stream": { schema: { ...string, format: "binary" } } };
 }
 
-function operationOf({ id, method, path, summary, query = {}, headers = [], body, result }: Route): object {
+function operationOf(route: Route): object {
+  const { id, method, path, summary, query = {}, body, result, hasEtag } = route;
+  const headers = [...route.headers ?? [], ...method === "GET" ? [] : ["Idempotency-Key" as const]];
   const [, name] = /\{(\w+)\}$/.exec(path) ?? [];
   const named = name === "id" ? { schema: integer } : { schema: string, description: nameText };
   const parameters = [
@@ -101,10 +132,13 @@ function operationOf({ id, method, path, summary, query = {}, headers = [], body
     })),
     ...headers.map((name) => ({ name, in: "header", description: headerDescriptions[name], schema: string })),
   ];
-  const hasEtag = headers.includes("If-None-Match");
   const done = {
     description: "Done",
-    ...(hasEtag && { headers: { ETag: { description: "The key's version, if it is known", schema: string } } }),
+    headers: {
+      ...(hasEtag && { ETag: { description: "The key's version", schema: string } }),
+      ...(method !== "GET" &&
+        { "Idempotent-Replayed": { description: "Set in the response to a repeat", schema: boolean } }),
+    },
   };
   return {
     operationId: id,

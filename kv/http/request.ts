@@ -31,9 +31,18 @@ export interface ParameterType<Parsed> {
   readonly schema: object;
   /** Returns undefined for invalid input. */
   parse(text: string): Parsed | undefined;
+  /** Whether the parameter may be given several times. `parse` then returns an array, and the arrays are joined. */
+  readonly isList?: true;
 }
 
 const text: ParameterType<string> = { expected: "a string", schema: { type: "string" }, parse: (text) => text };
+
+const texts: ParameterType<string[]> = {
+  expected: "a string",
+  schema: { type: "array", items: text.schema },
+  parse: (text) => [text],
+  isList: true,
+};
 
 /** An integer. Its range is checked by the Clerk. */
 export const integer: ParameterType<number> = {
@@ -73,7 +82,9 @@ const consistency: ParameterType<typeof consistencies[number]> = {
 /** The type of every query parameter. Durations are parsed to milliseconds. */
 export const parameterTypes = {
   key: text,
+  keys: texts,
   prefix: text,
+  separator: text,
   from: text,
   to: text,
   cursor: text,
@@ -121,12 +132,27 @@ export function readQuery(search: string, allowed: readonly string[]): Query {
       const known = allowed.length === 0 ? "this route has none" : `this route has ${allowed.join(", ")}`;
       throw invalid(`the parameter ${quote(name)} is unknown; ${known}. In a key, write a question mark as %3F`);
     }
-    if (name in query) throw invalid(`the parameter ${name} is given twice`);
-    const { parse, expected } = parameterTypes[name as keyof Query];
-    query[name] = parse(given);
-    if (query[name] === undefined) throw invalid(`${name} is ${quote(given)}; give ${expected}`);
+    const { parse, expected, isList } = parameterTypes[name as keyof Query];
+    if (name in query && !isList) throw invalid(`the parameter ${name} is given twice`);
+    const parsed = parse(given);
+    if (parsed === undefined) throw invalid(`${name} is ${quote(given)}; give ${expected}`);
+    if (name in query) (query[name] as unknown[]).push(...parsed as unknown[]);
+    else query[name] = parsed;
   }
   return query;
+}
+
+/**
+ * Returns a request's `Idempotency-Key`, or null. The header is a quoted string
+ * (draft-ietf-httpapi-idempotency-key-header). Most clients omit the quotes, so a word without them is the same key.
+ */
+export function idempotencyKeyOf(request: Incoming): string | null {
+  const header = request.header("idempotency-key");
+  if (header === null) return null;
+  const [, quoted, bare] = /^(?:"((?:[ !#-[\]-~]|\\["\\])+)"|([!#-~]+))$/.exec(header) ?? [];
+  const key = quoted?.replace(/\\(.)/g, "$1") ?? bare;
+  if (key !== undefined) return key;
+  throw invalid(`Idempotency-Key is ${quote(header)}; give one unique string in ASCII, such as a UUID`);
 }
 
 /** Splits an absolute URL by hand, because `new URL` would remove the path segments "." and ".." from a key. */

@@ -5,7 +5,17 @@
  * @module
  */
 import { type Call, plainClerk } from "./call.ts";
-import { deleteKey, deleteKeys, getKey, listKeys, putKey } from "./keys.ts";
+import {
+  appendKey,
+  deleteKey,
+  deleteKeys,
+  expireKey,
+  getKey,
+  getKeys,
+  incrementKey,
+  listKeys,
+  putKey,
+} from "./keys.ts";
 import { acquireLock, asHolder, campaign, getLeader } from "./locks.ts";
 import { isMissingRight, json, noContent, problem, type Reply } from "./replies.ts";
 import { integer, invalid, type Query } from "./request.ts";
@@ -25,11 +35,13 @@ export interface Route {
   readonly summary: string;
   /** The query parameters and their descriptions. A description that ends in "!" marks a required parameter. */
   readonly query?: { readonly [Name in keyof Query]?: string };
-  /** The request headers that the route obeys. */
+  /** The request headers that the route obeys. Every write also obeys `Idempotency-Key`. */
   readonly headers?: readonly ("If-Match" | "If-None-Match" | "Last-Event-ID")[];
   readonly body?: "Value" | "Transaction";
   /** The schema of a successful response. A route without a schema responds with status 204. */
   readonly result?: string;
+  /** Whether a successful response has the key's version as its ETag. */
+  readonly hasEtag?: true;
   /** Whether a call may take many milliseconds of CPU time. Only a few such calls run at once. */
   readonly isHeavy?: true;
   run(call: Call): Promise<Reply | Response>;
@@ -84,6 +96,7 @@ export const routes: readonly Route[] = [{
   },
   headers: ["If-Match", "If-None-Match"],
   result: "Value",
+  hasEtag: true,
   run: getKey,
 }, {
   id: "putKey",
@@ -93,6 +106,7 @@ export const routes: readonly Route[] = [{
   query: { ttl: "Delete the key after this time", lease: "Delete the key when this lease ends" },
   headers: ["If-Match", "If-None-Match"],
   body: "Value",
+  hasEtag: true,
   run: putKey,
 }, {
   id: "deleteKey",
@@ -107,15 +121,26 @@ export const routes: readonly Route[] = [{
   path: "/v1/append/{key}",
   summary: "Append to a value. A missing key counts as empty",
   body: "Value",
-  run: ({ clerk, name, body }) => clerk.append(name, body).then(() => noContent),
+  hasEtag: true,
+  run: appendKey,
 }, {
   id: "incrementKey",
   method: "POST",
   path: "/v1/increment/{key}",
   summary: "Add to an integer. A missing key counts as 0",
-  query: { by: "The number to add; 1 by default" },
+  query: { by: "The number to add; 1 by default", ttl: "If the request creates the key, delete it after this time" },
   result: "Sum",
-  run: async ({ clerk, name, query }) => json({ value: await clerk.increment(name, query.by) }),
+  hasEtag: true,
+  run: incrementKey,
+}, {
+  id: "getKeys",
+  method: "GET",
+  path: "/v1/values",
+  summary: "Read several keys from one state; in a sharded store, from one state of each shard",
+  query: { keys: "Up to 1,000 keys, as keys=a&keys=b!", consistency },
+  result: "Entries",
+  isHeavy: true,
+  run: getKeys,
 }, {
   id: "getTtl",
   method: "GET",
@@ -124,6 +149,19 @@ export const routes: readonly Route[] = [{
   result: "Ttl",
   run: async ({ clerk, name }) => json({ remainingMs: await clerk.ttl(name) }),
 }, {
+  id: "setTtl",
+  method: "PUT",
+  path: "/v1/ttl/{key}",
+  summary: "Replace a key's TTL or lease with a new TTL. The value and the version stay",
+  query: { ttl: "Delete the key after this time!" },
+  run: expireKey,
+}, {
+  id: "removeTtl",
+  method: "DELETE",
+  path: "/v1/ttl/{key}",
+  summary: "Remove a key's TTL or lease. The value and the version stay",
+  run: expireKey,
+}, {
   id: "listKeys",
   method: "GET",
   path: "/v1/keys",
@@ -131,6 +169,7 @@ export const routes: readonly Route[] = [{
   query: {
     ...selection,
     limit: "Maximum number of keys: 1 to 10,000; 1,000 by default",
+    separator: "Return the keys that contain this text after the prefix as folders, which end with it",
     cursor: "The cursor of the previous page",
     reverse: "Whether to list in descending order",
     values: "Whether to include the values; true by default",
@@ -160,12 +199,12 @@ export const routes: readonly Route[] = [{
   id: "runTransaction",
   method: "POST",
   path: "/v1/txn",
-  summary: "Atomically run the writes in then if all comparisons hold, and those in else otherwise",
+  summary: "Atomically run the steps in then if all comparisons hold, and those in else otherwise",
   body: "Transaction",
   result: "TransactionResult",
-  async run({ clerk, body }) {
+  async run({ clerk, body, once }) {
     if (typeof body !== "string") throw invalid("the body is binary; send JSON in UTF-8");
-    return json(transactionResultToJson(await clerk.txn(parseTransaction(body), { fallback: true })));
+    return json(transactionResultToJson(await clerk.txn(parseTransaction(body), { ...once, fallback: true })));
   },
 }, {
   id: "watchKeys",
@@ -189,7 +228,7 @@ export const routes: readonly Route[] = [{
   result: "GrantedLease",
   async run(call) {
     const { ttl: ttlMs = defaultTtlMs } = call.query;
-    return json({ id: await plainClerk(call).grantLease(ttlMs), ttlMs });
+    return json({ id: await plainClerk(call).grantLease(ttlMs, call.once), ttlMs });
   },
 }, {
   id: "getLease",
@@ -203,14 +242,14 @@ export const routes: readonly Route[] = [{
   method: "PUT",
   path: "/v1/leases/{id}",
   summary: "Renew a lease",
-  run: (call) => plainClerk(call).keepLeaseAlive(leaseId(call)).then(() => noContent),
+  run: (call) => plainClerk(call).keepLeaseAlive(leaseId(call), call.once).then(() => noContent),
 }, {
   id: "revokeLease",
   method: "DELETE",
   path: "/v1/leases/{id}",
   summary: "Revoke a lease and delete its keys",
   result: "Deleted",
-  run: async (call) => json({ deleted: await plainClerk(call).revokeLease(leaseId(call)) }),
+  run: async (call) => json({ deleted: await plainClerk(call).revokeLease(leaseId(call), call.once) }),
 }, {
   id: "acquireLock",
   method: "POST",

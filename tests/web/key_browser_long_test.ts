@@ -8,6 +8,7 @@ import { type Clerk, TokensClient } from "../../mod.ts";
 import { nodeCommandLine } from "../../shell/process/node_settings.ts";
 import { BrowserPage } from "../runtimes/browser_page.ts";
 import { skipsChromium } from "../runtimes/chromium.ts";
+import { startRelay } from "../support/cutting_relay.ts";
 import { freeAddress } from "../support/free_ports.ts";
 import { ProcessCluster } from "../support/process_cluster.ts";
 import { until } from "../support/until.ts";
@@ -75,7 +76,8 @@ async function browse(world: World): Promise<void> {
   await Promise.all([...keys, "usual", "zebra"].map((key) => clerk.put(key, `value of ${key}`)));
   await page.resize(360, 640);
   await openBrowser(world, "");
-  await type(page, "prefix", "users/");
+  await untilKeys(page, ["users/", "usual", "zebra"]);
+  await select(page, "users/");
   await untilValue(page, "location.hash", "#prefix=users/");
   await untilKeys(page, keys.slice(0, 50));
   for (const [button, from] of [["#next", 50], ["#next", 100], ["#previous", 50]] as const) {
@@ -87,6 +89,8 @@ async function browse(world: World): Promise<void> {
   await untilEditor(page, "value of users/1077");
   assertEquals(await page.evaluate("document.documentElement.scrollWidth <= innerWidth"), true);
   await click(page, "#close");
+  await click(page, "#path a");
+  await untilKeys(page, ["users/", "usual", "zebra"]);
   await type(page, "prefix", "nothing");
   await page.untilText("#notice", /^No key has this prefix/);
   const requests = await page.evaluate(`performance.getEntriesByType("resource").map((it) => it.name)`) as string[];
@@ -98,7 +102,7 @@ async function browse(world: World): Promise<void> {
 async function edit(world: World): Promise<void> {
   const { page, clerk } = world;
   const key = "edit/../a?b=%&é+";
-  await openBrowser(world, "edit/");
+  await openBrowser(world, "edit/../");
   await click(page, "#new");
   await type(page, "name", key);
   await type(page, "value", "\ufefffirst\nline");
@@ -176,7 +180,7 @@ async function showMarkup(world: World): Promise<void> {
   const { page, clerk, api } = world;
   const markup = "<script>ran=1</script></textarea><img src=x onerror=ran=1>";
   const injected = `[typeof ran, document.querySelectorAll("img, script:not([type])").length]`;
-  await openBrowser(world, "<script>");
+  await openBrowser(world, "<script>ran=1</script></");
   await clerk.put(markup, markup);
   await untilKeys(page, [markup]);
   await select(page, markup);
@@ -340,6 +344,31 @@ async function enterToken(world: World): Promise<void> {
   await untilEditor(page, "2");
 }
 
+async function loseResponses(world: World): Promise<void> {
+  const { page, clerk, api } = world;
+  let losses = 0;
+  await using relay = await startRelay({
+    target: () => new URL(api).host,
+    cuts: (direction, request) => direction === "response" && /^PUT|^mine/.test(request) && losses-- > 0,
+  });
+  await openBrowser({ ...world, api: `http://${relay.address}` }, "lost/");
+  // Chromium resends a request once for each idle connection that it has, and then the user does.
+  for (const count of [1, Infinity]) {
+    losses = count;
+    await click(page, "#new");
+    await type(page, "name", `lost/${count}`);
+    await type(page, "value", "mine");
+    await click(page, "#save");
+    if ((await page.untilText("#result", /^Saved|^Not saved|does not answer/))[0] === "does not answer") {
+      losses = 0;
+      await click(page, "#save");
+    }
+    assertEquals((await page.untilText("#result", /^Saved|^Not saved/))[0], "Saved");
+    assertEquals(await clerk.get(`lost/${count}`), "mine");
+  }
+  await page.open("about:blank");
+}
+
 async function showSingleNode({ page }: World): Promise<void> {
   const [http, listen] = [freeAddress(), freeAddress()];
   await using cluster = ProcessCluster.start({
@@ -384,11 +413,12 @@ Deno.test({
     }
     const world = { page, cluster, clerk, apis, api: apis.n1 ?? "", listed, foreign };
     const steps = {
-      "on a phone, the key browser pages through a prefix, and loads one page at a time": browse,
+      "on a phone, the key browser opens a folder, pages through it, and loads one page at a time": browse,
       "it creates, edits and deletes with compare-and-set": edit,
       "it shows changes as they arrive": seeChanges,
       "each key has a link, and whitespace in its name is visible": followLinks,
       "it formats JSON, and changes no token of it": editJson,
+      "a save that is resent does not conflict with itself": loseResponses,
       "markup in a key or value stays text": showMarkup,
       "a page of another origin can neither read nor write, unless --api-origins lists it": useFromOtherOrigins,
       "an EventSource misses nothing when the leader is killed": watchAcrossKill,

@@ -26,6 +26,7 @@ export interface Change {
 /** One page of the key list, and the cursor of the next page. */
 export interface KeyPage {
   readonly entries: readonly Change[];
+  /** The prefixes under which there are more keys. Each ends with a slash. */
   readonly folders?: readonly string[];
   readonly cursor: string | null;
 }
@@ -44,9 +45,11 @@ export class ApiError extends Error {
   readonly isDenied: boolean;
   /** Whether repeating the request would not help. */
   readonly isPermanent: boolean;
+  readonly status: number;
 
   constructor(status: number, detail: string) {
     super(status === 401 && tokenOf() === "" ? "This store needs an access token. Enter one above." : detail);
+    this.status = status;
     this.isDenied = status === 401 || status === 403;
     this.isPermanent = status < 500 && status !== 429;
   }
@@ -87,10 +90,18 @@ function versionOf(response: Response): number {
   return Number(/\d+/.exec(response.headers.get("etag") ?? "")?.[0]);
 }
 
-/** Returns a page of the keys with a prefix. */
+/** Sends a request that needs cluster version 8. An older cluster refuses it with 400, and gets the simpler request. */
+function orSimpler(request: Promise<Response>, simpler: () => Promise<Response>): Promise<Response> {
+  return request.catch((error) =>
+    error instanceof ApiError && error.status === 400 ? simpler() : Promise.reject(error)
+  );
+}
+
+/** Returns a page of the keys and folders under a prefix. */
 export async function listKeys(prefix: string, cursor: string | null, signal: AbortSignal): Promise<KeyPage> {
   const query = { prefix, limit: String(pageKeys), values: "false", ...(cursor !== null && { cursor }) };
-  return await (await send("keys", query, { signal })).json();
+  const list = (more = {}): Promise<Response> => send("keys", { ...query, ...more }, { signal });
+  return await (await orSimpler(list({ separator: "/" }), list)).json();
 }
 
 /**
@@ -114,8 +125,31 @@ export async function readKey(key: string, signal: AbortSignal): Promise<Stored 
   };
 }
 
-function ifVersion(version: number): Record<string, string> {
-  return version === 0 ? { "if-none-match": "*" } : { "if-match": `"${version}"` };
+/** The last write, while its outcome is unknown. If the user repeats it, it keeps its idempotency key. */
+let unanswered: { readonly request: string; readonly idempotencyKey: string } | null = null;
+
+/**
+ * Writes a key, or deletes it if `body` is null, provided that it has this version. The browser or a proxy may resend
+ * the request. Without an idempotency key, the copy would report a conflict with the original.
+ */
+async function write(key: string, body: string | null, version: number, signal: AbortSignal): Promise<Response> {
+  const request = JSON.stringify([key, body, version]);
+  // `crypto.randomUUID` exists only under HTTPS and on loopback.
+  const idempotencyKey = unanswered?.request === request
+    ? unanswered.idempotencyKey
+    : crypto.getRandomValues(new Uint32Array(4)).join("-");
+  unanswered = { request, idempotencyKey };
+  const condition = version === 0 ? { "if-none-match": "*" } : { "if-match": `"${version}"` };
+  const attempt = (more = {}): Promise<Response> =>
+    send(
+      "kv/",
+      { key },
+      { method: body === null ? "DELETE" : "PUT", body, headers: { ...condition, ...more }, signal },
+      412,
+    );
+  const response = await orSimpler(attempt({ "idempotency-key": `"${idempotencyKey}"` }), attempt);
+  unanswered = null;
+  return response;
 }
 
 /**
@@ -128,13 +162,13 @@ export async function writeKey(
   version: number,
   signal: AbortSignal,
 ): Promise<number | null> {
-  const response = await send("kv/", { key }, { method: "PUT", body, headers: ifVersion(version), signal }, 412);
+  const response = await write(key, body, version, signal);
   return response.ok ? versionOf(response) : null;
 }
 
 /** Deletes a key if its current version is `version`. Returns whether the key was deleted. */
 export async function deleteKey(key: string, version: number, signal: AbortSignal): Promise<boolean> {
-  return (await send("kv/", { key }, { method: "DELETE", headers: ifVersion(version), signal }, 412)).ok;
+  return (await write(key, null, version, signal)).ok;
 }
 
 /**

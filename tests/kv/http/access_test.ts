@@ -31,7 +31,10 @@ const needs: Readonly<Record<string, readonly [right: "read" | "write" | "any", 
   deleteKey: ["write", "DELETE /v1/kv/app/a"],
   appendKey: ["write", "POST /v1/append/app/a", "1"],
   incrementKey: ["write", "POST /v1/increment/app/a"],
+  getKeys: ["read", "GET /v1/values?keys=app/a&keys=app/b"],
   getTtl: ["read", "GET /v1/ttl/app/a"],
+  setTtl: ["write", "PUT /v1/ttl/app/a?ttl=1h"],
+  removeTtl: ["write", "DELETE /v1/ttl/app/a"],
   listKeys: ["read", "GET /v1/keys?prefix=app/"],
   deleteKeys: ["write", "DELETE /v1/keys?prefix=app/"],
   countKeys: ["read", "GET /v1/count?prefix=app/"],
@@ -52,6 +55,10 @@ const needs: Readonly<Record<string, readonly [right: "read" | "write" | "any", 
   getStatus: ["any", "GET /v1/status"],
 };
 
+function withAndWithoutKey([right, line, body]: typeof needs[string]) {
+  return (right === "write" ? [false, true] : [false]).map((isKeyed) => [right, line, body, isKeyed] as const);
+}
+
 Deno.test("http: each route needs exactly the right of its call", () =>
   // The API keeps one Clerk for each access token in use. Allow fewer Clerks than there are tokens, so that the test
   // fails if the API reuses one token's Clerk for another token.
@@ -69,7 +76,9 @@ Deno.test("http: each route needs exactly the right of its call", () =>
     const removed = await tokens.add({ ...none, name: "removed", read: true, write: true });
     assertEquals(await client.brief("PUT /v1/kv/a", "1", bearer(removed)), "204");
     await tokens.remove("removed");
-    for (const [right, line, body] of Object.values(needs)) {
+    for (const [right, line, body, isKeyed] of Object.values(needs).flatMap(withAndWithoutKey)) {
+      // All tokens send the same key, and each has its own.
+      const once = isKeyed ? { "idempotency-key": `"${line}"` } : {};
       for (const headers of [bearer(removed), {}, bearer("admin.wrong"), bearer(""), { authorization: admin }]) {
         const answer = await client.send(line, body, headers);
         const challenge = "authorization" in headers ? 'Bearer error="invalid_token"' : "Bearer";
@@ -78,7 +87,7 @@ Deno.test("http: each route needs exactly the right of its call", () =>
       for (const [token, rights] of holders) {
         const isAllowed = right === "any" ||
           rights[right] && (rights.prefix === null || `${line}${body}`.includes(rights.prefix));
-        const { status, headers } = await client.send(line, body, bearer(token));
+        const { status, headers } = await client.send(line, body, { ...bearer(token), ...once });
         assertEquals(headers.get("www-authenticate"), isAllowed ? null : 'Bearer error="insufficient_scope"', line);
         const found = [200, 204, 404, 409].includes(status) ? "allowed" : status;
         assertEquals(found, isAllowed ? "allowed" : 403, `${line} with ${JSON.stringify(rights)}`);

@@ -19,9 +19,10 @@ interface Schema {
   readonly required?: readonly string[];
   readonly properties?: Readonly<Record<string, Schema>>;
   readonly items?: Schema;
+  readonly oneOf?: readonly Schema[];
 }
 
-type Content = { readonly content?: Readonly<Record<string, { readonly schema: Schema }>> };
+type Content = { readonly headers?: object; readonly content?: Readonly<Record<string, { readonly schema: Schema }>> };
 
 interface Operation {
   readonly operationId: string;
@@ -41,7 +42,7 @@ function assertFits(document: OpenApi, given: Schema, value: unknown, where: str
   assert(schema !== undefined, `${given.$ref} is missing`);
   if (value === null) return assert(schema.nullable, `${where} is null`);
   const type = Array.isArray(value) ? "array" : Number.isInteger(value) ? "integer" : typeof value;
-  assertEquals(type, schema.type, where);
+  assert((schema.oneOf ?? [schema]).some((one) => one.type === type), `${where} has the type ${type}`);
   assert(schema.enum?.includes(value) ?? true, `${where} is ${value}`);
   if (Array.isArray(value)) return value.forEach((item) => assertFits(document, schema.items ?? {}, item, where));
   if (typeof value !== "object") return;
@@ -110,7 +111,7 @@ export class ApiClient {
     const text = type === "text/event-stream" ? await response.body?.cancel() ?? "" : await response.text();
     const json = type.endsWith("json") && text !== "" ? JSON.parse(text) : {};
     const answer = { status: response.status, headers: response.headers, text, json };
-    await this.#check(line, body, type, answer);
+    await this.#check(line, body, headers, type, answer);
     return answer;
   }
 
@@ -120,7 +121,13 @@ export class ApiClient {
     return `${status} ${json.code ?? text}`.trim();
   }
 
-  async #check(line: string, body: BodyInit | null, type: string, { status, json }: Answer): Promise<void> {
+  async #check(
+    line: string,
+    body: BodyInit | null,
+    sentHeaders: HeaderValues,
+    type: string,
+    { status, json, headers }: Answer,
+  ): Promise<void> {
     const document = await this.document;
     const [method = "", path = ""] = line.split(/[ ?]/);
     const [, methods] = Object.entries(document.paths)
@@ -137,6 +144,13 @@ export class ApiClient {
     for (const name of new URLSearchParams(line.split("?")[1]).keys()) {
       assert(operation.parameters.some((known) => known.name === name), `${line}: ${name} is not in the document`);
     }
+    for (const name of Object.keys(sentHeaders).filter((name) => /^(if-|idempotency)/.test(name))) {
+      assert(
+        operation.parameters.some((known) => known.name.toLowerCase() === name),
+        `${line}: ${name} is not in the document`,
+      );
+    }
+    if (status !== 304) assertEquals(headers.has("etag"), "ETag" in (described.headers ?? {}), `${line}: the ETag`);
     const sent = operation.requestBody?.content?.["application/json"]?.schema;
     if (sent !== undefined) assertFits(document, sent, JSON.parse(String(body)), `the body of ${line}`);
   }
@@ -153,15 +167,22 @@ export function clientOf(
   return new ApiClient(new HttpApi(addresses, { network, clock, random, ...options }));
 }
 
+interface World extends HttpApiOptions {
+  readonly size?: number;
+  readonly seed?: number;
+  /** The nodes that act as an earlier release, with its cluster version. */
+  readonly versions?: Readonly<Record<string, number>>;
+}
+
 /** Runs a test against a handler and a simulated cluster. */
 export async function withApi(
-  { size = 1, seed = 1, ...options }: HttpApiOptions & { readonly size?: number; readonly seed?: number },
+  { size = 1, seed = 1, versions = {}, ...options }: World,
   test: (client: ApiClient, cluster: KvCluster, simulation: Simulation) => Promise<void>,
 ): Promise<void> {
   using simulation = new Simulation({ seed });
   const cluster = new KvCluster(simulation, { size });
   await simulation.run(async () => {
-    await cluster.startAll();
+    await Promise.all(cluster.ids.map((id) => cluster.start(id, { version: versions[id] })));
     await test(clientOf(cluster, options), cluster, simulation);
   }, { timeoutMs: 600_000 });
 }

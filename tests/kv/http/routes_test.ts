@@ -18,6 +18,11 @@ const keySteps: readonly Step[] = [
   ["PUT /v1/kv/a", "204", "", { "if-match": "*" }],
   ["GET /v1/kv/a", "200"],
   ["GET /v1/ttl/a", '200 {"remainingMs":null}'],
+  ["PUT /v1/ttl/n?ttl=1h", "404 noKey"],
+  ["PUT /v1/ttl/a?ttl=1h", "204"],
+  ["DELETE /v1/ttl/a", "204"],
+  ["GET /v1/ttl/a", '200 {"remainingMs":null}'],
+  ["GET /v1/values?keys=n&keys=a", '200 {"entries":[{"key":"n","version":0},{"key":"a","value":"","version":3}]}'],
   ["POST /v1/increment/n", '200 {"value":1}'],
   ["POST /v1/increment/n?by=-3", '200 {"value":-2}'],
   [
@@ -200,10 +205,69 @@ Deno.test("http: keys expire", () =>
   withApi({}, async (client, _, simulation) => {
     await client.send("PUT /v1/kv/a?ttl=1.5s", "1");
     await client.send("PUT /v1/kv/b?ttl=1500ms", "1", { "if-none-match": "*" });
-    assertEquals(await client.brief("GET /v1/count"), '200 {"count":2}');
+    await client.send("PUT /v1/kv/c", "1");
+    await client.send("PUT /v1/ttl/c?ttl=1500ms");
+    await client.send("POST /v1/increment/d?ttl=1500ms");
+    await client.send("POST /v1/increment/d?ttl=1h");
+    assertEquals(await client.brief("GET /v1/count"), '200 {"count":4}');
     await simulation.sleep(3_000);
     assertEquals(await client.brief("GET /v1/count"), '200 {"count":0}');
   }));
+
+Deno.test("http: every write of a value returns its ETag", () =>
+  withApi({}, async (client) => {
+    const { id } = (await client.send("POST /v1/leases?ttl=1m")).json;
+    for (
+      const [line, headers] of [
+        [`PUT /v1/kv/a?lease=${id}`, { "if-none-match": "*" }],
+        ["PUT /v1/kv/a", { "if-match": "*" }],
+        ["PUT /v1/kv/a?ttl=1h", {}],
+        ["POST /v1/append/a", {}],
+        ["POST /v1/increment/a", {}],
+      ] as const
+    ) {
+      const written = await client.send(line, line.includes("increment") ? null : "1", headers);
+      assertEquals(written.headers.get("etag"), (await client.send("GET /v1/kv/a")).headers.get("etag"), line);
+    }
+    await client.send("PUT /v1/kv/a", "text");
+    assertMatch(String((await client.send("POST /v1/increment/a")).json.detail), /^Cannot increment "a": its value/);
+  }));
+
+Deno.test("http: a transaction returns the result of each step, with binary values in hexadecimal", () =>
+  withApi({}, async (client) => {
+    const then = [
+      { kind: "put", key: "a", bytes: "ff00" },
+      { kind: "increment", key: "b", by: 2, ttlMs: 1_000 },
+      { kind: "expire", key: "b", ttlMs: null },
+      { kind: "get", key: "a" },
+      { kind: "range", from: "b", limit: 5 },
+    ];
+    assertEquals((await client.send("POST /v1/txn", JSON.stringify({ then }))).json.results, [
+      { kind: "put", version: 1 },
+      { kind: "increment", value: 2, version: 1 },
+      { kind: "expire", existed: true },
+      { kind: "get", bytes: "ff00", version: 1 },
+      { kind: "range", entries: [{ key: "b", value: "2", version: 1 }], cursor: null },
+    ]);
+  }));
+
+async function assertFolders(client: ApiClient): Promise<void> {
+  for (const key of ["p/a/1", "p/a/2", "p/b", "p/c/1/1", "q"]) await client.send(`PUT /v1/kv/${key}`, "x");
+  const found: unknown[] = [];
+  for (let cursor = ""; cursor !== "&cursor=null";) {
+    const { json } = await client.send(`GET /v1/keys?prefix=p/&separator=/&limit=1&values=false${cursor}`);
+    found.push(...json.entries as unknown[], ...json.folders as unknown[]);
+    cursor = `&cursor=${encodeURIComponent(String(json.cursor))}`;
+  }
+  assertEquals(found, ["p/a/", { key: "p/b", version: 1 }, "p/c/"]);
+  const { entries, folders } = (await client.send("GET /v1/keys?separator=/&reverse=false")).json;
+  assertEquals([entries, folders], [[{ key: "q", value: "x", version: 1 }], ["p/"]]);
+}
+
+Deno.test("http: a separator lists folders", async () => {
+  await withApi({}, assertFolders);
+  await withShardedApi(assertFolders);
+});
 
 Deno.test("http: without a majority, the API is alive but not ready, and still has a status", () =>
   withApi({ size: 3 }, async (client, cluster, simulation) => {
@@ -250,6 +314,12 @@ Deno.test("http: a request that would be altered or partly ignored is rejected, 
       ["DELETE /v1/keys?prefix=", "400 invalid"],
       ["DELETE /v1/kv/", "400 invalid"],
       ["DELETE /v1/locks/l", "400 invalid"],
+      ["PUT /v1/ttl/a", "400 invalid"],
+      ["GET /v1/values", "400 invalid"],
+      ["GET /v1/keys?separator=/&reverse=true", "400 invalid"],
+      ...["", '""', '"a', "a, b", "é", "x".repeat(257)].map((
+        key,
+      ): Step => ["PUT /v1/kv/a", "400 invalid", "2", { "idempotency-key": key }]),
       ["GET /v1/keys?limit=0", "400 invalid"],
       ["GET /v1/watch?after=x", "400 invalid"],
       ["GET /v1/watch?key=", "400 invalid"],

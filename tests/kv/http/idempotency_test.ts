@@ -1,0 +1,141 @@
+/** The header `Idempotency-Key`. */
+import { assert, assertEquals, assertNotEquals } from "@std/assert";
+import { routes } from "../../../kv/http/routes.ts";
+import { numberOf } from "../shards/in_world.ts";
+import { type Answer, type ApiClient, assertSteps, clientOf, withApi, withShardedApi } from "./client.ts";
+
+const keyed = (key: string): Record<string, string> => ({ "idempotency-key": key });
+
+/** The parts of a response that a repeat must share. The time that remains of a lock is always current. */
+function essenceOf({ status, headers, text }: Answer): unknown {
+  return [status, headers.get("etag"), text.replace(/"remainingMs":\d+/, "")];
+}
+
+/** Sends a request to every writing route. Then repeats them all through `other`, which must change nothing. */
+async function assertRepeatsReplay(
+  client: ApiClient,
+  other: ApiClient,
+  hasLeases: boolean,
+  between: () => unknown,
+): Promise<void> {
+  const repeats: (() => Promise<void>)[] = [];
+  const send = async (line: string, body: string | null = null, headers = {}): Promise<Answer["json"]> => {
+    const key = `key-${repeats.length}`;
+    const first = await client.send(line, body, { ...headers, ...keyed(key) });
+    assertEquals(first.headers.get("idempotent-replayed"), null, line);
+    repeats.push(async () => {
+      const again = await other.send(line, body, { ...headers, ...keyed(`"${key}"`) });
+      assertEquals([essenceOf(again), again.headers.get("idempotent-replayed")], [essenceOf(first), "true"], line);
+      assertEquals(await other.brief("PUT /v1/kv/another", "1", keyed(key)), "422 idempotencyKeyReused", line);
+    });
+    return first.json;
+  };
+  await send("DELETE /v1/kv/a");
+  await send("PUT /v1/kv/a", "1", { "if-none-match": "*" });
+  await send("PUT /v1/kv/a", "2", { "if-match": '"3"' });
+  await send("PUT /v1/kv/a", "3", { "if-match": '"1", "2", "7"' });
+  await send("PUT /v1/kv/a", "4");
+  await send("POST /v1/increment/a?by=2");
+  await send("POST /v1/append/a", "x");
+  await send("POST /v1/increment/a");
+  await send("PUT /v1/ttl/a?ttl=1h");
+  await send("DELETE /v1/ttl/a");
+  await send("POST /v1/txn", '{"then":[{"kind":"increment","key":"b"},{"kind":"get","key":"b"}]}');
+  await send("DELETE /v1/kv/b", null, { "if-match": "*" });
+  await send("DELETE /v1/keys?prefix=a");
+  for (const [path, body] of [["locks/l", null], ["elections/e", "me"]] as const) {
+    const { token } = await send(`POST /v1/${path}?ttl=1h`, body);
+    await send(`POST /v1/${path}?wait=1s`, body);
+    for (const method of ["PUT", "DELETE"]) await send(`${method} /v1/${path}?token=${token}`);
+  }
+  if (hasLeases) {
+    const { id } = await send("POST /v1/leases?ttl=1h");
+    for (const method of ["PUT", "DELETE"]) await send(`${method} /v1/leases/${id}`);
+  }
+  const missed = routes.filter(({ id, method }) => method !== "GET" && !client.covered.has(id)).map(({ id }) => id);
+  assertEquals(missed, hasLeases ? [] : ["grantLease", "renewLease", "revokeLease"]);
+  await client.send("PUT /v1/kv/a", "last");
+  await between();
+  for (const repeat of repeats) await repeat();
+  await assertSteps(other, [
+    ["GET /v1/kv/a", "200 last"],
+    ["GET /v1/count", '200 {"count":2}'],
+    ["GET /v1/locks/l", '200 {"token":0,"remainingMs":0}'],
+    ["GET /v1/elections/e", "404 noLeader"],
+  ]);
+}
+
+Deno.test("http: a repeat of any write gets the first response, at another node and after a failover", () =>
+  withApi(
+    { size: 3 },
+    (client, cluster) =>
+      assertRepeatsReplay(client, clientOf(cluster, {}, "other"), true, () => cluster.kill(cluster.leader() ?? "")),
+  ));
+
+Deno.test("http: a repeat of any write gets the first response after its shard has moved", () =>
+  withShardedApi((client, world) =>
+    assertRepeatsReplay(client, client, false, async () => {
+      await world.settled(numberOf(await world.controller().leave([1])), [1, 2]);
+    })
+  ));
+
+Deno.test("http: copies of a request that waits for a lock get the same token", () =>
+  withApi({}, async (client, cluster, simulation) => {
+    const other = clientOf(cluster, {}, "other");
+    const held = (await client.send("POST /v1/locks/l?ttl=1h")).json;
+    const acquire = (api: ApiClient) => api.send("POST /v1/locks/l?ttl=1m&wait=1m", null, keyed("k"));
+    const waiting = [client, other].map(acquire);
+    await simulation.sleep(30_000);
+    await client.send(`DELETE /v1/locks/l?token=${held.token}`);
+    const answers = [...await Promise.all(waiting), await acquire(client)].map(({ json }) => json);
+    const { token } = (await client.send("GET /v1/locks/l")).json;
+    assertNotEquals(token, held.token);
+    for (const answer of answers) assert(answer.token === token && Number(answer.remainingMs) > 50_000);
+    await client.send(`DELETE /v1/locks/l?token=${token}`);
+    assertEquals((await acquire(other)).json, { token, remainingMs: 0 });
+    assertEquals((await client.send("GET /v1/locks/l")).json.token, 0);
+  }));
+
+Deno.test("http: a copy that gives up never releases the lock that another copy has returned", () =>
+  withApi({}, async (client, cluster, simulation) => {
+    const other = clientOf(cluster, {}, "other");
+    const held = (await client.send("POST /v1/locks/l?ttl=1h")).json;
+    const acquire = (api: ApiClient) => api.send("POST /v1/locks/l?ttl=1m&wait=4s", null, keyed("k"));
+    const original = acquire(other);
+    await simulation.sleep(1_000);
+    // The original does not hear of the grant until its wait is over.
+    simulation.network.block("n1", "other");
+    await client.send(`DELETE /v1/locks/l?token=${held.token}`);
+    const { token } = (await acquire(client)).json;
+    await simulation.sleep(4_000);
+    simulation.network.heal();
+    assertEquals([(await original).json.token, (await client.send("GET /v1/locks/l")).json.token], [token, token]);
+  }));
+
+Deno.test("http: a write with an unknown outcome is executed once by its repeat, until its key expires", () =>
+  withApi({ idempotency: { retentionMs: 60_000 } }, async (client, _, simulation) => {
+    const increment = () => client.brief("POST /v1/increment/n", null, keyed('"a \\"b\\""'));
+    await client.send("PUT /v1/kv/n", "0");
+    simulation.network.block("n1", "api");
+    assertEquals(await increment(), "504 unknown");
+    simulation.network.heal();
+    assertEquals([await client.brief("GET /v1/kv/n"), await increment()], ["200 1", '200 {"value":1}']);
+    await simulation.sleep(120_000);
+    assertEquals(await increment(), '200 {"value":2}');
+  }));
+
+Deno.test("http: with a node of cluster version 7, a key is refused, and writes without one work as before", () =>
+  withApi({ size: 3, versions: { n3: 7 } }, async (client) => {
+    const refusal = await client.send("POST /v1/increment/n", null, keyed("k"));
+    assertEquals([refusal.status, /version 8|older release/.test(refusal.text)], [400, true], refusal.text);
+    for (
+      const [line, body, headers, expected] of [
+        ["POST /v1/increment/n?by=2", null, {}, '200 {"value":2}'],
+        ["PUT /v1/kv/n", "3", { "if-match": "*" }, "204"],
+        ["POST /v1/txn", '{"compare":[{"key":"n","value":"3"}]}', {}, '200 {"succeeded":true,"results":[]}'],
+      ] as const
+    ) {
+      const response = await client.open(line, headers, body);
+      assertEquals(`${response.status} ${await response.text()}`.trim(), expected);
+    }
+  }));
