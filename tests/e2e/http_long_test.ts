@@ -5,11 +5,10 @@ import { fileURLToPath } from "node:url";
 import { httpLimits } from "../../kv/http/callers.ts";
 import { checkApi, startWithApi } from "../../kv/http/node.ts";
 import { Clerk, KvServer, NodeOptionsError, ShardController, ShardServer, TokensClient } from "../../mod.ts";
-import { nodeCommandLine } from "../../shell/process/node_settings.ts";
 import { eventsOf } from "../kv/http/client.ts";
+import { startApiCluster } from "../support/api_cluster.ts";
 import { TestCertificates } from "../support/certificates.ts";
 import { freeAddress } from "../support/free_ports.ts";
-import { ProcessCluster } from "../support/process_cluster.ts";
 import { until } from "../support/until.ts";
 
 async function outputOf(program: string, ...args: string[]): Promise<string> {
@@ -35,13 +34,8 @@ while time.time() < deadline:
 `;
 
 Deno.test("api: curl, Python and a watch continue across a killed leader", async () => {
-  const apis: Record<string, string> = {};
-  await using cluster = ProcessCluster.start({
-    commandLine: (settings) => nodeCommandLine({ ...settings, api: { listen: apis[settings.id] ??= freeAddress() } }),
-  });
-  for (const api of Object.values(apis)) {
-    await until("the API", async () => await curl(`${api}/v1/count`) === '{"count":0}\n');
-  }
+  await using cleanup = new AsyncDisposableStack();
+  const { cluster, apis } = await startApiCluster(cleanup);
   const leader = await cluster.leader();
   const [first = "", second = ""] = cluster.ids.filter((id) => id !== leader).map((id) => apis[id]);
   const before = eventsOf(await fetch(`http://${apis[leader]}/v1/watch?key=count`));
