@@ -147,6 +147,8 @@ export {
   type LockOptions,
   type LockState,
   type MemoryServerOptions,
+  type Mirror,
+  type MirrorOptions,
   type OpenKvEntry,
   type Page,
   type Placement,

@@ -67,6 +67,7 @@ export {
   Leadership,
   type LeadOptions,
 } from "./client/election.ts";
+export { Mirror, type MirrorOptions } from "./client/mirror.ts";
 export { Barrier } from "./client/barrier.ts";
 export { ClerkError, type ClerkErrorCode, CompactedError } from "./client/errors.ts";
 export { Watch, type WatchEvent, type WatchOptions, type WatchTarget } from "./client/watch.ts";

@@ -83,6 +83,7 @@ const keyCalls: Record<string, ClerkCall<balsa.Clerk | balsa.ShardClerk>> = {
   updateJson: (clerk, it) => clerk.updateJson("j", () => 1, it),
   expire: (clerk, it) => clerk.expire("k", 1000, it),
   getMany: (clerk, it) => clerk.getMany(["k"], it),
+  mirror: (clerk, it) => clerk.mirror({ prefix: "k" }, it),
   list: (clerk, it) => clerk.list(it),
   range: (clerk, it) => clerk.range(it),
   keys: (clerk, it) => clerk.keys(it),
@@ -271,6 +272,8 @@ const exempt: readonly RegExp[] = [
   /^(?:MemoryPlatform\.fileSystem|ReplicatedMap\.(?:assign|repeat)|hashPartition)$/,
   // A coordinator is a `Service`, whose methods belong to the low-level API.
   /^CoordinatorServer\.(?!start)/,
+  // A mirror has nothing under a wrong key.
+  /^Mirror\./,
   // These take one key or path, and report a wrong one when they use it.
   /^(?:ReplicatedContext\.cancel|examineInput|loadJob)$/,
   // These take no options, and validate keys and values when they encode them.

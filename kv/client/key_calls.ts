@@ -9,6 +9,7 @@ import { follow } from "./follow.ts";
 import { hasKey } from "./idempotency.ts";
 import { fromJson, toJson } from "./json.ts";
 import { LockQueue } from "./lock_queue.ts";
+import { Mirror, type MirrorOptions } from "./mirror.ts";
 import {
   type AcquireResult,
   type CountOptions,
@@ -693,6 +694,25 @@ export abstract class KeyCalls {
       checks.signal.assert("follow()", options);
       return this.watch({ key }, { ...options, snapshot: "first" });
     });
+  }
+
+  /**
+   * Reads all keys with a prefix into a local map, which then follows the store until it is closed.
+   *
+   * @example A configuration cache
+   * ```ts
+   * import { KvServer } from "@balsa/balsa";
+   *
+   * await using server = await KvServer.inMemory();
+   * await using clerk = server.clerk();
+   *
+   * await clerk.put("config/color", "blue");
+   * await using config = await clerk.mirror({ prefix: "config/" });
+   * console.log(config.get("config/color"), config.isStale); // blue false
+   * ```
+   */
+  mirror(target: { readonly prefix: string }, options: MirrorOptions = {}): Promise<Mirror> {
+    return Mirror.open(this, target, options, this.defaultTimeoutMs);
   }
 
   #page(options: RangeOptions, keysOnly: boolean): Promise<Page<RangeEntry>> {

@@ -1,9 +1,10 @@
-/** Tests that what cluster version 7 added to the key/value store opens intact in every later release. */
+/** Tests that what cluster versions 7 and 8 added to the key/value store opens intact in every later release. */
 import { assert, assertEquals } from "@std/assert";
 import { entriesOf, entriesOfShards, openShardsBackup } from "../../kv/mod.ts";
 import { Clerk, KvServer, ShardClerk, ShardServer, type SnapshotEntry } from "../../mod.ts";
 import { openBackup } from "../../raft/mod.ts";
 import { dayMs, ttlDays } from "./expiring_keys.ts";
+import { keyedWrites } from "./keyed_writes.ts";
 import { execute, leaseMs, type LockFacts, type QueuedLock } from "./lock_queues.ts";
 import { releases } from "./releases.ts";
 import { address, stages } from "./stages.ts";
@@ -102,5 +103,15 @@ for (const { name: release } of releases.filter(({ clusterVersion }) => clusterV
       assertEquals([await clerk.get(key), (await clerk.timeToLive(lease))?.keys], ["with lease", 1]);
     }
     assert(await clerk.grantLease(leaseMs) > leases.after);
+  });
+}
+
+for (const { name: release } of releases.filter(({ clusterVersion }) => clusterVersion >= 8)) {
+  Deno.test(`data of ${release}: repeated writes get the results that are stored under their idempotency keys`, async () => {
+    await using data = await StoredData.of(release);
+    await using _server = await KvServer.start(await data.soleNodeIn("keyed", "n1", 1));
+    await using clerk = new Clerk([address(1)], data.client);
+    const facts = await data.facts<Record<string, string>>("keyed/facts.json");
+    for (const stage of stages) assertEquals(await keyedWrites(clerk, stage), facts[stage]);
   });
 }

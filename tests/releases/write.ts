@@ -6,6 +6,7 @@
  * @module
  */
 import { writeTtls } from "./expiring_keys.ts";
+import { writeKeyedWrites } from "./keyed_writes.ts";
 import { writeLockQueues } from "./lock_queues.ts";
 import { writeMemoryQuotas } from "./memory_quota.ts";
 import { program } from "./program.ts";
@@ -200,4 +201,5 @@ if ("ttl" in Clerk.prototype) {
   await writeRecoveredStore();
   for (const write of [writeLockQueues, writeMemoryQuotas, writeSchedulingProgram]) await write({ balsa, raft }, out);
 }
+if ("txn" in Clerk.prototype) await writeKeyedWrites({ balsa, raft }, out);
 console.log(`Wrote the data of ${checkout} to ${out}`);

@@ -9,7 +9,7 @@ import { setMutationOf } from "../../kv/state/open_kv/table.ts";
 /** A write that fills a store. */
 export type FillingWrite = Extract<
   Operation,
-  { readonly kind: "put" | "append" | "putWithLease" | "putWithTtl" | "connectWrite" }
+  { readonly kind: "put" | "append" | "putWithLease" | "putWithTtl" | "connectWrite" | "idempotent" }
 >;
 
 /** Returns write number `serial`. `leases` has {@link leaseCount} ids. */
@@ -53,6 +53,12 @@ function openKv(bytes: number, expiresAtMs: number, prefix = ""): DataKind {
   });
 }
 
+function keyed(serial: number): FillingWrite {
+  const key = { owner: "web", id: keyOf(serial), fingerprint: "", retentionMs: 2 ** 30 + serial };
+  const operations = [{ kind: "increment", key: "n", by: 1 }] as const;
+  return { kind: "idempotent", ...key, usesReserve: false, isAttempt: false, operations };
+}
+
 const text = "lorem ipsum ".repeat(1_700);
 const farFutureMs = 2 ** 44;
 
@@ -73,6 +79,7 @@ export const dataKinds = {
   "long leased keys": leased(text.slice(0, 2_000)),
   "expiring keys": expiring("session/"),
   "long expiring keys": expiring(text.slice(0, 2_000)),
+  "idempotency keys": keyed,
   "Deno KV": openKv(100, 0),
   "expiring Deno KV": openKv(8, farFutureMs),
   "long expiring Deno KV keys": openKv(8, farFutureMs, text.slice(0, 1_000)),

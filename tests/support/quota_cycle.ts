@@ -151,6 +151,8 @@ function send(clerk: Clerk | ShardClerk, write: FillingWrite): Promise<void> {
       return clerk.put(write.key, write.value, { lease: write.lease });
     case "putWithTtl":
       return clerk.put(write.key, write.value, { ttlMs: write.ttlMs });
+    case "idempotent":
+      return clerk.increment("n", 1, { idempotencyKey: write.id }).then(() => {});
     case "connectWrite":
       assert(clerk instanceof Clerk, "a sharded store has no Deno KV table");
       return clerk.putOpenKvEntries(write.mutations.map(({ key, value, expireAtMs: expiresAtMs }) => (

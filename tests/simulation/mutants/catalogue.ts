@@ -21,6 +21,7 @@ import { memberMutants } from "./members.ts";
 import type { Mutant } from "./mutant.ts";
 import { nodeMutants } from "./node_and_machine.ts";
 import { operationMutants } from "./operations.ts";
+import { storeCallMutants } from "./store_calls.ts";
 import { rebuildMutants } from "./rebuilds.ts";
 import { recoveryMutants } from "./recoveries.ts";
 import { replicateMutants } from "./replicate.ts";
@@ -46,6 +47,7 @@ export const catalogue: readonly Mutant[] = [
   ...storageMutants,
   ...keyValueMutants,
   ...operationMutants,
+  ...storeCallMutants,
   ...shardMutants,
   ...divergenceMutants,
   ...featureMutants,

@@ -13,7 +13,7 @@ import { expiringKeys } from "./expiring_keys.ts";
 import { expiringIdempotencyKey, foreignOwner, keyedWrite } from "./idempotency.ts";
 import { connectQuery, connectWrite, putOpenKvEntries } from "./open_kv.ts";
 import { clerkReads, protocolReads } from "./reads.ts";
-import { follow, watch, watchQuery } from "./watches.ts";
+import { follow, mirror, watch, watchQuery } from "./watches.ts";
 import { clerkWrites, protocolWrites } from "./writes.ts";
 
 const { barrier, election, expiry, freeLock, heldLease, lock, lockCalls, lockQueue } = coordination;
@@ -28,6 +28,7 @@ export const methodGenerators: Readonly<Record<string, Readonly<Record<string, G
     ...clerkReads,
     watch,
     follow,
+    mirror,
     snapshot,
     status,
     putOpenKvEntries,

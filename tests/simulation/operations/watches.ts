@@ -126,6 +126,21 @@ export function follow(client: Client): Promise<void> {
   });
 }
 
+/** Tests `Clerk.mirror`. */
+export function mirror(client: Client): Promise<void> {
+  const { clerk, model, world: { simulation } } = client;
+  const prefix = client.args.prefix();
+  return client.call(() => clerk.mirror({ prefix }), async (opened) => {
+    await using copy = opened;
+    const sentinel = client.unique();
+    await writeUntil(client, prefix, sentinel);
+    while (copy.get(prefix) !== sentinel && !copy.signal.aborted) await simulation.sleep(20);
+    if (copy.signal.aborted) return tolerate("timeout")(copy.signal.reason);
+    const expected = model.keys({ prefix }).map((key) => [key, model.entry(key)?.value]);
+    expectSame(byKey([...copy]), expected, "the mirror", "watch");
+  }, ["timeout"]);
+}
+
 /** Returns the watch position from which only future changes are reported. */
 async function positionNow({ service, prefix }: Client): Promise<WatchPosition> {
   const query = { kind: "watch", isPrefix: true, key: prefix, index: 0, offset: 0, maxBytes: 1 } as const;

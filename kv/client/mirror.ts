@@ -1,0 +1,189 @@
+/**
+ * A local copy of the keys with a prefix, which a watch keeps up to date.
+ *
+ * @module
+ */
+import { callKinds, checkOf } from "./checks.ts";
+import { ClerkError } from "./errors.ts";
+import { fromJson } from "./json.ts";
+import { type CallOptions, checkedTimeout } from "./options.ts";
+import type { Watch, WatchEvent, WatchOptions } from "./watch.ts";
+import { type Value, valuesEqual } from "../values.ts";
+import { quote } from "../../raft/encoding/truncate.ts";
+import { type Clock, SharedTimer, type Timer } from "../../raft/ports/clock.ts";
+
+/** Settings of `Clerk.mirror`. `timeoutMs` limits the first read of the keys, and `signal` also closes the mirror. */
+export interface MirrorOptions extends CallOptions {
+  /** Called after the mirror has changed, with the keys that were written or deleted. */
+  readonly onChange?: (keys: readonly string[]) => void;
+  /** Called when `isStale` has changed, unless the mirror or its Clerk was closed. */
+  readonly onStale?: (isStale: boolean) => void;
+}
+
+/** The parts of a Clerk that a {@link Mirror} uses. */
+interface MirrorClerk {
+  readonly clock: Clock;
+  watch(target: { readonly prefix: string }, options: WatchOptions): Watch;
+}
+
+const targetCheck = checkOf<{ prefix: string }>({ prefix: "string" }, { required: ["prefix"] });
+const mirrorCheck = checkOf<MirrorOptions>({ onChange: "function", onStale: "function", ...callKinds });
+
+/** How late the answer to a long poll may be, in milliseconds, before the mirror is stale. Covers a failover. */
+const graceMs = 2_000;
+/** Interval between two checks for {@link MirrorOptions.onStale}, in milliseconds. */
+const checkMs = 500;
+
+/**
+ * A read-only map of the keys with a prefix; see `Clerk.mirror`. Reads are synchronous, and lag slightly behind the
+ * store. The changes of a transaction appear together. While the cluster is unreachable, the mirror keeps its last
+ * contents and reports {@link isStale}.
+ */
+export class Mirror implements Iterable<[string, Value]>, AsyncDisposable {
+  readonly #clock: Clock;
+  readonly #watch: Watch;
+  readonly #options: MirrorOptions;
+  readonly #ended = new AbortController();
+  readonly #following: Promise<void>;
+  readonly #timer: Timer;
+  #values = new Map<string, Value>();
+  #wasStale = false;
+
+  private constructor(clock: Clock, watch: Watch, first: WatchEvent, options: MirrorOptions) {
+    this.#clock = clock;
+    this.#watch = watch;
+    this.#options = options;
+    this.#apply([first]);
+    this.#timer = SharedTimer.of(clock, checkMs, "unref").add(() => this.#reportStaleness());
+    this.#following = this.#follow();
+  }
+
+  /**
+   * Called by `Clerk.mirror`.
+   *
+   * @internal
+   */
+  static async open(
+    clerk: MirrorClerk,
+    target: { readonly prefix: string },
+    options: MirrorOptions,
+    defaultTimeoutMs: number,
+  ): Promise<Mirror> {
+    mirrorCheck.assert("mirror()", options, { target: [target, targetCheck] });
+    const { signal } = options;
+    const timeoutMs = checkedTimeout(options.timeoutMs ?? defaultTimeoutMs);
+    const watch = clerk.watch({ prefix: target.prefix }, { snapshot: "first", ...signal && { signal } });
+    let isLate = false;
+    const timer = timeoutMs === Infinity ? null : clerk.clock.after(timeoutMs, () => {
+      isLate = true;
+      void watch.return();
+    });
+    try {
+      const { value } = await watch.next().catch((error) => isLate ? { value: undefined } : Promise.reject(error));
+      if (value !== undefined && !isLate) return new Mirror(clerk.clock, watch, value, options);
+      const problem = `the keys were not read within ${timeoutMs} ms; check the servers, or raise timeoutMs`;
+      throw new ClerkError("timeout", `Cannot mirror the prefix ${quote(target.prefix)}: ${problem}`);
+    } finally {
+      timer?.cancel();
+    }
+  }
+
+  /**
+   * Whether the mirror may have missed changes, because it has lost the cluster or has ended. It notices an outage within
+   * about 12 seconds, and catches up by itself afterwards.
+   */
+  get isStale(): boolean {
+    return this.#ended.signal.aborted || this.#clock.monotonicMs() > this.#watch.progress.dueMs + graceMs;
+  }
+
+  /** Aborted when the mirror has ended. Its reason is a `ClerkError`, such as "closed" or "forbidden". */
+  get signal(): AbortSignal {
+    return this.#ended.signal;
+  }
+
+  /** The number of keys. */
+  get size(): number {
+    return this.#values.size;
+  }
+
+  /** Returns the value of a key, or undefined if it is missing. `key` includes the prefix. */
+  get(key: string): Value | undefined {
+    return this.#values.get(key);
+  }
+
+  /** Returns the value of a key parsed as JSON, or null if it is missing; see `Clerk.getJson`. */
+  getJson<Type = unknown>(key: string): Type | null {
+    const value = this.#values.get(key);
+    return value === undefined ? null : fromJson(key, { value, version: 1 });
+  }
+
+  /** Returns whether a key exists. */
+  has(key: string): boolean {
+    return this.#values.has(key);
+  }
+
+  /** Yields each key with its value, in no particular order. */
+  [Symbol.iterator](): IterableIterator<[string, Value]> {
+    return this.#values.entries();
+  }
+
+  /** Stops following the store. The contents stay readable. */
+  async close(): Promise<void> {
+    await this.#watch.return();
+    await this.#following;
+  }
+
+  /** Same as {@link close}. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  async #follow(): Promise<void> {
+    let reason: unknown = new ClerkError("closed", "The mirror was closed");
+    try {
+      let events: WatchEvent[] = [];
+      for await (const event of this.#watch) {
+        events.push(event);
+        if (event.kind !== "snapshot" && !event.isLast) continue;
+        const keys = this.#apply(events);
+        events = [];
+        if (keys.length > 0) notify(this.#options.onChange, keys);
+      }
+    } catch (error) {
+      reason = error;
+    }
+    this.#timer.cancel();
+    this.#ended.abort(reason);
+    if (!(reason instanceof ClerkError && ["closed", "aborted"].includes(reason.code))) this.#reportStaleness();
+  }
+
+  /** Applies the events of one command, and returns the keys that they have changed. */
+  #apply(events: readonly WatchEvent[]): string[] {
+    return events.flatMap((event) => {
+      if (event.kind === "put") this.#values.set(event.key, event.value);
+      if (event.kind === "delete") this.#values.delete(event.key);
+      if (event.kind !== "snapshot") return [event.key];
+      const before = this.#values;
+      const after = this.#values = new Map(event.entries.map(({ key, value }) => [key, value]));
+      return [...new Set([...before.keys(), ...after.keys()])].filter((key) => {
+        const [was, now] = [before.get(key), after.get(key)];
+        return was === undefined || now === undefined || !valuesEqual(was, now);
+      });
+    });
+  }
+
+  #reportStaleness(): void {
+    if (this.isStale === this.#wasStale) return;
+    this.#wasStale = !this.#wasStale;
+    notify(this.#options.onStale, this.#wasStale);
+  }
+}
+
+/** Calls a callback of the program. Its failure must not stop the mirror. */
+function notify<Argument>(callback: ((argument: Argument) => void) | undefined, argument: Argument): void {
+  try {
+    callback?.(argument);
+  } catch (error) {
+    console.error("Balsa: a callback of mirror() has thrown", error);
+  }
+}
