@@ -357,8 +357,12 @@ export abstract class KeyCalls {
     const rejection = checks.increment.rejection("increment()", options);
     if (rejection !== null) return rejection;
     const { ttlMs = null } = options;
-    if (ttlMs !== null) return this.execute({ kind: "incrementWithTtl", key, by, ttlMs }, options, numberOf);
-    return this.execute({ kind: "increment", key, by }, options, numberOf);
+    // As in `put`, a `ttlMs` beside `lease` belongs to the lease. The check has warned about those options.
+    const isPlain = ttlMs === null || (options as PutOptions).lease !== undefined;
+    const operation: Operation = isPlain
+      ? { kind: "increment", key, by }
+      : { kind: "incrementWithTtl", key, by, ttlMs };
+    return this.execute(operation, options, numberOf);
   }
 
   /**

@@ -165,6 +165,7 @@ function putOf(step: StepOf<"put">): WriteStep {
 
 /** Returns `value`, or else decodes `bytes`. A missing or invalid value is rejected when the step is encoded. */
 function valueOf({ value, bytes }: { readonly value?: Value; readonly bytes?: string }): Value {
+  if (value !== undefined && bytes !== undefined) warnAbout("bytes", 'a step ignores "bytes" beside "value"; give one');
   if (value !== undefined || bytes === undefined) return value as Value;
   if (typeof bytes !== "string" || bytes.length % 2 !== 0 || /[^\da-f]/i.test(bytes)) {
     throw invalid('"bytes" must be a string of hexadecimal digits, two for each byte');
@@ -174,7 +175,7 @@ function valueOf({ value, bytes }: { readonly value?: Value; readonly bytes?: st
 
 /**
  * Converts a comparison. If it has several conditions, only one is checked, as in release 0.1: `value` takes precedence
- * over `version`, and `version` over `absent`.
+ * over `version`, `version` over `absent`, and `absent` over `bytes`.
  */
 function comparisonOf(call: string, comparison: TransactionComparison): Comparison {
   comparisonCheck.assert(call, comparison);
@@ -186,14 +187,20 @@ function comparisonOf(call: string, comparison: TransactionComparison): Comparis
   }
   const { key, value, version, absent }: { key: string; value?: unknown; version?: unknown; absent?: true } =
     comparison;
-  if (Number(value !== undefined) + Number(version !== undefined) + Number(absent === true) > 1) {
-    const [used, advice] = [value === undefined ? "version" : "value", "give each condition as a separate comparison"];
+  if (
+    Number(value !== undefined) + Number(version !== undefined) + Number(absent === true) +
+        Number("bytes" in comparison) > 1
+  ) {
+    const [used, advice] = [
+      value !== undefined ? "value" : version !== undefined ? "version" : "absence",
+      "give each condition as a separate comparison",
+    ];
     warnAbout("conditions", `transaction() checks only the ${used} of a comparison with several conditions; ${advice}`);
   }
   if ("value" in comparison) return { kind: "value", key, value: comparison.value };
   if ("version" in comparison) return { kind: "version", key, version: comparison.version };
-  if ("bytes" in comparison) return { kind: "value", key, value: valueOf(comparison) };
   if (absent) return { kind: "version", key, version: 0 };
+  if ("bytes" in comparison) return { kind: "value", key, value: valueOf(comparison) };
   const advice = "give version, value or absent: true";
   // The comparison has no condition. A bare `{ key }` is treated as "the key is missing". But with any further field,
   // such as `exists` or `absent: false`, the caller may mean "the key exists", so reject the comparison.

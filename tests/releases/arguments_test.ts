@@ -27,6 +27,8 @@ Deno.test("old arguments: the options of a lease or a lock may be shared with wr
   await clerk.put("a", "1", leased);
   await clerk.append("a", "0", leased);
   await clerk.increment("a", 1, leased);
+  await clerk.increment("new", 1, leased);
+  assertEquals(await clerk.ttl("new"), null);
   await clerk.rename("a", "b", leased);
   await clerk.transaction(
     { then: [{ kind: "putWithLease", key: "c", value: "", ...{ ttlMs: 1 }, lease: lease.id }] },

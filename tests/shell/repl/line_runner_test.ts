@@ -254,7 +254,7 @@ Deno.test("help lists every command, or describes a single command", async () =>
 Deno.test("completion offers commands, recently used keys and settings", () => {
   assertEquals(complete("pu", []), [["put "], "pu"]);
   assertArrayIncludes(complete("", [])[0], ["get ", "member ", "exit "]);
-  assertEquals(complete("m", []), [["member "], "m"]);
+  assertEquals(complete("m", []), [["member ", "mget "], "m"]);
   assertEquals(complete("member ", []), [["add ", "list ", "move ", "remove "], ""]);
   assertEquals(complete("leader t", []), [["transfer "], "t"]);
   assertEquals(complete("token ", []), [["add ", "list ", "remove "], ""]);
@@ -273,7 +273,8 @@ const foreignCommands: readonly (readonly [line: string, message: string])[] = [
   ["delete color", `Balsa's equivalent is "del"`],
   ["rm color", `Balsa's equivalent is "del"`],
   ["hset user name Ada", "store JSON, or use a separate key for each part"],
-  ["expire color 60", "--ttl 60s"],
+  ["expire color 60", "add a unit, as in 60s"],
+  ["setex color 60 red", "--ttl 60s"],
   ["endpoint status", `Balsa's equivalent is "status"`],
   ["get --prefix users", "scan --prefix"],
   ["snapshot save x", "leave with exit, and type balsa snapshot"],
