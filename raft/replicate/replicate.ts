@@ -154,6 +154,8 @@ export interface Replicated<State, Commands> extends AsyncDisposable {
   follow<Answer>(look: ReadFunction<State, Answer>, options?: FollowOptions): Follow<CopiedAnswer<Answer>>;
   /** The node's status. */
   status(): ServiceStatus;
+  /** Stops the node, as `await using` does. */
+  close(): Promise<void>;
 }
 
 /**
@@ -255,6 +257,14 @@ export async function serveObject<State extends object, Commands>(
 
   // Initialize eagerly, because `connect()` clients cannot set the initial state.
   void readiness.initialize({ timeoutMs: Infinity, signal: closing.signal }).catch(() => {});
+  const close = async (): Promise<void> => {
+    closing.abort(new Error("the node was closed"));
+    scheduler?.[Symbol.dispose]();
+    await client[Symbol.asyncDispose]();
+    if (backups) await backups.close();
+    await service[Symbol.asyncDispose]();
+    claim?.[Symbol.dispose]();
+  };
   return {
     call: callsOf(async (call, callOptions) => {
       const { name } = call;
@@ -269,14 +279,8 @@ export async function serveObject<State extends object, Commands>(
     },
     follow: (selector, followOptions) => new Follow(viewers, selector, followOptions),
     status: () => service.status(),
-    async [Symbol.asyncDispose]() {
-      closing.abort(new Error("the node was closed"));
-      scheduler[Symbol.dispose]();
-      await client[Symbol.asyncDispose]();
-      if (backups) await backups.close();
-      await service[Symbol.asyncDispose]();
-      claim?.[Symbol.dispose]();
-    },
+    close,
+    [Symbol.asyncDispose]: close,
   };
 }
 

@@ -374,10 +374,15 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
   }
 
   /** Transfers leadership, stops the node, answers all waiting callers, and closes the port and the directory. */
-  async [Symbol.asyncDispose](): Promise<void> {
+  async close(): Promise<void> {
     this.#views.close();
     await this.#node[Symbol.asyncDispose]();
     this.#overruns.stop();
+  }
+
+  /** Same as {@link close}. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
   }
 }
 
