@@ -93,6 +93,7 @@ export {
   type TokenRights,
   TokensClient,
   type TokensClientOptions,
+  type UpgradeStatus,
   type WaitingReason,
 } from "./raft/mod.ts";
 

@@ -42,5 +42,6 @@ export {
 } from "./mod.ts";
 export { parseTransaction, transactionResultToJson } from "./client/transaction_json.ts";
 export { maxKeyBytes, maxKeyTtlMs, maxTtlMs, minTtlMs } from "./limits.ts";
+export { describeQuota } from "./server/quota.ts";
 export { backupGroup } from "./shards/config.ts";
 export { checkShardServer } from "./shards/server/server.ts";

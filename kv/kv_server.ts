@@ -34,6 +34,7 @@ export type MemoryServerOptions =
 const serverKinds: Kinds<KvServerOptions> = {
   ...serviceKinds,
   upgradeAfterMs: tolerantNumber,
+  quotaBytes: "number",
   backups: backupsKind,
 };
 const serverCheck = new OptionsCheck<KvServerOptions>(invalidNodeOption, serverKinds);

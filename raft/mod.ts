@@ -165,6 +165,7 @@ export {
   MembersClient,
   type MembersClientOptions,
   MembersError,
+  type UpgradeStatus,
 } from "./members/client.ts";
 
 export { RaftNode } from "./node/node.ts";

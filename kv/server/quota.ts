@@ -1,13 +1,18 @@
 /**
  * The store's quota: the maximum amount of data that it may hold. The quota is part of the replicated state, so that
- * the same writes fail on all replicas. The leader derives the quota from its own memory limit. All nodes should
- * therefore have the same amount of memory, or a smaller node may run out.
+ * the same writes fail on all replicas. The leader takes the quota from its options, or derives it from its own memory
+ * limit. All nodes should therefore have the same settings and memory, or a smaller node may run out.
+ *
+ * A leader raises the quota at once. It lowers the quota only after an upgrade is final, and never so far that the
+ * store would be full.
  *
  * @module
  */
 import { getHeapStatistics } from "node:v8";
 import { maxStoreBytes } from "../limits.ts";
 import type { Platform } from "../../raft/mod.ts";
+import { NodeOptionsError } from "../../raft/embed/options.ts";
+import type { Tell } from "../../raft/monitoring/events.ts";
 import type { Clock, Timer } from "../../raft/ports/clock.ts";
 import { processMemoryLimit } from "../../raft/ports/memory_limit.ts";
 import { countMemorySince } from "../version.ts";
@@ -60,6 +65,122 @@ export function quotaWithin(heapLimitBytes: number, processLimitBytes: number): 
   // works. So allow a quota of at least 1/32 of the process limit.
   const inProcess = Math.max((processLimitBytes - processReserveBytes) / residentFactor, processLimitBytes / 32);
   return Math.floor(Math.max(mebibyte, Math.min(maxStoreBytes, inHeap, inProcess)));
+}
+
+/** The server options that determine the quota. */
+interface QuotaOptions {
+  readonly quotaBytes?: number | undefined;
+  readonly platform?: HeapLimit | undefined;
+}
+
+/** Returns the quota that a server aims for when it leads, and its source. Throws if the option is invalid. */
+export function wantedQuota(
+  { quotaBytes, platform }: QuotaOptions,
+): { readonly bytes: number; readonly source: string } {
+  if (quotaBytes === undefined) return { bytes: quotaFor(platform), source: "this node's memory limits" };
+  if (Number.isInteger(quotaBytes) && quotaBytes >= mebibyte && quotaBytes <= maxStoreBytes) {
+    return { bytes: quotaBytes, source: "--quota" };
+  }
+  throw new NodeOptionsError(
+    `Cannot use a quota of ${quotaBytes} bytes: set --quota or \`quotaBytes\` to a whole number of bytes from 1 MiB to 2 GiB`,
+  );
+}
+
+/** Describes the quota for `balsa node --check`. Throws if the option is invalid. */
+export function describeQuota(options: QuotaOptions): string {
+  const [{ bytes, source }, fitBytes] = [wantedQuota(options), quotaFor(options.platform)];
+  const warning = bytes > fitBytes ? `, but only ${sizeText(fitBytes)} fit in this node's memory` : "";
+  return `The quota is ${sizeText(bytes)}, from ${source}${warning}`;
+}
+
+function sizeText(bytes: number): string {
+  return `${Math.floor(10 * bytes / mebibyte) / 10} MiB`;
+}
+
+/** A lowered quota is at least this multiple of the store's size, so that the store still accepts writes. */
+const headroom = 1.1;
+/**
+ * While the store is too large for the wanted quota, the quota follows its size down, but only in steps to this
+ * fraction or less. So the number of changes is logarithmic.
+ */
+const stepFraction = 0.8;
+
+/** The replicated state that the next quota depends on. */
+interface QuotaState {
+  /** The current quota. Before any leader has set it, it is `maxStoreBytes` in a store and 0 in a shard group. */
+  readonly quotaBytes: number;
+  readonly storeBytes: number;
+  readonly countsMemory: boolean;
+}
+
+/** Decides which quota a leader proposes, and logs each change. */
+export class QuotaPolicy {
+  readonly #wanted: ReturnType<typeof wantedQuota>;
+  readonly #node: { readonly version: number; readonly clusterVersion: number };
+  readonly #state: () => QuotaState;
+  readonly #tell: Tell | undefined;
+  /** The last reason that was logged for keeping a higher quota. */
+  #keptBecause = "";
+
+  constructor(
+    options: QuotaOptions,
+    { node, tell }: {
+      readonly node: { readonly version: number; readonly clusterVersion: number };
+      readonly tell?: Tell | undefined;
+    },
+    state: () => QuotaState,
+  ) {
+    this.#wanted = wantedQuota(options);
+    this.#node = node;
+    this.#tell = tell;
+    this.#state = state;
+  }
+
+  /** Whether the quota is the wanted one. */
+  get isReached(): boolean {
+    return this.#state().quotaBytes === this.#wanted.bytes;
+  }
+
+  /** Returns the quota that the store should have now. Call it on a leader whose state is current. */
+  next(): number {
+    const { quotaBytes, storeBytes, countsMemory } = this.#state();
+    const { bytes: wanted, source } = this.#wanted;
+    const { version, clusterVersion } = this.#node;
+    const isNew = quotaBytes === maxStoreBytes && storeBytes === 0;
+    if (wanted >= quotaBytes || isNew) return wanted;
+    // The size is final only once the quota counts memory.
+    const isUpgrading = clusterVersion < version || (clusterVersion >= countMemorySince && !countsMemory);
+    const floor = Math.ceil(headroom * storeBytes);
+    if (!isUpgrading && floor <= wanted) return wanted;
+    if (!isUpgrading && floor <= stepFraction * quotaBytes) return floor;
+    const reason = isUpgrading
+      ? "the upgrade is not finished"
+      : "the store is too large; delete keys, or raise that limit";
+    if (reason !== this.#keptBecause) {
+      this.#tell?.(
+        "quotaKept",
+        `The quota stays at ${sizeText(quotaBytes)}, with ${sizeText(storeBytes)} in use. ` +
+          `It should be ${sizeText(wanted)}, from ${source}, but ${reason}`,
+      );
+    }
+    this.#keptBecause = reason;
+    return quotaBytes;
+  }
+
+  /** Calls `propose`, which resolves when the proposal has an outcome, and logs the change if it took effect. */
+  async change(bytes: number, propose: () => Promise<unknown>): Promise<void> {
+    const before = this.#state().quotaBytes;
+    await propose();
+    const { quotaBytes, storeBytes } = this.#state();
+    if (quotaBytes === before || quotaBytes !== bytes) return;
+    const { bytes: wanted, source } = this.#wanted;
+    const was = before === 0 || (before === maxStoreBytes && storeBytes === 0) ? "" : ` instead of ${sizeText(before)}`;
+    const why = bytes === wanted ? `from ${source}` : `on the way to ${sizeText(wanted)} from ${source}`;
+    this.#tell?.(
+      "quotaChanged",
+      `The quota is now ${sizeText(bytes)}${was}, ${why}; ${sizeText(storeBytes)} are in use`,
+    );
+  }
 }
 
 interface RepeatedProposalOptions {

@@ -12,7 +12,7 @@ import { type Operation, rejectInternalOperation } from "../operations/mod.ts";
 import type { KvQuery } from "../operations/queries.ts";
 import type { Outcome, Store } from "../state/store.ts";
 import { LeaseExpirer, proposeAll } from "./leader_tasks.ts";
-import { mayCountMemory, quotaFor, RepeatedProposal } from "./quota.ts";
+import { mayCountMemory, quotaFor, QuotaPolicy, RepeatedProposal, wantedQuota } from "./quota.ts";
 import { type BackupSchedule, BackupScheduler, validateSchedule } from "../../raft/admin/scheduled_backups.ts";
 import { VersionUpgrader } from "./version_upgrader.ts";
 
@@ -23,9 +23,15 @@ export type KvServerOptions = ServiceOptions & {
   /**
    * Delay, in milliseconds, before the cluster switches to this release's cluster version after an upgrade.
    * Defaults to 10 minutes. The delay starts once all members run the new release. Until the delay ends, members can be
-   * downgraded.
+   * downgraded. If this option is set, a call that needs the new version is refused until then; otherwise it ends the
+   * delay. `Infinity` waits for `MembersClient.finishUpgrade`.
    */
   readonly upgradeAfterMs?: number | undefined;
+  /**
+   * Maximum size of the store in bytes, from 1 MiB to 2 GiB. The leader's value applies. Defaults to what fits in its
+   * memory; see docs/memory.md.
+   */
+  readonly quotaBytes?: number | undefined;
 };
 
 /** The replicated service of the store. */
@@ -74,6 +80,7 @@ export async function startKvService(
 ): Promise<RunningKvService> {
   const { backups, upgradeAfterMs } = options;
   if (backups !== undefined) validateSchedule(backups);
+  wantedQuota(options);
   const fitBytes = quotaFor(options.platform);
   const machine = new KvMachine({
     clock: (options.platform ?? realPlatform).clock,
@@ -91,7 +98,7 @@ export async function startKvService(
       onLeader();
       options.onStatus?.(status);
     },
-  }, role?.rules ?? { objection: rejectInternalOperation });
+  }, { ...role?.rules ?? { objection: rejectInternalOperation }, featureDelayMs: () => upgradeAfterMs ?? 0 });
   const { clock } = service;
   machine.clock = clock;
   const isLeader = (): boolean => service.node.leader === service.node.id;
@@ -105,11 +112,7 @@ export async function startKvService(
     raiseVersion: (version, forMs) => service.raiseVersion(version, forMs),
     propose: (above, onSettled) => propose({ kind: "keepVersions", above }, onSettled),
   });
-  const quota = new RepeatedProposal({
-    clock,
-    isDue: () => isLeader() && machine.state.store.quotaBytes !== fitBytes,
-    propose: () => propose({ kind: "setQuota", bytes: fitBytes }, () => {}),
-  });
+  const quota = quotaTask(options, service, machine);
   const accounting = new RepeatedProposal({
     clock,
     isDue: () => isLeader() && !machine.state.store.countsMemory,
@@ -140,4 +143,30 @@ export async function startKvService(
     } while (machine.nextExpiryMs(nowMs) <= nowMs);
   };
   return { service, tasks, expireNow };
+}
+
+/** Returns the task that moves the store's quota towards the one that this node wants, while it leads. */
+function quotaTask(options: KvServerOptions, service: KvService, machine: KvMachine): RepeatedProposal {
+  const { node, clock } = service;
+  const policy = new QuotaPolicy(options, service, () => {
+    const { quotaBytes, bytes, countsMemory } = machine.state.store;
+    return { quotaBytes, storeBytes: bytes, countsMemory };
+  });
+  const propose = (): void => {
+    const bytes = policy.next();
+    if (bytes === machine.state.store.quotaBytes) return;
+    void policy.change(
+      bytes,
+      () => new Promise<void>((resolve) => service.propose({ kind: "setQuota", bytes }, () => resolve())),
+    );
+  };
+  const isLeader = (): boolean => node.leader === node.id;
+  const isCurrent = (): boolean => node.readableState.log.termAt(node.appliedIndex) === node.readableState.currentTerm;
+  return new RepeatedProposal({
+    clock,
+    // A new leader may not have applied the latest quota yet.
+    isDue: () => isLeader() && !(policy.isReached && isCurrent()),
+    // The read makes a new leader apply its log first. A timeout is retried like a lost proposal.
+    propose: () => node.readIndex(({ kind }) => kind === "ready" && isLeader() && propose(), 1_000),
+  });
 }

@@ -72,5 +72,8 @@ export const failedReplySince = 7;
 /** The state of `replicate()` has a system area; see `replicate/system_area.ts`. */
 export const systemAreaSince = 7;
 
+/** Leaders answer the requests of `balsa upgrade`; see `members/protocol.ts`. */
+export const upgradeRequestsSince = 8;
+
 /** The changes of `replicate()` may contain byte patches and moved maps; see `replicate/state/changes.ts`. */
 export const compactChangesSince = 7;

@@ -70,6 +70,7 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
   readonly #driver: StateMachineDriver<Command, Result, Query, Answer>;
   readonly #leaderWatch: LeaderWatch;
   readonly #raiseVersion: MembersPort["raiseVersion"];
+  readonly #featureDelayMs: (version: number) => number;
   /** The resources that {@link start} opened. They are closed when this object is disposed of. */
   #opened: AsyncDisposable | null = null;
 
@@ -79,6 +80,7 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
     this.#codec = options.machine.commandCodec ?? cborCodec();
     this.#leaderWatch = new LeaderWatch(ports.clock);
     this.#raiseVersion = async (version, forMs) => await ports.members?.raiseVersion(version, forMs) ?? null;
+    this.#featureDelayMs = options.featureDelayMs ?? (() => 0);
     this.#commands = new Commands(ports.clock, ports.metrics?.instruments.commands);
     this.#driver = new StateMachineDriver({
       machine: options.machine,
@@ -230,6 +232,15 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
   }
 
   /**
+   * Like {@link raiseVersion}, for a command that needs `version`; see `MachineOptions.featureDelayMs`.
+   *
+   * @internal
+   */
+  raiseVersionForCommand(version: number): Promise<VersionObstacle | null> {
+    return this.#raiseVersion(version, this.#featureDelayMs(version));
+  }
+
+  /**
    * Checks whether this node's state at `index` matches the state of a majority, by comparing digests (checksums of the
    * state). Returns true if a match is already known. Also returns true if no comparison is possible, because this node
    * has no digest or the cluster has only one voter. Otherwise requests the other members' digests and returns false;
@@ -254,7 +265,7 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
     }
     const since = command === undefined ? 0 : this.#codec.sinceOf?.(command) ?? 0;
     if (since > this.node.clusterVersion) {
-      return void this.#raiseVersion(since).then((reason) => {
+      return void this.raiseVersionForCommand(since).then((reason) => {
         if (reason === null) this.#submit(encoded, command, callback, timeoutMs);
         else callback({ kind: "notDone", reason: reason, leader: this.node.leader });
       });

@@ -4,6 +4,7 @@
  * @module
  */
 import { nameOf } from "../core/types.ts";
+import { upgradeRequestsSince } from "../core/version.ts";
 import { type About, type MemberChange, type MemberReply, NodeClient } from "./protocol.ts";
 import { type Clock, realClock, sleep } from "../ports/clock.ts";
 import { realNetwork } from "../ports/real_network.ts";
@@ -41,6 +42,18 @@ export interface MemberList {
   readonly commitIndex: number;
   /** The members. */
   readonly members: readonly Member[];
+}
+
+/** The progress of a rolling upgrade. */
+export interface UpgradeStatus {
+  /** The cluster version in effect. */
+  readonly clusterVersion: number;
+  /** The highest cluster version that each member supports; null for a member that does not answer. */
+  readonly members: readonly { readonly name: string; readonly address: string; readonly version: number | null }[];
+  /** Whether the leader has `upgradeAfterMs: Infinity`, and so waits for {@link MembersClient.finishUpgrade}. */
+  readonly isManual: boolean;
+  /** Time until the leader switches to the newest version, in milliseconds; null if the delay is not running. */
+  readonly remainingMs: number | null;
 }
 
 /** Options of a {@link MembersClient}. */
@@ -176,6 +189,64 @@ export class MembersClient {
     });
   }
 
+  /** Returns the version of the cluster and of each member, and the rest of the upgrade delay. */
+  async upgradeStatus(): Promise<UpgradeStatus> {
+    return await this.#retryAtLeader("get the status of the upgrade", async (leader) => {
+      const { configuration } = await leader.about();
+      if (configuration === null) return null;
+      const members = await Promise.all([...configuration.addresses].map(async ([id, address]) => {
+        const version = id === leader.hello.nodeId ? leader.hello.version : await this.#versionAt(address);
+        return { name: nameOf(id), address, version };
+      }));
+      const isPending = leader.hello.version >= upgradeRequestsSince && leader.hello.version > configuration.version;
+      const delay = isPending ? await leader.request({ kind: "delay" }) : null;
+      const { isManual, remainingMs } = delay?.kind === "delay" ? delay : { isManual: false, remainingMs: null };
+      return { clusterVersion: configuration.version, members, isManual, remainingMs };
+    });
+  }
+
+  /**
+   * Switches the cluster to its members' newest version without waiting for `upgradeAfterMs`. Afterwards, no node can go
+   * back to an older release. Resolves to the cluster version once it is committed. Rejects if a member is down or runs
+   * an older release.
+   */
+  async finishUpgrade(): Promise<number> {
+    const attempt = "finish the upgrade";
+    const { clusterVersion, members } = await this.upgradeStatus();
+    const version = Math.max(clusterVersion, ...members.map((member) => member.version ?? 0));
+    let mayHaveStarted = false;
+    return await this.#retryAtLeader(attempt, async (leader) => {
+      const { configuration, waiting } = await leader.about();
+      if (configuration !== null && configuration.version >= version) return waiting === "" ? version : null;
+      const { nodeId, version: supported } = leader.hello;
+      if (supported < Math.max(version, upgradeRequestsSince)) {
+        throw new MembersError(
+          `Cannot ${attempt}: ${nameOf(nodeId)} runs version ${supported}: start it with a newer Balsa`,
+        );
+      }
+      const mayHaveStartedBefore = mayHaveStarted;
+      mayHaveStarted = true;
+      const answer = await leader.request({ kind: "upgrade", version });
+      if (answer.kind === "done") return null;
+      mayHaveStarted = mayHaveStartedBefore;
+      throw errorOf(attempt, answer, mayHaveStarted ? "unknown" : "notDone");
+    }, () => mayHaveStarted);
+  }
+
+  /** Returns the version that the node at `address` announces; null if it does not answer. */
+  async #versionAt(address: string): Promise<number | null> {
+    const node = address === "" ? null : await this.#dial(address);
+    if (!(node instanceof NodeClient)) return null;
+    using _node = node;
+    return node.hello.version;
+  }
+
+  #dial(address: string): ReturnType<typeof NodeClient.dial> {
+    const { network, clock, clusterName = "", token } = this.#options;
+    const hello = { ...anonymousHello, role: "member", clusterName, token } as const;
+    return NodeClient.dial(address, { network, clock, hello, timeoutMs: askTimeoutMs });
+  }
+
   async #change(change: MemberChange): Promise<void> {
     const attempt = `${change.action} ${change.name}`;
     const report = this.#progressReporter();
@@ -250,8 +321,6 @@ export class MembersClient {
   }
 
   async #leader(): Promise<NodeClient> {
-    const { network, clock, clusterName = "", token } = this.#options;
-    const hello = { ...anonymousHello, role: "member", clusterName, token } as const;
     const problems: string[] = [];
     const queue = [...this.#addresses];
     const asked = new Set<string>();
@@ -260,7 +329,7 @@ export class MembersClient {
       // Earlier releases could write an empty address into the log.
       if (address === "" || asked.has(address)) continue;
       asked.add(address);
-      const node = await NodeClient.dial(address, { network, clock, hello, timeoutMs: askTimeoutMs });
+      const node = await this.#dial(address);
       if (!(node instanceof NodeClient)) {
         problems.push(node.reason);
         if (node.kind === "unreachable" && node.isWrongAddress) wrongAddresses++;

@@ -254,11 +254,15 @@ export class Members extends KnownCluster implements MembersPort {
         if (!await enterBootstrapped(this.options.meta, request.clusterId)) return notBootstrapping;
         this.#discovery.pollNow();
         return { kind: "done" };
-      case "change": {
+      case "change":
+      case "upgrade": {
         const refusal = this.options.authorizeOperator?.(caller) ?? null;
         if (refusal !== null) return { round: 0, leader: "", ...refusal };
+        if (request.kind === "upgrade") return await this.#manager?.finishUpgrade(request.version) ?? notReady;
         return await this.#manager?.change(request.change, requester.nodeId) ?? notReady;
       }
+      case "delay":
+        return this.#manager?.upgradeDelay() ?? notReady;
       case "spare":
         return await this.#manager?.spare() ?? notReady;
       case "report":

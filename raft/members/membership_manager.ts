@@ -7,7 +7,14 @@
 import { isJoint, membersOf } from "../core/configuration.ts";
 import { type LogIndex, nameOf, type NodeId } from "../core/types.ts";
 import type { KnownCluster } from "./known_cluster.ts";
-import { changedMembership, type LeaderView, nextMembership, validateChange, withVersion } from "./next_membership.ts";
+import {
+  changedMembership,
+  delayedText,
+  type LeaderView,
+  nextMembership,
+  validateChange,
+  withVersion,
+} from "./next_membership.ts";
 import { hasLeft } from "./own_address.ts";
 import { type MemberChange, type MemberProgress, type MemberReply, NodeClient } from "./protocol.ts";
 import type { ManagedNode, VersionObstacle } from "../node/members_port.ts";
@@ -35,10 +42,12 @@ export class MembershipManager {
 
   #versionProblem = "";
   /**
-   * For each cluster version requested through {@link raiseVersion}: since when all members have supported that
-   * version, in monotonic milliseconds.
+   * For each version above the cluster's: since when all members have supported it, in monotonic milliseconds. Each
+   * call of {@link raiseVersion} updates all entries.
    */
   readonly #supportedSinceMs = new Map<number, number>();
+  /** The upgrade delay, in milliseconds; 0 until {@link raiseVersion} is called with one. */
+  #delayMs = 0;
 
   /** The node need not be the leader yet. */
   constructor(cluster: KnownCluster, node: ManagedNode, transport: TcpTransport) {
@@ -129,19 +138,20 @@ export class MembershipManager {
     const node = this.#node;
     const deadlineMs = clock.monotonicMs() + 2 * electionTimeoutMs;
     let failure: VersionObstacle = "configurationChangeInProgress";
+    if (understoodForMs > 0) this.#delayMs = understoodForMs;
     do {
       const status = node.status();
       if (status.role !== "leader") return "notLeader";
       if (status.configuration.version >= version) return null;
       if (isSettled(status)) {
-        const next = withVersion(this.#view(status), version);
-        if ("refused" in next) this.#supportedSinceMs.delete(version);
-        else {
-          const sinceMs = this.#supportedSinceMs.get(version) ?? clock.monotonicMs();
-          this.#supportedSinceMs.set(version, sinceMs);
-          if (clock.monotonicMs() - sinceMs < understoodForMs) return "notUnderstood";
-        }
+        const view = this.#view(status);
+        this.#recordSupport(view);
+        const next = withVersion(view, version);
         if (!("refused" in next)) {
+          if (this.#supportedForMs(version) < understoodForMs) {
+            this.#versionProblem = delayedText(version, status.configuration);
+            return "notUnderstood";
+          }
           const { membership, reason } = next;
           const { kind } = await new Promise<ProposeOutcome>((resolve) =>
             node.changeConfiguration(membership, resolve)
@@ -159,6 +169,36 @@ export class MembershipManager {
       await sleep(clock, retryMs);
     } while (clock.monotonicMs() < deadlineMs);
     return failure;
+  }
+
+  /** Raises the cluster version at an operator's request, without a delay. "done" means that the change has started. */
+  async finishUpgrade(version: number): Promise<MemberReply> {
+    const failure = await this.raiseVersion(version);
+    if (failure === null) return { kind: "done" };
+    if (failure === "notLeader") return this.#notLeader(this.#node.status().leader);
+    return failure === "notUnderstood" ? refused(this.#versionProblem) : anotherChange;
+  }
+
+  /** Returns when this leader will switch to the newest version that it supports. */
+  upgradeDelay(): MemberReply {
+    const { version } = this.#cluster.options;
+    const isManual = this.#delayMs === Infinity;
+    const isRunning = !isManual && this.#supportedSinceMs.has(version);
+    const remainingMs = Math.max(0, Math.ceil(this.#delayMs - this.#supportedForMs(version)));
+    return { kind: "delay", isManual, remainingMs: isRunning ? Math.min(remainingMs, Number.MAX_SAFE_INTEGER) : null };
+  }
+
+  #recordSupport(view: LeaderView): void {
+    const { clock, version: newest } = this.#cluster.options;
+    for (let version = view.configuration.version + 1; version <= newest; version++) {
+      if ("refused" in withVersion(view, version)) this.#supportedSinceMs.delete(version);
+      else if (!this.#supportedSinceMs.has(version)) this.#supportedSinceMs.set(version, clock.monotonicMs());
+    }
+  }
+
+  #supportedForMs(version: number): number {
+    const nowMs = this.#cluster.options.clock.monotonicMs();
+    return nowMs - (this.#supportedSinceMs.get(version) ?? nowMs);
   }
 
   /** A human-readable reason why the last {@link raiseVersion} was refused. */

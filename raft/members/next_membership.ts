@@ -231,6 +231,12 @@ export function withVersion(
   };
 }
 
+/** Returns why a call that needs `version` is refused during the upgrade delay. `isPremature` matches its start. */
+export function delayedText(version: number, configuration: Configuration): string {
+  return `it needs cluster version ${version}, and the cluster keeps version ${configuration.version} during ` +
+    "--upgrade-after, so that its nodes can go back to the older release. To end that period, run: balsa upgrade finish";
+}
+
 /** Returns the message for a node that waits because it does not support the cluster version. */
 export function olderText(id: NodeId, version: number, configuration: Configuration): string {
   return `${nameOf(id)} waits: the cluster uses version ${configuration.version}, ` +

@@ -139,6 +139,13 @@ export interface MachineOptions<Command, Result, Query = never, Answer = never> 
    */
   readonly maxRaftState?: number | undefined;
   /**
+   * Returns how long all members must have supported `version` before a command that needs it may raise the cluster
+   * version, in milliseconds. Until then the command is refused. There is no delay by default.
+   *
+   * @internal
+   */
+  readonly featureDelayMs?: ((version: number) => number) | undefined;
+  /**
    * Maximum size of an encoded command, in bytes. The default is 1.5 MiB. The highest allowed value is 3 MiB, so that a
    * command fits into a peer frame.
    */

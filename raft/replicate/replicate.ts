@@ -48,6 +48,7 @@ import type { CommandState, CopiedAnswer, ReadFunction, StorableState } from "./
 import { Viewers } from "./feed/viewers.ts";
 import { type BackupSchedule, BackupScheduler, backupsKind, validateSchedule } from "../admin/scheduled_backups.ts";
 import { EventLog, type NodeEvent } from "../monitoring/events.ts";
+import { systemAreaSince } from "../core/version.ts";
 import { defaultUpgradeAfterMs } from "../node/members_port.ts";
 import { invalidNodeOption, realPlatform } from "../embed/open.ts";
 import { CallError } from "../service/client/call_error.ts";
@@ -103,9 +104,9 @@ export interface ReplicateOptions<State extends object, Commands>
    */
   readonly commands: Commands;
   /**
-   * Applies only after an upgrade from an old release in which every node ran the commands. Once all members have run
-   * the new release for this many milliseconds, the cluster switches to running commands only on the leader. Until
-   * then, members can be rolled back to the old release. Defaults to 10 minutes.
+   * Delay, in milliseconds, between the upgrade of the last member and the switch to this release's cluster version.
+   * Until then, members can go back to the older release. Defaults to 10 minutes; `Infinity` waits for
+   * `MembersClient.finishUpgrade`. See docs/upgrades.md for the features that switch earlier.
    */
   readonly upgradeAfterMs?: number | undefined;
   /** Saves backups periodically; off by default. */
@@ -224,7 +225,11 @@ export async function serveObject<State extends object, Commands>(
       scheduler?.[Symbol.dispose]();
       return onStopped(error);
     },
-  }, { upgradeAfterMs });
+  }, {
+    upgradeAfterMs,
+    // Programs rely on timers and idempotency keys working at once, whatever the delay.
+    featureDelayMs: (version) => version > systemAreaSince ? options.upgradeAfterMs ?? 0 : 0,
+  });
   machine.program.emit = service.tell ?? new EventLog({ node: id, clock, onEvent: warnOnConsole }).tell;
   machine.initialAlterations.splice(0).forEach(machine.program.warn);
   scheduler = new Scheduler(machine, service);

@@ -22,13 +22,15 @@ export interface EnvNodeOptions extends NodeOptions {
   readonly maxRaftState?: number;
   /** From `BALSA_UPGRADE_AFTER`. */
   readonly upgradeAfterMs?: number;
+  /** From `BALSA_QUOTA`. Only a store has a quota. */
+  readonly quotaBytes?: number;
   /** From `BALSA_BACKUPS`, `BALSA_BACKUP_EVERY` and `BALSA_BACKUP_KEEP`. */
   readonly backups?: BackupSchedule;
 }
 
 const requiredNames = ["id", "listen", "data"];
 /** The numeric settings. In these, `10_000` is read as 10000. In other settings, such as a name, it stays `10_000`. */
-const numericNames = ["maxConnections", "maxRaftState", "upgradeAfter", "backupEvery", "backupKeep"];
+const numericNames = ["maxConnections", "maxRaftState", "upgradeAfter", "quota", "backupEvery", "backupKeep"];
 
 /**
  * Returns a node's options from the variables that `balsa node` reads: `BALSA_ID`, `BALSA_LISTEN`, `BALSA_DATA`,

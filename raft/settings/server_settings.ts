@@ -44,6 +44,8 @@ export interface ServerSettings {
   readonly backups?: BackupSchedule | undefined;
   /** See `KvServerOptions.upgradeAfterMs`. */
   readonly upgradeAfterMs?: number | undefined;
+  /** See `KvServerOptions.quotaBytes`. */
+  readonly quotaBytes?: number | undefined;
 }
 
 /** The settings that take a value, under the names that {@link Flags} uses. */
@@ -64,6 +66,7 @@ export const settingNames: readonly string[] = [
   "backupKeep",
   "maxRaftState",
   "upgradeAfter",
+  "quota",
   "tlsCert",
   "tlsKey",
   "tlsCa",
@@ -89,7 +92,10 @@ export function readNodeSettings(flags: Flags): ServerSettings {
     maxConnections: readCount("--max-connections", flags.text("maxConnections")),
     maxRaftState: flags.amount("maxRaftState", bytes, 1, Number.MAX_SAFE_INTEGER) ?? undefined,
     backups: readSchedule(flags),
-    upgradeAfterMs: flags.amount("upgradeAfter", milliseconds, 0, Number.MAX_SAFE_INTEGER) ?? undefined,
+    upgradeAfterMs: flags.text("upgradeAfter") === "never"
+      ? Infinity
+      : flags.amount("upgradeAfter", milliseconds, 0, Number.MAX_SAFE_INTEGER) ?? undefined,
+    quotaBytes: flags.amount("quota", bytes, 2 ** 20, Number.MAX_SAFE_INTEGER) ?? undefined,
     tls: readTls(flags),
     ...readLogOptions(flags.text("logFormat"), flags.text("logLevel")),
   };

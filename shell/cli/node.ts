@@ -4,6 +4,7 @@
  * @module
  */
 import { KvServer, type KvServerOptions } from "../../mod.ts";
+import { describeQuota } from "../../kv/internal.ts";
 import { checkNode, type NodeFindings } from "../../raft/internal.ts";
 import type { Command, Flags, Option } from "../common/command.ts";
 import { exitOk, UsageError } from "../common/failure.ts";
@@ -14,7 +15,7 @@ import {
   serverChoices,
   serverOptionRows,
   type ShardSettings,
-  upgradeOption,
+  storeOptionRows,
 } from "../process/node_settings.ts";
 import type { Output } from "../common/output.ts";
 import { runInForeground, serverOptions, type StartServer } from "../process/run_server.ts";
@@ -46,7 +47,7 @@ export const nodeCommand: Command<Output> = {
     ["--backup-every <time:string>", "Time between two backups, such as 1d; 6h by default"],
     ["--backup-keep <count:string>", "Number of backups to keep; 14 by default"],
     ["--max-raft-state <size:string>", "Log size at which a snapshot is taken; 32MiB by default"],
-    upgradeOption,
+    ...storeOptionRows,
     checkOption,
   ],
   choices: serverChoices,
@@ -68,8 +69,9 @@ export async function runOrCheck(
   if (!flags.isSet("check")) return await runInForeground(settings, start);
   const options = serverOptions(settings, () => {});
   if (settings.api !== undefined) (await import("../../kv/http/node.ts")).checkApi(settings.api, options);
+  const quota = describeQuota(options);
   const { problems, remarks } = await check(options);
-  for (const remark of remarks) output.note(remark);
+  for (const remark of [...remarks, quota]) output.note(remark);
   if (problems.length > 0) {
     throw new UsageError(problems.map(([option, text]) => `${flagsOf[option] ?? `--${option}`}: ${text}`).join("\n"));
   }

@@ -15,7 +15,7 @@ import { keyCommands } from "../commands/table.ts";
 import { Narrator } from "../demo/story.ts";
 import { exitFailed, exitOk } from "../common/failure.ts";
 import { LocalShards } from "../process/local_cluster.ts";
-import { apiOptionRows, serverChoices, serverOptionRows, upgradeOption } from "../process/node_settings.ts";
+import { apiOptionRows, serverChoices, serverOptionRows, storeOptionRows } from "../process/node_settings.ts";
 import type { Output } from "../common/output.ts";
 import { counted, palette, renderDuration, renderShards } from "../common/render.ts";
 import { Announcer } from "../repl/repl.ts";
@@ -89,7 +89,7 @@ export const shardCommands: readonly Command<Output>[] = [
       ["--insecure", "Allow --listen and --api beyond loopback without authentication"],
       ...serverOptionRows,
       ...apiOptionRows,
-      upgradeOption,
+      ...storeOptionRows,
       checkOption,
     ],
     choices: serverChoices,

@@ -123,16 +123,28 @@ async function printLeader(context: ShellContext): Promise<void> {
   context.output.result(`${leader.name} at ${leader.address}`);
 }
 
-async function listMembers(context: ShellContext): Promise<MemberList> {
+function listMembers(context: ShellContext): Promise<MemberList> {
+  return askLeader(context, (members) => members.list());
+}
+
+/** Makes a call that changes nothing. */
+export async function askLeader<Answer>(
+  context: ShellContext,
+  ask: (members: MemberCalls) => Promise<Answer>,
+): Promise<Answer> {
   const { signal, timeoutMs } = context;
-  return await untilAborted(signal, context.members({ signal, timeoutMs: timeoutMs ?? listTimeoutMs }).list());
+  return await untilAborted(signal, ask(context.members({ signal, timeoutMs: timeoutMs ?? listTimeoutMs })));
 }
 
 /**
  * Changes the membership or the leader, and shows the progress and what the change is waiting for. There is no timeout
  * by default.
  */
-async function change(context: ShellContext, act: (members: MemberCalls) => Promise<void>): Promise<void> {
+export async function change<Result>(
+  context: ShellContext,
+  act: (members: MemberCalls) => Promise<Result>,
+  see = "member list",
+): Promise<Result> {
   const { signal, waiting, output } = context;
   const sinceMs = performance.now();
   let notices = 0;
@@ -152,10 +164,10 @@ async function change(context: ShellContext, act: (members: MemberCalls) => Prom
     },
   });
   try {
-    await untilAborted(signal, act(members));
+    return await untilAborted(signal, act(members));
   } catch (error) {
     if (!signal.aborted) throw error;
-    throw new Interrupted("Interrupted; the change may still be made; see: member list", exitUnknown);
+    throw new Interrupted(`Interrupted; the change may still be made; see: ${see}`, exitUnknown);
   } finally {
     waiting.clear();
   }

@@ -13,6 +13,7 @@ import { rangeCommands } from "./ranges.ts";
 import { tokenCommands } from "./tokens.ts";
 import { transactionCommand } from "./transaction.ts";
 import { transferCommands } from "./transfer.ts";
+import { upgradeCommands } from "./upgrade.ts";
 import { watchCommand } from "./watch.ts";
 import { CommandFailed, UsageError } from "../common/failure.ts";
 import { type Flags, wideOption } from "../common/command.ts";
@@ -32,7 +33,12 @@ export const keyCommands: readonly ShellCommand[] = [
 ];
 
 /** The commands that are also available on the command line: key commands and cluster administration. */
-export const clusterCommands: readonly ShellCommand[] = [...keyCommands, ...memberCommands, ...tokenCommands];
+export const clusterCommands: readonly ShellCommand[] = [
+  ...keyCommands,
+  ...memberCommands,
+  ...upgradeCommands,
+  ...tokenCommands,
+];
 
 /** The commands of the prompt, in the order in which help shows them. */
 export const promptCommands: readonly ShellCommand[] = [

@@ -63,10 +63,13 @@ export const apiOptionRows: readonly Option[] = [
   ["--api-hosts <list:string>", "More host names for an API on loopback, such as that of a reverse proxy"],
 ];
 
-/** The `--upgrade-after` option of key/value nodes. */
-export const upgradeOption: Option = [
-  "--upgrade-after <time:string>",
-  "How long all nodes must have run a new release before a rollback is no longer possible; 10m by default",
+/** The options of nodes that hold keys. */
+export const storeOptionRows: readonly Option[] = [
+  ["--quota <size:string>", "Maximum size of the store, up to 2GiB; by default, what fits in the leader's memory"],
+  [
+    "--upgrade-after <time:string>",
+    "How long nodes can go back after all run a new release; 10m by default, or never: until balsa upgrade finish",
+  ],
 ];
 
 /** Completion values for {@link serverOptionRows}. */
@@ -121,7 +124,8 @@ export function toArguments(settings: NodeSettings): string[] {
     backups: backups?.directory,
     backupEvery: withUnit(backups?.everyMs, "ms"),
     backupKeep: backups?.keep,
-    upgradeAfter: withUnit(settings.upgradeAfterMs, "ms"),
+    upgradeAfter: settings.upgradeAfterMs === Infinity ? "never" : withUnit(settings.upgradeAfterMs, "ms"),
+    quota: withUnit(settings.quotaBytes, "B"),
     group: shards?.group,
     controllers: shards?.controllers,
   };

@@ -4,7 +4,7 @@
  * @module
  */
 import { Clerk, type ReadResult, ShardClerk, type Value } from "../../kv/mod.ts";
-import { type MemberList, realPlatform, TokensClient } from "../../raft/mod.ts";
+import { type MemberList, realPlatform, TokensClient, type UpgradeStatus } from "../../raft/mod.ts";
 import type { Output } from "../../shell/common/output.ts";
 import type { ReachableServer, ServerReport } from "../../shell/common/render.ts";
 import type { CallOptions, MemberCallOptions, MemberCalls, ShellContext, Store } from "../../shell/common/session.ts";
@@ -120,6 +120,18 @@ export class FakeMembers implements MemberCalls {
 
   lead(name = "any"): Promise<void> {
     return this.#record(`lead ${name}`);
+  }
+
+  /** What {@link upgradeStatus} returns. */
+  upgrade: UpgradeStatus = { clusterVersion: 7, members: [], isManual: false, remainingMs: null };
+
+  upgradeStatus(): Promise<UpgradeStatus> {
+    return Promise.resolve(this.upgrade);
+  }
+
+  async finishUpgrade(): Promise<number> {
+    await this.#record("finish");
+    return 8;
   }
 
   /** Records a change. A change to the member "stuck" never completes. */

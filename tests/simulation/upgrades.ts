@@ -51,8 +51,11 @@ const thinkMs = 500;
 /** Timeout of a call, in milliseconds. It also applies to the last call, which is made after the faults are healed. */
 const timeoutMs = 5_000;
 
+/** Time after which the upgrade delay must be over, in milliseconds. It allows for a new leader that restarts it. */
+const maxDelayMs = 10_000;
+
 /** The error for an operation that some member does not support. */
-const notUnderstood = /requires all members to support version|this operation is unknown/;
+const notUnderstood = /requires all members to support version|balsa upgrade finish|this operation is unknown/;
 
 /** The client that calls the newest operations. */
 export class NewestCalls {
@@ -84,11 +87,16 @@ export class NewestCalls {
 
   /**
    * Checks that the newest operation succeeds. All nodes run the newer release by now, so they must support every
-   * operation.
+   * operation once the upgrade delay is over.
    */
   async audit(): Promise<void> {
     this.#isStopped = true;
-    const refusal = await this.#call();
+    const deadlineMs = this.#simulation.clock.monotonicMs() + maxDelayMs;
+    let refusal = await this.#call();
+    while (refusal?.includes("balsa upgrade finish") && this.#simulation.clock.monotonicMs() < deadlineMs) {
+      await this.#simulation.sleep(thinkMs);
+      refusal = await this.#call();
+    }
     if (refusal !== null) {
       throw new Violation("versions", `an operation was refused although all nodes run the newer release: ${refusal}`);
     }

@@ -246,6 +246,12 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     return this.#state.configuration ?? this.#discardedConfiguration;
   }
 
+  /** The group's quota, and what counts against it. */
+  get quotaState(): Pick<GroupState, "quotaBytes" | "countsMemory"> & { readonly storeBytes: number } {
+    const { quotaBytes, countsMemory } = this.#state;
+    return { quotaBytes, countsMemory, storeBytes: this.#storeBytes };
+  }
+
   /** Whether the group is so far above its quota that it must not fetch more data. */
   get isOverfull(): boolean {
     const { countsMemory, quotaBytes } = this.#state;

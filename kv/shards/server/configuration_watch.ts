@@ -6,6 +6,7 @@
  *
  * @module
  */
+import type { QuotaPolicy } from "../../server/quota.ts";
 import { Clerk } from "../../client/clerk.ts";
 import { ClerkError } from "../../client/errors.ts";
 import type { CallOptions, ClerkOptions, GetOptions } from "../../client/options.ts";
@@ -136,8 +137,8 @@ export interface WatchOptions {
   readonly clock: Clock;
   /** Interval between two checks for a new configuration, in milliseconds. */
   readonly pollMs: number;
-  /** The storage quota that fits into this node's memory, in bytes. */
-  readonly quotaBytes: number;
+  /** Decides the group's quota. */
+  readonly quota: QuotaPolicy;
   /**
    * Timeout of a request to another group's server, in milliseconds. Requests to the controller use four times this
    * timeout.
@@ -209,7 +210,7 @@ export class ConfigurationWatch {
    * Submits all new configurations. Returns a description of the problem if that fails, or an empty string otherwise.
    */
   async #follow(): Promise<string> {
-    const { machine, leader, controller, askTimeoutMs, quotaBytes } = this.#options;
+    const { machine, leader, controller, askTimeoutMs } = this.#options;
     try {
       while (leader.leads) {
         const { term } = leader;
@@ -223,9 +224,7 @@ export class ConfigurationWatch {
           if (difference !== "") return difference;
         }
         if (newest === null || newest <= (configuration?.number ?? -1)) {
-          if (configuration !== null && !machine.isOpenIn(term)) {
-            await leader.submit({ kind: "open", term, quotaBytes });
-          }
+          if (configuration !== null) await this.#open(term);
           return "";
         }
         const problem = await this.#takeNext(configuration);
@@ -243,6 +242,16 @@ export class ConfigurationWatch {
       }
       throw error;
     }
+  }
+
+  /** Opens the group for a term. The same command sets the quota, so it is repeated when the quota should change. */
+  async #open(term: number): Promise<void> {
+    const { machine, leader, quota } = this.#options;
+    // The quota depends on the group's size, so a new leader must first apply its log.
+    if (!machine.isOpenIn(term) && !await leader.isCurrent()) return;
+    const quotaBytes = quota.next();
+    if (machine.isOpenIn(term) && quotaBytes === machine.state.quotaBytes) return;
+    await quota.change(quotaBytes, () => leader.submit({ kind: "open", term, quotaBytes }));
   }
 
   /**

@@ -7,7 +7,7 @@
 import { ExpiryBudget } from "../../machine/machine.ts";
 import { type KvStatus, kvStatusOf } from "../../protocol.ts";
 import { LeaseExpirer, proposeAll } from "../../server/leader_tasks.ts";
-import { mayCountMemory, quotaFor, RepeatedProposal } from "../../server/quota.ts";
+import { mayCountMemory, quotaFor, QuotaPolicy, RepeatedProposal, wantedQuota } from "../../server/quota.ts";
 import { VersionUpgrader } from "../../server/version_upgrader.ts";
 import { historiesPerGroup } from "../../state/watches.ts";
 import { Connections } from "../connections.ts";
@@ -48,6 +48,8 @@ export type ShardServerOptions =
     readonly pieceBytes?: number;
     /** See `KvServerOptions.upgradeAfterMs`. */
     readonly upgradeAfterMs?: number | undefined;
+    /** The group's quota; see `KvServerOptions.quotaBytes`. */
+    readonly quotaBytes?: number | undefined;
   };
 
 const shardServerCheck = new OptionsCheck<ShardServerOptions>(invalidNodeOption, {
@@ -58,6 +60,7 @@ const shardServerCheck = new OptionsCheck<ShardServerOptions>(invalidNodeOption,
   askTimeoutMs: "number",
   pieceBytes: "number",
   upgradeAfterMs: tolerantNumber,
+  quotaBytes: "number",
 }, {
   required: ["controllers"],
   rejected: { backups: "run balsa snapshot save on a schedule, which saves all groups together" },
@@ -144,9 +147,9 @@ export class ShardServer implements AsyncDisposable {
     const onFailed = (error: unknown): void => replica.node.fail(error);
     const common = { machine, leader, connections, clock, pollMs };
     this.#leader = leader;
-    const quotaBytes = quotaFor(options.platform);
     const { members, tell } = opened;
-    const watching = { ...common, id: this.id, controller, members, quotaBytes, askTimeoutMs, tell };
+    const quota = new QuotaPolicy(options, { node: replica.node, tell }, () => machine.quotaState);
+    const watching = { ...common, id: this.id, controller, members, quota, askTimeoutMs, tell };
     this.#watch = new ConfigurationWatch(watching);
     this.#addresses = new AddressWatch(watching);
     this.#mover = new Mover({ ...common, configurations: controller, askTimeoutMs, onFailed });
@@ -188,6 +191,7 @@ export class ShardServer implements AsyncDisposable {
   static async start(options: ShardServerOptions): Promise<ShardServer> {
     shardServerCheck.assert("ShardServer.start()", options);
     validateShardOptions(options);
+    wantedQuota(options);
     const { group } = options;
     let machine: ShardGroupMachine;
     let wake = (): void => {};
@@ -198,6 +202,7 @@ export class ShardServer implements AsyncDisposable {
     const { server } = await ServingNode.start({ ...options, clusterName: clusterNameOf(group) }, {
       readRequest: readGroupRequest,
       isCommand: (request) => request.kind === "shard" && request.request.kind === "execute",
+      featureDelayMs: () => options.upgradeAfterMs ?? 0,
       machine: (clock) => machine = new ShardGroupMachine(group, () => wake(), { clock, fitBytes }),
       createHandler: (node) => {
         const server = new ShardServer(options, machine, node);

@@ -50,6 +50,12 @@ export interface ServiceRules<Command, Query>
    */
   readonly upgradeAfterMs?: number | undefined;
   /**
+   * See `MachineOptions.featureDelayMs`.
+   *
+   * @internal
+   */
+  readonly featureDelayMs?: ((version: number) => number) | undefined;
+  /**
    * Validates a request. Returns the reason for refusing it, or null to accept it. If the reason is a string, the
    * request is permanently rejected as invalid. `clientVersion` is the version that the client announced when it
    * connected.
@@ -165,6 +171,7 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
     }, {
       readRequest: (item, offset, isOwn) => sessions.protocol.readRequest(item, offset, isOwn),
       isCommand: ({ kind }) => kind === "execute",
+      featureDelayMs: rules.featureDelayMs,
       machine: (_clock, emit) => {
         if (sessions instanceof SpeculativeSessions) sessions.emit = emit;
         return sessions;
@@ -435,6 +442,8 @@ interface Serving<Request, Command, Result, Query, Answer, Handler extends Reque
   readonly readRequest: BodyReader<Request>;
   /** Whether a request may change the state. If such a request fails, its outcome is unknown. */
   readonly isCommand: (request: Request) => boolean;
+  /** See `MachineOptions.featureDelayMs`. */
+  readonly featureDelayMs: ((version: number) => number) | undefined;
   /** Creates the machine. The wall time of `clock` follows the wall time of a majority of the members. */
   readonly machine: (clock: Clock, emit: OpenedRaft["tell"]) => StateMachine<Command, Result, Query, Answer>;
   /** Creates the request handler. Called once, when the machine is running. */
@@ -477,7 +486,7 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
    */
   static async start<Request, Command, Result, Query, Answer, Handler extends RequestHandler<Request>>(
     options: ServiceOptions,
-    { readRequest, isCommand, machine, createHandler: createHandler }: Serving<
+    { readRequest, isCommand, featureDelayMs, machine, createHandler }: Serving<
       Request,
       Command,
       Result,
@@ -502,6 +511,7 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
     try {
       const replica = await ReplicatedStateMachine.attach(opened, {
         ...options,
+        featureDelayMs,
         machine: machine(opened.clock, opened.tell),
         onStatus: (status) => {
           handler?.onStatus();

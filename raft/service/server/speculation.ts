@@ -168,7 +168,7 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
     const { clusterVersion, leader } = replica.node;
     const since = sessions.commandCodec.sinceOf(command);
     if (since > clusterVersion) {
-      return void replica.raiseVersion(since).then((reason) => {
+      return void replica.raiseVersionForCommand(since).then((reason) => {
         if (reason === null) this.submitDecoded(command, entry, callback);
         else callback({ kind: "notDone", reason, leader });
       });

@@ -2,10 +2,11 @@
  * Tests how a server derives the store's quota from its memory limits, and when a cluster's quota switches from
  * counting encoded sizes to counting memory use.
  */
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
 import process from "node:process";
-import { quotaFor, quotaWithin } from "../../../kv/server/quota.ts";
+import { describeQuota, quotaFor, quotaWithin } from "../../../kv/server/quota.ts";
 import { countMemorySince } from "../../../kv/version.ts";
+import { currentVersion } from "../../../raft/core/version.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { configFlags } from "../../support/deno_config.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
@@ -80,4 +81,63 @@ Deno.test("quota: an upgraded cluster counts memory after upgradeAfterMs, on all
     await cluster.startAll();
     await cluster.until("the replay", allHave(wide.memoryBytes));
   }, { timeoutMs: 300_000 });
+});
+
+/** Runs `test` on a cluster of the previous version that holds 3 MB, with a quota of 8 MiB. */
+async function withOldStore(
+  test: (cluster: KvCluster, quotas: () => number[], logged: string[]) => Promise<void>,
+): Promise<void> {
+  using simulation = new Simulation({ seed: 1 });
+  const logged: string[] = [];
+  const cluster = new KvCluster(simulation, {
+    upgradeAfterMs: 20_000,
+    onEvent: ({ event, message }) => void (event.startsWith("quota") && logged.push(`${event}: ${message}`)),
+  });
+  await simulation.run(async () => {
+    await cluster.startAll({ version: currentVersion - 1, quotaBytes: 8 * mebibyte });
+    const clerk = cluster.client();
+    for (let at = 0; at < 6; at++) await clerk.put(`k${at}`, "x".repeat(500_000));
+    assertEquals(logged.splice(0), ["quotaChanged: The quota is now 8 MiB, from --quota; 0 MiB are in use"]);
+    await cluster.stopAll();
+    await test(cluster, () => cluster.ids.map((id) => cluster.server(id).status().quotaBytes), logged);
+  }, { timeoutMs: 300_000 });
+}
+
+Deno.test("quota: it drops only after the switch, never below what is stored, and each step is logged", () =>
+  withOldStore(async (cluster, quotas, logged) => {
+    const clerk = cluster.client();
+    await cluster.startAll({ quotaBytes: 2 * mebibyte });
+    await cluster.simulation.sleep(15_000);
+    assertEquals(quotas(), [8, 8, 8].map((size) => size * mebibyte));
+    assertEquals(logged.splice(0), [
+      "quotaKept: The quota stays at 8 MiB, with 2.8 MiB in use. It should be 2 MiB, from --quota, but the upgrade is not finished",
+    ]);
+    await cluster.until("a lower quota", () => quotas().every((bytes) => bytes < 8 * mebibyte), 30_000);
+    await clerk.put("new", "x".repeat(100_000));
+    assertEquals(
+      logged[0],
+      "quotaChanged: The quota is now 3.1 MiB instead of 8 MiB, on the way to 2 MiB from --quota; 2.8 MiB are in use",
+    );
+    await clerk.deletePrefix("k");
+    await cluster.until("the wanted quota", () => quotas().every((bytes) => bytes === 2 * mebibyte));
+    assertStringIncludes(logged.at(-1) ?? "", "now 2 MiB instead of 3.1 MiB");
+  }));
+
+Deno.test("quota: it rises without waiting for the switch", () =>
+  withOldStore(async (cluster, quotas) => {
+    await cluster.startAll({ quotaBytes: 16 * mebibyte });
+    await cluster.until("a higher quota", () => quotas().every((bytes) => bytes === 16 * mebibyte));
+    assertEquals(cluster.server("n1").status().clusterVersion, currentVersion - 1);
+  }));
+
+Deno.test("quota: the check describes it, and refuses one outside its range", () => {
+  const platform = { heapLimitBytes: (256 + 96) * mebibyte };
+  assertEquals(describeQuota({ platform }), "The quota is 144 MiB, from this node's memory limits");
+  assertEquals(
+    describeQuota({ platform, quotaBytes: 200 * mebibyte }),
+    "The quota is 200 MiB, from --quota, but only 144 MiB fit in this node's memory",
+  );
+  for (const quotaBytes of [100, 3 * 1024 * mebibyte, NaN]) {
+    assertThrows(() => describeQuota({ quotaBytes }), Error, "from 1 MiB to 2 GiB");
+  }
 });

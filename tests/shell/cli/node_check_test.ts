@@ -29,7 +29,10 @@ Deno.test("node --check: succeeds for a node that could start", async () => {
     `id = "n1"\nlisten = "127.0.0.1:${port}"\npeers = "n1=localhost:${port}"\ndata = "${directory}/new/data"\n`
   );
   assertEquals({ code, results }, { code: 0, results: ["n1 can start"] });
-  assertEquals(notes, "DIR/new/data has no data: the node would start empty");
+  assertMatch(
+    notes,
+    /^DIR\/new\/data has no data: the node would start empty\nThe quota is [\d.]+ MiB, from this node's/,
+  );
 });
 
 Deno.test("node --check: reports every problem with a line number and a remedy", async () => {

@@ -71,3 +71,26 @@ Deno.test("shards: if a full group cannot take the shards of a group that has le
       assertEquals(await clerk.count(), stored);
     },
   ));
+
+Deno.test("shards: a group's quota drops only after the switch, and not below what is stored", () => {
+  let [version, heapBytes] = [currentVersion - 1, 78 * 2 ** 20];
+  const options = { groups: [1], servers: 1, shardCount: 1, upgradeAfterMs: 10_000 };
+  return inWorld({ ...options, heapLimitOf: () => heapBytes, versionOf: () => version }, async (world, simulation) => {
+    const clerk = world.clerk();
+    const quota = (): number => world.server(world.leaderOf(1) ?? "")?.status().quotaBytes ?? 0;
+    await world.controller().join(world.groups(1));
+    for (const key of ["a", "b", "c"]) await clerk.put(key, wide);
+    const before = quota();
+    [version, heapBytes] = [currentVersion, 1];
+    world.turnOff(1);
+    world.turnOn(1);
+    await clerk.put("d", "");
+    assertEquals(quota(), before);
+    await simulation.sleep(20_000);
+    assert(quota() < before / 2, `the quota is ${quota()}`);
+    await clerk.put("e", "");
+    for (const key of ["a", "b"]) await clerk.delete(key);
+    await simulation.sleep(1_000);
+    assertEquals(quota(), 2 ** 20);
+  });
+});

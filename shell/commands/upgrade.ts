@@ -1,0 +1,59 @@
+/**
+ * `upgrade`: shows the progress of a rolling upgrade, and ends the period in which nodes can go back.
+ *
+ * @module
+ */
+import type { UpgradeStatus } from "../../mod.ts";
+import { jsonOption } from "../common/command.ts";
+import { palette, renderTable } from "../common/render.ts";
+import type { ShellCommand } from "../common/session.ts";
+import { askLeader, change } from "./members.ts";
+
+/** The `upgrade` commands. */
+export const upgradeCommands: readonly ShellCommand[] = [
+  { name: "upgrade", description: "Show or finish a rolling upgrade" },
+  {
+    name: "upgrade status",
+    usage: "[--json]",
+    description: "Show each member's version, and when the cluster switches",
+    options: [jsonOption],
+    async run(context, flags) {
+      const status = await askLeader(context, (members) => members.upgradeStatus());
+      if (flags.isSet("json")) return context.output.result(JSON.stringify(status));
+      const colors = palette(context.output.colors);
+      const rows = status.members.map(({ name, address, version }) => [name, address, String(version ?? "?")]);
+      context.output.result(`${renderTable(["name", "address", "supports"], rows, colors)}\n${nextStep(status)}`);
+    },
+  },
+  {
+    name: "upgrade finish",
+    description: "Switch to the new cluster version now; this cannot be undone",
+    async run(context) {
+      const version = await change(context, (members) => members.finishUpgrade(), "upgrade status");
+      context.output.result(`The cluster uses version ${version}`);
+    },
+  },
+];
+
+function nextStep({ clusterVersion, members, isManual, remainingMs }: UpgradeStatus): string {
+  const uses = `The cluster uses version ${clusterVersion}`;
+  const newest = Math.max(clusterVersion, ...members.map(({ version }) => version ?? 0));
+  const steps = members.flatMap(({ name, version }) =>
+    version === null ? `start or remove ${name}` : version < newest ? `upgrade ${name}` : []
+  );
+  if (newest === clusterVersion) {
+    return steps.length === 0 ? `${uses}; no upgrade is pending.` : `${uses}. Next: ${steps.join(", ")}.`;
+  }
+  const canGoBack = `${uses}, so nodes can still go back.`;
+  if (steps.length > 0) return `${canGoBack} For version ${newest}: ${steps.join(", ")}.`;
+  if (isManual) return `${canGoBack} To switch to version ${newest}, run: balsa upgrade finish`;
+  if (remainingMs === null) return `${canGoBack} The delay before version ${newest} has not started yet.`;
+  return `${canGoBack} It switches to version ${newest} in ${renderDelay(remainingMs)}.`;
+}
+
+/** Rounds down, so that an operator never counts on more time than is left. */
+function renderDelay(delayMs: number): string {
+  const minutes = Math.floor(delayMs / 60_000);
+  if (minutes >= 60) return `${Math.floor(minutes / 60)} h ${minutes % 60} min`;
+  return minutes > 0 ? `${minutes} min` : `${Math.floor(delayMs / 1000)} s`;
+}
