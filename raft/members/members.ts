@@ -173,6 +173,8 @@ export class Members extends KnownCluster implements MembersPort {
   #comparePeers(): void {
     const { peers, clock, tell } = this.options;
     if (this.view.leader === null || clock.monotonicMs() < this.#comparePeersAtMs) return;
+    // Until then, the node's configuration is outdated, or empty if its disk was replaced.
+    if (this.#node?.hasCaughtUp !== true) return;
     this.#comparePeersAtMs = Infinity;
     const members = namesOf(this.view.configuration);
     const others = Object.entries(peers ?? {}).filter(([name]) => !members.includes(name));

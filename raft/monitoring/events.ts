@@ -105,6 +105,11 @@ export interface NodeEvent {
   readonly message: string;
   /** Number of occurrences since the last report; 1 for the first report. */
   readonly count: number;
+  /**
+   * Set if the report was held back: when the event last occurred, in milliseconds since the Unix epoch. It may no
+   * longer be true at `timeMs`.
+   */
+  readonly occurredMs?: number;
 }
 
 /** Options of an {@link EventLog}. */
@@ -125,13 +130,27 @@ const repeatMs = 60_000;
 /** Maximum number of events tracked for deduplication. */
 const maxTracked = 1_000;
 
-/** Emits events. A repeated event is reported once a minute, with a count. */
+/**
+ * Events that report a change of state. They are never held back, because the last line about a state must be true,
+ * also when the state returns to an earlier value.
+ */
+const stateChanges: ReadonlySet<EventName> = new Set<EventName>([
+  "leaderChanged",
+  "membersChanged",
+  "catchUpStarted",
+  "catchUpEnded",
+  "quotaChanged",
+  "diskFull",
+  "roomAgain",
+]);
+
+/** Emits events. A repeated event is reported once a minute, with a count, unless it is a change of state. */
 export class EventLog {
   readonly #options: EventLogOptions;
   /** Recently reported events, keyed by event name and message, oldest first. */
   readonly #reported = new Map<
     string,
-    { readonly atMs: number; readonly event: EventName; message: string; count: number }
+    { readonly atMs: number; readonly event: EventName; message: string; count: number; occurredMs: number }
   >();
 
   /** Creates an empty log. */
@@ -144,8 +163,9 @@ export class EventLog {
     this.flush();
     const key = `${event} ${message}`;
     const before = this.#reported.get(key);
-    if (before !== undefined) before.count++;
-    else this.#emit(key, event, message, 1);
+    if (before === undefined) return this.#emit(key, event, message, { count: 1 });
+    before.count++;
+    before.occurredMs = this.#options.clock.wallMs();
   };
 
   /**
@@ -154,17 +174,19 @@ export class EventLog {
    */
   flush(): void {
     const nowMs = this.#options.clock.monotonicMs();
-    for (const [key, { atMs, event, message, count }] of this.#reported) {
+    for (const [key, { atMs, event, message, count, occurredMs }] of this.#reported) {
       if (nowMs - atMs < repeatMs && this.#reported.size < maxTracked) return;
       this.#reported.delete(key);
-      if (count > 0) this.#emit(key, event, message, count);
+      if (count > 0) this.#emit(key, event, message, { count, occurredMs });
     }
   }
 
-  #emit(key: string, event: EventName, message: string, count: number): void {
+  #emit(key: string, event: EventName, message: string, times: Pick<NodeEvent, "count" | "occurredMs">): void {
     const { node, clock, onEvent } = this.#options;
-    this.#reported.set(key, { atMs: clock.monotonicMs(), event, message, count: 0 });
-    const nodeEvent = { timeMs: clock.wallMs(), level: nodeEvents[event][0], node, event, message, count };
+    if (!stateChanges.has(event)) {
+      this.#reported.set(key, { atMs: clock.monotonicMs(), event, message, count: 0, occurredMs: 0 });
+    }
+    const nodeEvent = { timeMs: clock.wallMs(), level: nodeEvents[event][0], node, event, message, ...times };
     callListener("onEvent", () => onEvent(nodeEvent), () => textLine(nodeEvent));
   }
 }
@@ -239,18 +261,23 @@ export function consoleLog(options: ConsoleLogOptions = {}): (event: NodeEvent) 
 }
 
 /** Returns an event as `TIME LEVEL NODE EVENT: MESSAGE`. */
-export function textLine({ timeMs, level, node, event, message, count }: NodeEvent): string {
-  const repeated = count > 1 ? ` (${count} times since the last report)` : "";
+export function textLine({ timeMs, level, node, event, message, count, occurredMs }: NodeEvent): string {
+  const notes = [
+    ...count > 1 ? [`${count} times since the last report`] : [],
+    ...occurredMs === undefined ? [] : [`delayed; last occurred at ${new Date(occurredMs).toISOString()}`],
+  ];
+  const repeated = notes.map((note) => ` (${note})`).join("");
   return `${new Date(timeMs).toISOString()} ${level} ${node} ${event}: ${oneLine(message)}${repeated}`;
 }
 
 /**
  * Formats an event as a JSON object with the fields `time`, `level`, `node`, `event` and `message`. A repeated event
- * also has `count`.
+ * also has `count`, and one that was held back has `occurred`.
  */
-export function jsonLine({ timeMs, level, node, event, message, count }: NodeEvent): string {
+export function jsonLine({ timeMs, level, node, event, message, count, occurredMs }: NodeEvent): string {
   const time = new Date(timeMs).toISOString();
-  return JSON.stringify({ time, level, node, event, message, ...(count > 1 ? { count } : {}) });
+  const occurred = occurredMs === undefined ? undefined : new Date(occurredMs).toISOString();
+  return JSON.stringify({ time, level, node, event, message, ...(count > 1 ? { count } : {}), occurred });
 }
 
 /** Removes control characters. A message may quote remote input, which must not be able to forge a log line. */

@@ -103,3 +103,29 @@ Deno.test("events: if a listener throws or rejects, the event goes to the consol
     "error n1 diskFull: it is full (onEvent has thrown: Error: no network)",
   ]);
 });
+
+Deno.test("events: a change of state is never held back, so the last line about it is true", () => {
+  const { clock, log, emitted } = newLog();
+  const states = ["has no leader after term 3", "follows n2 in term 3", "has no leader after term 3", "leads term 4"];
+  for (const state of states) log.tell("leaderChanged", state);
+  clock.advanceNow(120_000);
+  log.flush();
+  assertEquals(emitted, states.map((state) => `${state} 1`));
+});
+
+Deno.test("events: a line that was held back says when the event occurred, even if that was only once", () => {
+  const clock = new ManualClock();
+  const events: NodeEvent[] = [];
+  const log = new EventLog({ node: "n1", clock, onEvent: (one) => void events.push(one) });
+  log.tell("peerLost", "lost n2");
+  clock.advanceNow(1_000);
+  log.tell("peerLost", "lost n2");
+  const occurred = new Date(clock.wallMs()).toISOString();
+  clock.advanceNow(60_000);
+  log.flush();
+  assertEquals(events.map((one) => textLine(one).split("peerLost: ")[1]), [
+    "lost n2",
+    `lost n2 (delayed; last occurred at ${occurred})`,
+  ]);
+  assertEquals(events.map((one) => JSON.parse(jsonLine(one)).occurred), [undefined, occurred]);
+});
