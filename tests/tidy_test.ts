@@ -205,7 +205,7 @@ const mayImport: ImportRules = {
   "shell/": ["mod.ts", "raft/internal.ts", "kv/internal.ts", "mapreduce/mod.ts"],
   // These two files also import the HTTP API, on demand.
   "shell/process/run_server.ts": ["shell/", "mod.ts", "raft/internal.ts", "kv/http/node.ts"],
-  "shell/cli/node.ts": ["shell/", "mod.ts", "raft/internal.ts", "kv/http/node.ts"],
+  "shell/cli/node.ts": ["shell/", "mod.ts", "raft/internal.ts", "kv/internal.ts", "kv/http/node.ts"],
   // --version prints the version in deno.json.
   "shell/program.ts": ["shell/", "raft/internal.ts", "deno.json"],
 

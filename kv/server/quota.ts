@@ -10,9 +10,8 @@
  */
 import { getHeapStatistics } from "node:v8";
 import { maxStoreBytes } from "../limits.ts";
-import type { Platform } from "../../raft/mod.ts";
-import { NodeOptionsError } from "../../raft/embed/options.ts";
-import type { Tell } from "../../raft/monitoring/events.ts";
+import type { Platform, Tell } from "../../raft/mod.ts";
+import { NodeOptionsError } from "../../raft/embed/open.ts";
 import type { Clock, Timer } from "../../raft/ports/clock.ts";
 import { processMemoryLimit } from "../../raft/ports/memory_limit.ts";
 import { countMemorySince } from "../version.ts";
