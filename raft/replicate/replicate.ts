@@ -53,7 +53,7 @@ import { defaultUpgradeAfterMs } from "../node/members_port.ts";
 import { invalidNodeOption, realPlatform } from "../embed/open.ts";
 import { CallError } from "../service/client/call_error.ts";
 import type { ServiceReadOptions } from "../service/client/options.ts";
-import { Service, serviceKinds, type ServiceOptions } from "../service/server/server.ts";
+import { Service, serviceKinds, type ServiceOptions, type ServiceRules } from "../service/server/server.ts";
 import type { ServiceStatus } from "../service/status.ts";
 import { OptionsCheck, tolerantNumber } from "../encoding/arguments.ts";
 
@@ -205,6 +205,16 @@ export async function replicate<
   }
 }
 
+function upgradeRules(
+  { upgradeAfterMs }: { readonly upgradeAfterMs?: number | undefined },
+): Pick<ServiceRules<never, never>, "upgradeAfterMs" | "featureDelayMs"> {
+  return {
+    upgradeAfterMs: upgradeAfterMs ?? defaultUpgradeAfterMs,
+    // Programs rely on timers and idempotency keys working at once, whatever the delay.
+    featureDelayMs: (version) => version > systemAreaSince ? upgradeAfterMs ?? 0 : 0,
+  };
+}
+
 /** Starts one node. `machine` must be in its initial state. Closing the node also disposes of `claim`. */
 export async function serveObject<State extends object, Commands>(
   machine: ObjectMachine<State>,
@@ -212,7 +222,7 @@ export async function serveObject<State extends object, Commands>(
   claim?: Disposable,
 ): Promise<Replicated<State, Commands>> {
   const { id, onStopped = (error) => logStop(id, error), timeoutMs = 10_000 } = options;
-  const { upgradeAfterMs = defaultUpgradeAfterMs, platform: { clock } = realPlatform } = options;
+  const { platform: { clock } = realPlatform } = options;
   if (options.backups) validateSchedule(options.backups);
   let scheduler: Scheduler<State> | null = null;
   const service = await Service.start(machine, {
@@ -225,11 +235,7 @@ export async function serveObject<State extends object, Commands>(
       scheduler?.[Symbol.dispose]();
       return onStopped(error);
     },
-  }, {
-    upgradeAfterMs,
-    // Programs rely on timers and idempotency keys working at once, whatever the delay.
-    featureDelayMs: (version) => version > systemAreaSince ? options.upgradeAfterMs ?? 0 : 0,
-  });
+  }, upgradeRules(options));
   machine.program.emit = service.tell ?? new EventLog({ node: id, clock, onEvent: warnOnConsole }).tell;
   machine.initialAlterations.splice(0).forEach(machine.program.warn);
   scheduler = new Scheduler(machine, service);
