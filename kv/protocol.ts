@@ -62,10 +62,10 @@
  * | get, `[40, key]` | `[6, value, version]` |
  * | range, `[41, …]` with the fields of the query `range` | `[7, [[key, version, value], …], cursor \| null]` |
  *
- * In `idempotent`, `owner` is the name of the client's access token, or "". `id` and `fingerprint` are byte strings of 16
- * bytes that identify the idempotency key and the request; `kv/client/idempotency.ts` shows how a Clerk derives them,
- * and `kv/operations/idempotent.ts` explains the other fields. A repeated request returns `[12, record]`, where `record`
- * is a byte string: the fingerprint, followed by the encoding of the first result.
+ * In `idempotent`, `owner` is the name of the client's access token, or "". `id` and `fingerprint` are byte strings of
+ * 16 bytes that identify the idempotency key and the request; `kv/client/idempotency.ts` shows how a Clerk derives
+ * them, and `kv/operations/idempotent.ts` explains the other fields. A repeated request returns `[12, record]`, where
+ * `record` is a byte string: the fingerprint, followed by the encoding of the first result.
  *
  * | comparison | bytes |
  * |---|---|
@@ -163,6 +163,7 @@ export const kvProtocol: Protocol<Operation, Outcome, KvQuery, KvAnswer> = {
   // millisecond. An operation that returns a value also gets its own entry, because the value can fill a whole reply.
   // If it were part of a batch, the client would have to resend the rest of the batch to get the remaining results.
   isLong: (operation) => unwrapped(operation).kind === "deletePrefix" || returnsValue(operation),
+  isUrgent: isRenewal,
   scopeOf,
   denialOf,
   sinceOf: (operation) => operations.sinceOf(operation),
@@ -171,6 +172,11 @@ export const kvProtocol: Protocol<Operation, Outcome, KvQuery, KvAnswer> = {
   // "compacted" applies only to the server that answered. Other servers may have a longer history.
   isLocal: (answer) => "kind" in answer && answer.kind === "compacted",
 };
+
+/** Whether an operation only extends a lease. */
+export function isRenewal({ kind }: Operation): boolean {
+  return kind === "renewLock" || kind === "renewLockWaiter" || kind === "keepLeaseAlive";
+}
 
 /**
  * Returns the keys and prefixes that an access token must cover. For lease operations and lease queries the list is

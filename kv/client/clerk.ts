@@ -26,7 +26,7 @@ import {
   type SnapshotOptions,
   type WriteOptions,
 } from "./options.ts";
-import { isRenewal, sendRenewal } from "./renewals.ts";
+import { sendRenewal } from "./renewals.ts";
 import { HeldLease } from "./renewed_lease.ts";
 import { fromNow, readWatched, type WatchSource } from "./watch.ts";
 import { type OpenKvEntry, setMutationOf } from "../state/open_kv/table.ts";
@@ -36,7 +36,7 @@ import type { WatchSelection } from "../state/watches.ts";
 import type { KvAnswer, LeaseState, RangeEntry, SnapshotEntry } from "../operations/answers.ts";
 import { type Operation, operationText } from "../operations/mod.ts";
 import type { KvQuery } from "../operations/queries.ts";
-import { kvProtocol, type KvStatus, kvStatusOf } from "../protocol.ts";
+import { isRenewal, kvProtocol, type KvStatus, kvStatusOf } from "../protocol.ts";
 import { entriesIn } from "../machine/snapshot.ts";
 import { describeType } from "../../raft/encoding/fields.ts";
 import { openSnapshot } from "../../raft/node/state_machine.ts";
@@ -258,6 +258,7 @@ export class StoreCalls extends KeyCalls {
       options,
       (limits) => this.#service.execute(operation, limits),
       (limits) => this.#service.spare.execute(operation, limits),
+      () => this.#service.isCrowded,
     ).then((outcome) => toResult(outcome, operation, false));
   }
 

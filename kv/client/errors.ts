@@ -14,6 +14,8 @@ import { replacedMessage } from "../../raft/service/client/cluster_scope.ts";
 export type ClerkErrorCode =
   /** The call timed out. If it was a write, it was not executed and never will be. */
   | "timeout"
+  /** The cluster had too much work to answer in time. The call was not executed; send fewer calls, or retry later. */
+  | "overloaded"
   /** The call's signal was aborted. If the call was a write, it was not executed and never will be. */
   | "aborted"
   /** The Clerk was closed. If the call was a write, it was not executed and never will be. */

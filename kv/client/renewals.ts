@@ -1,16 +1,16 @@
 /**
  * Lets renewals of locks and leases overtake the same client's other calls.
  *
- * A renewal can get stuck behind megabytes of writes or replies: in the client's queue, and in the buffers of its
- * connection. So if a renewal is not answered promptly, the client sends it again on a spare connection that carries no
- * bulk traffic. The first answer counts. Executing a renewal twice is harmless. The spare connection is opened only
- * when it is first needed.
+ * Client and server both put renewals at the front of their queues. But a renewal can still get stuck behind megabytes
+ * of writes or replies in the buffers of its connection. So if a renewal is not answered promptly, the client sends it
+ * again on a spare connection that carries no bulk traffic. The first answer counts. Executing a renewal twice is
+ * harmless. The spare connection is opened only when it is first needed. It is not needed while the renewal has no
+ * connection, or has one to itself: after a leader's crash, spare connections would double the load of handshakes.
  *
  * @module
  */
 import { ClerkError } from "./errors.ts";
 import { anyOf, type CallOptions } from "./options.ts";
-import type { Operation } from "../operations/mod.ts";
 import type { Clock } from "../../raft/ports/clock.ts";
 
 /**
@@ -19,23 +19,19 @@ import type { Clock } from "../../raft/ports/clock.ts";
  */
 const maxDelayMs = 250;
 
-/** Whether an operation only extends a lease. */
-export function isRenewal({ kind }: Operation): boolean {
-  return kind === "renewLock" || kind === "renewLockWaiter" || kind === "keepLeaseAlive";
-}
-
 /** Sends a renewal on one connection. */
 type Send<Result> = (options: CallOptions) => Promise<Result>;
 
 /**
- * Sends a renewal by calling `usual`. If the answer is late, also calls `spare`. Whichever request settles first
- * decides the result, and the other request is cancelled.
+ * Sends a renewal by calling `usual`. If the answer is late and `isBehindOthers`, also calls `spare`. Whichever request
+ * settles first decides the result, and the other request is cancelled.
  */
 export async function sendRenewal<Result>(
   clock: Clock,
   options: CallOptions,
   usual: Send<Result>,
   spare: Send<Result>,
+  isBehindOthers: () => boolean,
 ): Promise<Result> {
   const settled = new AbortController();
   const { timeoutMs = Infinity, sinceMs = clock.monotonicMs() } = options;
@@ -48,7 +44,12 @@ export async function sendRenewal<Result>(
     errors.push(request.then(() => null, (error) => error));
   };
   start(usual);
-  const timer = clock.after(Math.min(maxDelayMs, timeoutMs / 4), () => start(spare));
+  const delayMs = Math.min(maxDelayMs, timeoutMs / 4);
+  const check = (): void => {
+    if (isBehindOthers()) start(spare);
+    else timer = clock.after(delayMs, check);
+  };
+  let timer = clock.after(delayMs, check);
   const stop = (): void => {
     timer.cancel();
     if (errors.length > 1) settled.abort();

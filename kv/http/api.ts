@@ -344,7 +344,7 @@ export class HttpApi implements AsyncDisposable {
       // tokens. The read goes to only one shard, and an outage of that shard must not block the requests for all other
       // shards.
       const code = error instanceof ClerkError ? error.code : null;
-      if (code !== "forbidden" && !(code === "timeout" && hadTokens)) throw error;
+      if (code !== "forbidden" && !((code === "timeout" || code === "overloaded") && hadTokens)) throw error;
       [caller.isProven, this.#tokensSeenMs] = [true, clerk.clock.monotonicMs()];
       return;
     } finally {

@@ -72,6 +72,7 @@ const clerkStatuses: Readonly<Record<ClerkErrorCode, number>> = {
   resultTooLarge: 422,
   idempotencyKeyReused: 422,
   tooManyWatches: 429,
+  overloaded: 429,
   timeout: 503,
   aborted: 503,
   closed: 503,
@@ -92,7 +93,6 @@ export const statuses = {
   lockNotHeld: 409,
   versionMismatch: 412,
   unsupportedEncoding: 415,
-  overloaded: 429,
   internal: 500,
   unsupported: 501,
 } as const;

@@ -114,6 +114,11 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
     return this.#state;
   }
 
+  /** See {@link ServedMachine}. */
+  get quotaBytes(): number {
+    return this.#state.store.quotaBytes;
+  }
+
   /** The memory used by the keys restored so far, in bytes. It refers to the most recent call of {@link restoring}. */
   get restoredBytes(): number {
     return this.#restoredBytes;

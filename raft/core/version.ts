@@ -69,6 +69,12 @@ export const deduplicationSince = 7;
 /** Clients understand the reply `failed`; see `service/replies.ts`. */
 export const failedReplySince = 7;
 
+/** Servers accept requests that carry a timeout; see `service/protocol.ts`. */
+export const requestTimeoutsSince = 8;
+
+/** Sessions can be closed, and their memory is limited by the quota; see `service/session_table.ts`. */
+export const sessionLimitsSince = 8;
+
 /** The state of `replicate()` has a system area; see `replicate/system_area.ts`. */
 export const systemAreaSince = 7;
 

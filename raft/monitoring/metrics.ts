@@ -42,6 +42,7 @@ export const nodeMetrics = {
   commitLag: ["gauge", "balsa_commit_lag_entries", "Entries in the log that are not known to be committed."],
   applyLag: ["gauge", "balsa_apply_lag_entries", "Committed entries that the node has not applied yet."],
   pendingCommands: ["gauge", "balsa_pending_commands", "Commands on this node that are waiting to be committed."],
+  shedRequests: ["counter", "balsa_requests_shed_total", "Requests that the node refused because it was overloaded."],
   commands: [
     "histogram",
     "balsa_command_duration_seconds",
@@ -66,6 +67,7 @@ export const nodeMetrics = {
   storeQuota: ["gauge", "balsa_store_quota_bytes", "Maximum size of the store, if it is limited."],
   storeFit: ["gauge", "balsa_store_memory_bytes", "Maximum size of the store that fits in this node's memory."],
   sessions: ["gauge", "balsa_sessions", "Client sessions in the replicated state."],
+  sessionBytes: ["gauge", "balsa_sessions_size_bytes", "Memory that client sessions and their stored results use."],
 
   connections: ["gauge", "balsa_connections", "Inbound connections to the node, by role."],
   maxConnections: ["gauge", "balsa_connections_limit", "Maximum number of client connections."],

@@ -20,6 +20,8 @@ export interface StateFigures {
   readonly fitBytes?: number;
   /** Number of client sessions. */
   readonly sessions?: number;
+  /** Estimated memory use of the sessions and their results, in bytes. */
+  readonly sessionBytes?: number;
 }
 
 /** Sets the gauge of each statistic that is present. */
@@ -30,4 +32,5 @@ export function setStateGauges(instruments: NodeInstruments, statistics: StateFi
   instruments.storeQuota.set(statistics?.quotaBytes);
   instruments.storeFit.set(statistics?.fitBytes);
   instruments.sessions.set(statistics?.sessions);
+  instruments.sessionBytes.set(statistics?.sessionBytes);
 }

@@ -104,6 +104,8 @@ export interface NetworkConnectOptions {
   readonly signal?: AbortSignal;
   /** The IP address to connect to, from {@link Network.resolve}. By default, any address of the host. */
   readonly ip?: string;
+  /** A network with a handshake of its own, such as TLS, calls this when the host has accepted the connection. */
+  readonly onReached?: () => void;
 }
 
 /** The result of {@link Network.resolve}. */

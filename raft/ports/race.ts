@@ -16,6 +16,8 @@ interface RaceOptions<Result> {
   readonly clock: Clock;
   /** The next attempt starts after this many milliseconds, or as soon as an attempt has failed. */
   readonly staggerMs: number;
+  /** Whether a running attempt is making progress. If so, the passing of `staggerMs` starts no further attempt. */
+  readonly isAdvancing?: () => boolean;
   /** Aborts all attempts. */
   readonly signal: AbortSignal | undefined;
   /** Whether a result ends the race. */
@@ -32,7 +34,7 @@ interface RaceOptions<Result> {
  */
 export function race<Result>(
   attempts: readonly ((signal: AbortSignal) => Promise<Result>)[],
-  { clock, staggerMs, signal, wins, discard }: RaceOptions<Result>,
+  { clock, staggerMs, isAdvancing, signal, wins, discard }: RaceOptions<Result>,
 ): Promise<readonly Result[]> {
   const { promise, resolve, reject } = Promise.withResolvers<readonly Result[]>();
   const inFlight = new Set<AbortController>();
@@ -57,7 +59,7 @@ export function race<Result>(
     const controller = new AbortController();
     inFlight.add(controller);
     if (signal?.aborted) onAbort();
-    else if (started < attempts.length) timer = clock.after(staggerMs, startNext);
+    else if (started < attempts.length) timer = clock.after(staggerMs, () => isAdvancing?.() || startNext());
     attempts[index]?.(controller.signal).then((result) => {
       inFlight.delete(controller);
       if (hasEnded) return discard(result);

@@ -102,10 +102,20 @@ function stateOf({ cert, key, ca }: TlsOptions): string {
   }).join();
 }
 
+/**
+ * The files that were parsed last. The clients of a process usually have the same files. Sharing the result saves each
+ * client two milliseconds, and the verification of signatures that another client has verified.
+ */
+let lastParsed:
+  | { readonly text: string; readonly certificate: X509Certificate; readonly contents: TlsContents }
+  | undefined;
+
 function read(paths: TlsOptions): TlsContents {
   const cert = readBlocks("certificate", paths.cert, /^CERTIFICATE$/);
   const [key = ""] = readBlocks("key", paths.key, /PRIVATE KEY$/);
   const ca = readBlocks("authority's certificate", paths.ca, /^CERTIFICATE$/);
+  const text = JSON.stringify([cert, key, ca]);
+  if (lastParsed?.text === text && problemOf(lastParsed.certificate) === null) return lastParsed.contents;
   const certificate = parse(paths.cert, "a certificate in PEM format", () => new X509Certificate(cert[0] ?? ""));
   const privateKey = parse(paths.key, "a private key in PEM format without a passphrase", () => createPrivateKey(key));
   const isPair = parse(
@@ -122,7 +132,8 @@ function read(paths: TlsOptions): TlsContents {
   const tooWeak = "strong enough: an RSA key needs 2,048 bits, and an elliptic curve key needs 256";
   const contents = { cert: cert.join(""), key, ca: ca.join("") };
   const secureContext = parse(paths.key, tooWeak, () => createSecureContext(contents));
-  return { ...contents, authorities, secureContext };
+  lastParsed = { text, certificate, contents: { ...contents, authorities, secureContext } };
+  return lastParsed.contents;
 }
 
 /** The expiry of a certificate. Both times are in milliseconds since the Unix epoch. */

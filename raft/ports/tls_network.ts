@@ -26,7 +26,7 @@ import {
 } from "./network.ts";
 import { type Authority, nameIn, problemOf, TlsFiles, TlsFilesError, type TlsOptions } from "./tls_files.ts";
 
-/** Timeout for a connection to complete its handshake, in milliseconds. */
+/** Timeout for a connection to begin its handshake, and again to complete it, in milliseconds. */
 const handshakeTimeoutMs = 5_000;
 /**
  * Maximum number of connections that have sent nothing yet. When the limit is exceeded, the oldest such connection is
@@ -34,10 +34,10 @@ const handshakeTimeoutMs = 5_000;
  */
 const maxSilent = 1_024;
 /**
- * Maximum number of connections that are in the handshake or being refused. Further connections are closed, and their
- * clients retry later.
+ * Maximum number of connections that are in the handshake, waiting for it, or being refused. Further connections are
+ * closed, and their clients retry later. After a leader's crash, all its clients arrive at once.
  */
-const maxHandshakes = 1_024;
+const maxHandshakes = 4_096;
 
 /** The first byte of a TLS handshake. Without TLS, a client's first frame begins with the byte 0. */
 const handshakeByte = 0x16;
@@ -90,6 +90,7 @@ export class TlsNetwork implements Network {
     const { signal } = options;
     const { secureContext, authorities } = this.#files.contents;
     const socket = await this.#network.connect(address, options);
+    options.onReached?.();
     const below = new EncryptedStream(socket);
     socket.start({
       data: (bytes) => below.receive(bytes),
@@ -154,7 +155,8 @@ class Handshakes {
   }
 
   receive(socket: Socket): void {
-    const timer = setTimeout(() => socket.close("the handshake took too long"), handshakeTimeoutMs);
+    const startTimer = () => setTimeout(() => socket.close("the handshake took too long"), handshakeTimeoutMs);
+    let timer = startTimer();
     const untrack = (): void => {
       clearTimeout(timer);
       this.#silent.delete(socket);
@@ -171,7 +173,12 @@ class Handshakes {
         this.#scheduleStep(isFirst, () => {
           if (!this.#handshaking.has(socket)) return;
           socket.setPaused(false);
-          below ??= this.#startHandshake(socket, untrack);
+          if (below === null) {
+            // The time in the queue does not count, or a handshake could be dropped after its costly first step.
+            clearTimeout(timer);
+            timer = startTimer();
+            below = this.#startHandshake(socket, untrack);
+          }
           below.receive(copy);
         });
       },

@@ -10,6 +10,7 @@
  *          | [4, waitMs, query]                             long poll: like 2, for one query that may wait 0 to 30,000 ms
  *          | [5, view]                                      the next chunk of a view of the whole state (views.ts); 0 opens a view
  *          | [6, view, query]                               like 5, for the part that the query selects; since version 6
+ *          | [7, timeoutMs, request]                        request 1 or 2, with the time that the client will wait; since version 8
  * entry    = [1]                                            open a session
  *          | [2, session, first, lowest, [command | null, …]]   commands with the serial numbers first, first + 1, …;
  *                                                           null for an abandoned command; the client has the results
@@ -30,7 +31,7 @@
  *          | [4, text]                                      not executed: the request is invalid; do not retry
  *          | [5]                                            not executed: the session has expired, open another one; or the
  *                                                           serial numbers are too far ahead of `lowest`
- *          | [6, text]                                      not executed: too many commands are pending; try again later
+ *          | [6, text]                                      not executed: the node is overloaded; back off, and try again here
  *          | [7, text]                                      not executed: the leader's disk is full; try again later
  *          | [8, text]                                      too many long polls at this node
  *          | [9, number]                                    not executed: another group serves the shard, as of the
@@ -47,10 +48,11 @@
  *
  * **Routing and timeouts.** Only the leader accepts commands. Other nodes send reply 1, which redirects the client to
  * the leader. Every member answers queries. For a linearizable query, a follower first gets a read index from the
- * leader. The server sets no deadline for a reply. A command is answered when a majority has it on disk. If the leader
- * loses its majority, it steps down and sends reply 2 (outcome unknown) for all pending commands. Either way, a working
- * node replies promptly. A client should give up on a node after a few seconds of silence, and treat the silence as
- * reply 2.
+ * leader. An overloaded node queues a request for at most a second, and less than its timeout, and then sends reply 6.
+ * Once a request has started, the server sets no deadline for the reply. A command is answered when a majority has it
+ * on disk. If the leader loses its majority, it steps down and sends reply 2 (outcome unknown) for all pending
+ * commands. Either way, a working node replies promptly. A client should give up on a node after a few seconds of
+ * silence, and treat the silence as reply 2.
  *
  * **Exactly once.** A client resends a batch of commands, byte for byte, to any node and as often as needed, until it
  * has a reply. Serial numbers are 1, 2, 3 and so on in each session. Each batch carries `lowest`, the lowest serial
@@ -61,6 +63,10 @@
  * earlier attempt got reply 2 or no reply. That attempt may have been executed, and the new session could not
  * deduplicate the batch.
  *
+ * **Freeing memory.** A batch without commands only reports `lowest`, and its reply is `[0, []]`. An idle client sends
+ * one to release its last results. To close its session, a client sends one with `first` and `lowest` set to 2^47. If
+ * the sessions use too much memory, the least recently used ones expire.
+ *
  * @module
  */
 import { CborError, type CborValue } from "../encoding/cbor.ts";
@@ -70,6 +76,7 @@ import { integerFrom, maxCounter, ShapeError } from "../encoding/fields.ts";
 import type { Shape } from "../encoding/shape.ts";
 import type { Consistency } from "../embed/replicated_state_machine.ts";
 import type { CommandCodec } from "../node/state_machine.ts";
+import { countWork } from "../ports/work.ts";
 import type { Protocol } from "./served_machine.ts";
 import { type TokenCommand, tokenCommands, type TokensResult } from "./tokens.ts";
 import { type BodyReading, type BodyWriter, readAnyBody } from "../wire/rpc.ts";
@@ -114,8 +121,19 @@ export type SessionResult<Result> =
 
 /** A client's request to a node. */
 export type ServiceRequest<Command, Query> =
-  | { readonly kind: "execute"; readonly command: SessionCommand<Command>; readonly entry: Uint8Array }
-  | { readonly kind: "read"; readonly consistency: Consistency; readonly queries: readonly Query[] }
+  | {
+    readonly kind: "execute";
+    readonly command: SessionCommand<Command>;
+    readonly entry: Uint8Array;
+    /** How long the client waits for the reply, in milliseconds, if it has said so. */
+    readonly timeoutMs?: number;
+  }
+  | {
+    readonly kind: "read";
+    readonly consistency: Consistency;
+    readonly queries: readonly Query[];
+    readonly timeoutMs?: number;
+  }
   | { readonly kind: "status" }
   | { readonly kind: "wait"; readonly waitMs: number; readonly query: Query }
   /** A view of the whole state, or of the part that the query selects. */
@@ -136,6 +154,7 @@ export const statusCode = 3;
 const waitCode = 4;
 const viewCode = 5;
 const excerptCode = 6;
+const timedCode = 7;
 const openCode = 1;
 const batchCode = 2;
 const plainCode = 3;
@@ -210,8 +229,14 @@ export class ServiceProtocol<Command, Result, Query, Answer> implements CommandC
   readRequest(item: Uint8Array, offset: number, isOwn: boolean): BodyReading<ServiceRequest<Command, Query>> {
     try {
       const reader = new CborReader(item, offset, { copyBytes: !isOwn });
-      const fields = reader.array();
-      const code = reader.unsigned();
+      let fields = reader.array();
+      let code = reader.unsigned();
+      let timeoutMs: number | undefined;
+      if (code === timedCode && fields === 3) {
+        timeoutMs = reader.unsigned();
+        fields = reader.array();
+        code = reader.unsigned();
+      }
       if (code === executeCode && fields === 2) {
         // The log keeps the command, so it must not share memory with the network frame in which it arrived.
         const start = reader.offset;
@@ -219,9 +244,11 @@ export class ServiceProtocol<Command, Result, Query, Answer> implements CommandC
         const keptReader = new CborReader(kept);
         const command = this.#decodeCommand(keptReader);
         const entry = kept.subarray(0, keptReader.offset);
-        return { body: { kind: "execute", command, entry }, end: start + keptReader.offset };
+        const end = start + keptReader.offset;
+        if (timeoutMs === undefined) return { body: { kind: "execute", command, entry }, end };
+        return { body: { kind: "execute", command, entry, timeoutMs }, end };
       }
-      return { body: this.#decodeRequest(reader, code, fields), end: reader.offset };
+      return { body: this.#decodeRequest(reader, code, fields, timeoutMs), end: reader.offset };
     } catch (error) {
       if (!(error instanceof ShapeError || error instanceof CborError)) throw error;
       const { end } = readAnyBody(item, offset, isOwn);
@@ -229,12 +256,14 @@ export class ServiceProtocol<Command, Result, Query, Answer> implements CommandC
     }
   }
 
-  #decodeRequest(reader: CborReader, code: number, fields: number): ServiceRequest<Command, Query> {
+  #decodeRequest(reader: CborReader, code: number, fields: number, timeoutMs?: number): ServiceRequest<Command, Query> {
     const { query } = this.#protocol;
     if (code === readCode && fields === 3) {
       const consistency = consistencies[reader.unsigned()];
       if (consistency === undefined) throw new ShapeError("consistency must be 0 linearizable, 1 lease or 2 stale");
-      return { kind: "read", consistency, queries: listFrom(reader, query) };
+      const queries = listFrom(reader, query);
+      if (timeoutMs === undefined) return { kind: "read", consistency, queries };
+      return { kind: "read", consistency, queries, timeoutMs };
     }
     if (code === statusCode && fields === 1) return { kind: "status" };
     if (code === viewCode && fields === 2) {
@@ -280,7 +309,9 @@ function listFrom<Item>(reader: CborReader, shape: Shape<Item>): Item[] {
 }
 
 function countFrom(reader: CborReader): number {
-  return integerFrom(reader.array(), 0, maxBatch, "the number of items");
+  const count = integerFrom(reader.array(), 0, maxBatch, "the number of items");
+  countWork(count);
+  return count;
 }
 
 /** Writes the body of a request that opens a session. */
@@ -343,6 +374,18 @@ export function readRequest(consistency: Consistency, count: number, items: Uint
     writer.integer(consistencies.indexOf(consistency));
     writer.array(count);
     writer.raw(items);
+  };
+}
+
+/**
+ * Adds to a request how many milliseconds the client will wait. The server must support `requestTimeoutsSince`.
+ */
+export function timedRequest(timeoutMs: number, request: BodyWriter): BodyWriter {
+  return (writer) => {
+    writer.array(3);
+    writer.integer(timedCode);
+    writer.integer(Math.ceil(timeoutMs));
+    request(writer);
   };
 }
 

@@ -31,6 +31,8 @@ export interface Protocol<Command, Result, Query, Answer> {
   readonly resultFor?: (result: Result, clientVersion: number) => Result;
   /** Whether a command takes a millisecond or more. Such a command must not share a log entry with other commands. */
   readonly isLong?: (command: Command) => boolean;
+  /** Whether a command is small and must overtake other calls under overload, such as the renewal of a lease. */
+  readonly isUrgent?: (command: Command) => boolean;
   /**
    * Returns the keys that a command or query accesses. A range of keys is represented by its prefix. Returns an empty
    * array if the access cannot be described that way. The array is used to authorize access tokens that are restricted
@@ -175,6 +177,10 @@ export interface ServedMachine<Command, Result, Query, Answer> {
   readonly protocol: Protocol<Command, Result, Query, Answer>;
   /** Holds queries that wait for an answer. */
   readonly waiting?: Waiting<Query, Answer> | undefined;
+  /**
+   * The maximum size of the state in bytes, which must be replicated. Sessions may use an eighth of that in addition.
+   */
+  readonly quotaBytes?: number;
   /** Executes a command. Synchronous. */
   apply(command: Command, context: CommandContext): Result;
   /**

@@ -11,9 +11,15 @@
  * too long or when the table is full, and the least recently used session expires first. An expired session never
  * executes a command again.
  *
+ * From cluster version 8 on, a client can close its session, and the table is also full when its estimated memory use
+ * reaches a limit. The estimate depends only on what a snapshot stores, so that a restored replica agrees with the
+ * others.
+ *
  * @module
  */
 import { ShapeError } from "../encoding/fields.ts";
+import { defineThresholds } from "../ports/thresholds.ts";
+import { countWork } from "../ports/work.ts";
 
 /**
  * Session idle timeout, in milliseconds of cluster time. It affects the replicated state, so it must be the same on all
@@ -34,11 +40,34 @@ export const maxSessions = 200_000;
  */
 export const maxOutstanding = 8192;
 
+/** A client closes its session by reporting this lowest serial number. No command ever gets that far. */
+export const closingSerial: number = 2 ** 47;
+
 /**
  * Maximum total size of the stored results, in bytes. When it is exceeded, the least recently used session expires. The
  * limit must be the same on all nodes.
  */
 const maxResultBytes = 256 * 1024 * 1024;
+
+/** The memory that a session without results takes, in bytes. */
+const sessionBytes = 200;
+
+/** The memory that a serial number takes, in bytes. A ring buffer has up to four slots of 8 bytes for each one. */
+export const slotBytes = 32;
+
+/** These affect the replicated state, so they must be the same on all nodes. */
+const thresholds = defineThresholds("sessions", {
+  /** The range of {@link sessionMemoryFor}. */
+  minBytes: { normal: 4 * 1024 * 1024, tiny: 64 * 1024 },
+  maxBytes: { normal: maxResultBytes, tiny: 64 * 1024 },
+  /** Maximum number of idle sessions that expire at one log entry. An entry opens at most one, so expiry keeps pace. */
+  expiredAtOnce: { normal: 1024, tiny: 2 },
+});
+
+/** Returns how many bytes of memory the sessions of a machine with this quota may use. */
+export function sessionMemoryFor(quotaBytes = Infinity): number {
+  return Math.min(thresholds.maxBytes, Math.max(thresholds.minBytes, Math.floor(quotaBytes / 8)));
+}
 
 /** Settings of a {@link SessionTable}. Only tests change the defaults. */
 export interface SessionOptions {
@@ -69,7 +98,7 @@ class ResultRing<Result> {
    * `lowest` to `serial`.
    */
   keep(serial: number, result: Result, lowest: number): void {
-    while (serial - lowest >= this.#results.length) this.#grow(lowest);
+    while (serial - lowest >= this.#results.length) this.#resize(4 * this.#results.length, lowest);
     const slot = serial & (this.#results.length - 1);
     if (this.#results[slot] === undefined) this.size++;
     this.#results[slot] = result;
@@ -95,10 +124,17 @@ class ResultRing<Result> {
     }
   }
 
-  #grow(lowest: number): void {
+  /** Shrinks the ring if it is far longer than `span`, the number of serial numbers in use from `lowest` on. */
+  trim(lowest: number, span: number): void {
+    let { length } = this.#results;
+    while (length > 16 && length > 4 * span) length /= 2;
+    if (length < this.#results.length) this.#resize(length, lowest);
+  }
+
+  #resize(length: number, lowest: number): void {
     const old = this.#results;
-    this.#results = new Array(4 * old.length).fill(undefined);
-    for (let serial = lowest; serial < lowest + old.length; serial++) {
+    this.#results = new Array(length).fill(undefined);
+    for (let serial = lowest; serial < lowest + Math.min(length, old.length); serial++) {
       this.#results[serial & (this.#results.length - 1)] = old[serial & (old.length - 1)];
     }
   }
@@ -127,6 +163,8 @@ export class Session<Result> {
   #result: Result | undefined = undefined;
   /** Further results, or null if there are none. Their serial numbers are at least `lowestSerial`. */
   #more: ResultRing<Result> | null = null;
+  /** The highest serial number that has or had a result. */
+  #highestSerial = 0;
 
   constructor(id: number, lastActiveMs: number) {
     this.id = id;
@@ -145,6 +183,7 @@ export class Session<Result> {
    */
   keep(serial: number, result: Result): void {
     if (this.#serial === serial) return;
+    if (serial > this.#highestSerial) this.#highestSerial = serial;
     if (this.#serial === 0 && this.#more?.find(serial, this.lowestSerial) === undefined) {
       this.#serial = serial;
       this.#result = result;
@@ -164,6 +203,12 @@ export class Session<Result> {
       this.#result = undefined;
     }
     if (this.#more?.forget(from, lowest) === 0) this.#more = null;
+    this.#more?.trim(lowest, this.span);
+  }
+
+  /** The number of serial numbers from `lowestSerial` to the last kept result. */
+  get span(): number {
+    return Math.max(0, this.#highestSerial - this.lowestSerial + 1);
   }
 
   /** How many results are kept. */
@@ -195,6 +240,8 @@ export class SessionTable<Result> {
   readonly #maxResultBytes: number;
   /** Bytes of all kept results. */
   #bytes = 0;
+  /** The sum of the sessions' spans. */
+  #slots = 0;
   readonly #sessions = new Map<number, Session<Result>>();
   /** The two ends of the LRU list of all sessions. */
   #oldest: Session<Result> | null = null;
@@ -216,15 +263,30 @@ export class SessionTable<Result> {
     return this.#sessions.size;
   }
 
-  /** Expires sessions that were idle for too long. Call it before each command, with the command's cluster time. */
-  expire(clusterTimeMs: number): void {
-    while (this.#oldest !== null && clusterTimeMs - this.#oldest.lastActiveMs > this.#idleMs) {
+  /** The estimated memory use of all sessions, in bytes. */
+  get memoryBytes(): number {
+    return sessionBytes * this.size + slotBytes * this.#slots + this.#bytes;
+  }
+
+  /**
+   * Expires sessions that were idle for too long, or that do not fit. Call it before each command, with the command's
+   * cluster time. `maxMemoryBytes` limits {@link memoryBytes}; it is null before cluster version 8.
+   */
+  expire(clusterTimeMs: number, maxMemoryBytes: number | null = null): void {
+    let left = maxMemoryBytes === null ? Infinity : thresholds.expiredAtOnce;
+    while (this.#oldest !== null && clusterTimeMs - this.#oldest.lastActiveMs > this.#idleMs && left-- > 0) {
       this.#remove(this.#oldest);
     }
     // Never evict the most recently used session: its client may be about to request results.
-    while (this.#oldest !== null && this.#oldest !== this.#newest && this.#bytes > this.#maxResultBytes) {
+    while (this.#oldest !== null && this.#oldest !== this.#newest && this.#isOver(maxMemoryBytes ?? Infinity)) {
       this.#remove(this.#oldest);
     }
+  }
+
+  /** Removes a session, if it exists. */
+  close(id: number): void {
+    const session = this.#sessions.get(id);
+    if (session !== undefined) this.#remove(session);
   }
 
   /** Opens a session. If the table is full, evicts the least recently used session. `id` must be new. */
@@ -245,7 +307,9 @@ export class SessionTable<Result> {
       this.#unlink(session);
       this.#linkNewest(session);
     }
+    this.#slots -= session.span;
     session.advance(lowestSerial);
+    this.#slots += session.span;
     if (session.bytes > 0) this.#updateBytes(session);
     return session;
   }
@@ -257,7 +321,9 @@ export class SessionTable<Result> {
 
   /** Stores the result of `serial`, which must be at least the session's `lowestSerial`. */
   keep(session: Session<Result>, serial: number, result: Result): void {
+    this.#slots -= session.span;
     session.keep(serial, result);
+    this.#slots += session.span;
     const bytes = this.#bytesOf?.(result) ?? 0;
     session.bytes += bytes;
     this.#bytes += bytes;
@@ -313,6 +379,10 @@ export class SessionTable<Result> {
     this.#add(loaded);
   }
 
+  #isOver(maxMemoryBytes: number): boolean {
+    return this.#bytes > this.#maxResultBytes || this.memoryBytes > maxMemoryBytes;
+  }
+
   #updateBytes(session: Session<Result>): void {
     this.#bytes -= session.bytes;
     session.bytes = session.results().reduce((sum, [, result]) => sum + (this.#bytesOf?.(result) ?? 0), 0);
@@ -343,6 +413,8 @@ export class SessionTable<Result> {
   #remove(session: Session<Result>): void {
     this.#unlink(session);
     this.#sessions.delete(session.id);
+    this.#slots -= session.span;
+    countWork();
     this.#bytes -= session.bytes;
   }
 }

@@ -36,9 +36,9 @@ export interface DialTiming {
    */
   readonly lookupTimeoutMs?: number | undefined;
   /**
-   * Interval between parallel connection attempts. New attempts are started until one connects. The operating system
-   * retransmits the SYN packet of an attempt with exponential backoff, so a single long attempt would be slow to notice
-   * that a partition has healed.
+   * Interval between parallel connection attempts. New attempts are started until the host accepts one. The operating
+   * system retransmits the SYN packet of an attempt with exponential backoff, so a single long attempt would be slow to
+   * notice that a partition has healed.
    */
   readonly reconnectMs?: number | undefined;
   /**
@@ -46,6 +46,8 @@ export interface DialTiming {
    * address.
    */
   readonly firstIp?: number | undefined;
+  /** Called when a host has accepted the connection, before any handshake. */
+  readonly onReached?: (() => void) | undefined;
 }
 
 /** Options of {@link dial}. */
@@ -181,12 +183,21 @@ class Dialler {
 
   #connect(ip: string | undefined, signal: AbortSignal): Promise<Socket> {
     const { clock, timeoutMs, reconnectMs = timeoutMs } = this.#options;
-    const connect = (signal: AbortSignal): Promise<Socket> =>
-      this.#network.connect(this.#address, ip === undefined ? { signal } : { signal, ip });
+    let isReached = false;
+    const onReached = (): void => {
+      if (!isReached) this.#options.onReached?.();
+      isReached = true;
+    };
+    const connect = async (signal: AbortSignal): Promise<Socket> => {
+      const socket = await this.#network.connect(this.#address, { signal, onReached, ...ip !== undefined && { ip } });
+      onReached();
+      return socket;
+    };
     if (reconnectMs >= timeoutMs) return connect(signal);
     const attempt = (signal: AbortSignal): Promise<Socket | Error> => socketOrError(connect(signal));
     const attempts = Array.from({ length: Math.ceil(timeoutMs / reconnectMs) }, () => attempt);
-    return race(attempts, { clock, staggerMs: reconnectMs, signal, wins: () => true, discard: discardSocket })
+    const options = { clock, staggerMs: reconnectMs, signal, wins: () => true, discard: discardSocket };
+    return race(attempts, { ...options, isAdvancing: () => isReached })
       .then(([first]) => first === undefined || first instanceof Error ? Promise.reject(first) : first);
   }
 

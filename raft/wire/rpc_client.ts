@@ -122,6 +122,11 @@ export class RpcClient {
     return this.#connection.isOpen;
   }
 
+  /** The highest cluster version that the server supports. */
+  get version(): number {
+    return this.server.version;
+  }
+
   /** See {@link Connection.receivedBytes}. */
   get receivedBytes(): number {
     return this.#connection.receivedBytes;

@@ -1,5 +1,6 @@
 /**
- * The server side of RPC connections: passes requests to a handler and sends its replies. `rpc.ts` describes the frames.
+ * The server side of RPC connections: passes requests to a handler and sends its replies. `rpc.ts` describes the
+ * frames.
  *
  * A client consumes server memory for its requests in flight and for replies that it has not read. The server bounds
  * both with backpressure: it stops reading requests. Once a few megabytes of replies are queued, further replies are
@@ -9,17 +10,22 @@
  *
  * @module
  */
-import type { CborValue } from "../encoding/cbor.ts";
+import { CborError, type CborValue } from "../encoding/cbor.ts";
 import { truncatedMessageOf } from "../encoding/truncate.ts";
 import type { Clock, Timer } from "../ports/clock.ts";
+import { countWork } from "../ports/work.ts";
 import type { Connection } from "./connection.ts";
 import { frameHeaderBytes } from "./frame.ts";
 import type { Caller } from "./hello.ts";
 import type { WireLimits } from "./limits.ts";
 import type { AcceptedConnection } from "./listener.ts";
 import { type BodyReader, type BodyWriter, decodeCall, encodeCall } from "./rpc.ts";
+import { type Sender, TimeSlices } from "./time_slices.ts";
 
 export type { Caller } from "./hello.ts";
+
+/** Sends the reply to a request. */
+export type Respond = (reply: CborValue | BodyWriter) => void;
 
 /**
  * Handles a request and calls `respond` once, now or later. `respond` does nothing if it is called again or after the
@@ -31,7 +37,7 @@ export type { Caller } from "./hello.ts";
  */
 export type RpcHandler<Request = CborValue> = (
   request: Request,
-  respond: (reply: CborValue | BodyWriter) => void,
+  respond: Respond,
   connection: RpcServerConnection,
   hold: () => void,
 ) => void;
@@ -46,6 +52,8 @@ export interface RpcServerConnection {
   readonly version?: number;
   /** Whether replies can still be sent. */
   readonly isOpen: boolean;
+  /** How long the request that is being handled has waited for a time slice, in milliseconds. */
+  readonly delayMs?: number;
   /** Closes the connection. */
   close(reason: string): void;
 }
@@ -92,12 +100,14 @@ export class RpcServer<Request = CborValue> {
   readonly #readRequest: BodyReader<Request>;
   readonly #options: RpcServerOptions<Request>;
   readonly #clients = new Set<ServedClient<Request>>();
+  readonly #slices: TimeSlices;
 
   /** Serves the connections given to {@link accept}. `readRequest` decodes request bodies for the handler. */
   constructor(handler: RpcHandler<Request>, readRequest: BodyReader<Request>, options: RpcServerOptions<Request>) {
     this.#handler = handler;
     this.#readRequest = readRequest;
     this.#options = options;
+    this.#slices = new TimeSlices(options.clock);
   }
 
   /** Number of connected clients. */
@@ -107,13 +117,14 @@ export class RpcServer<Request = CborValue> {
 
   /** Takes over a connection that a client has opened. */
   accept(accepted: AcceptedConnection): void {
-    const client = new ServedClient(accepted, this.#handler, this.#readRequest, this.#options);
+    const client = new ServedClient(accepted, this.#handler, this.#readRequest, this.#slices, this.#options);
     this.#clients.add(client);
     accepted.start({
       frame: (item, isOwn) => client.receive(item, isOwn),
       closed: () => {
         client.stop();
         this.#clients.delete(client);
+        if (this.#clients.size === 0) this.#slices.reset();
       },
     }, () => client.isBusy);
   }
@@ -152,8 +163,12 @@ class RecentIds {
   }
 }
 
-class ServedClient<Request> implements RpcServerConnection {
+class ServedClient<Request> implements RpcServerConnection, Sender {
   readonly caller: Caller;
+  delayMs = 0;
+  readonly #slices: TimeSlices;
+  /** Requests that wait for a time slice. Reading is paused meanwhile, so they come from one read of the socket. */
+  #unhandled: { readonly item: Uint8Array; readonly arrivedMs: number }[] = [];
   readonly #connection: Connection;
   readonly #limits: WireLimits;
   readonly #handler: RpcHandler<Request>;
@@ -179,6 +194,7 @@ class ServedClient<Request> implements RpcServerConnection {
     accepted: AcceptedConnection,
     handler: RpcHandler<Request>,
     readRequest: BodyReader<Request>,
+    slices: TimeSlices,
     { clock, onFailure }: RpcServerOptions<Request>,
   ) {
     this.caller = accepted.caller;
@@ -189,6 +205,7 @@ class ServedClient<Request> implements RpcServerConnection {
     this.#handler = handler;
     this.#readerOf = () => readRequest;
     this.#clock = clock;
+    this.#slices = slices;
   }
 
   get remoteAddress(): string {
@@ -201,7 +218,7 @@ class ServedClient<Request> implements RpcServerConnection {
 
   /** Whether any request is still unanswered. */
   get isBusy(): boolean {
-    return this.#inflight > 0 || this.#held > 0;
+    return this.#inflight > 0 || this.#held > 0 || this.#unhandled.length > 0;
   }
 
   close(reason: string): void {
@@ -213,9 +230,39 @@ class ServedClient<Request> implements RpcServerConnection {
     this.#drainTimer?.cancel();
     this.#drainTimer = null;
     this.#waiting = [];
+    this.#unhandled = [];
   }
 
   receive(item: Uint8Array, isOwn: boolean): void {
+    const arrivedMs = this.#clock.monotonicMs();
+    if (this.#slices.isUsedUp) {
+      this.#unhandled.push({ item: isOwn ? item : item.slice(), arrivedMs });
+      this.#slices.wait(this);
+      return this.#updatePaused();
+    }
+    this.delayMs = 0;
+    this.#handle(item, isOwn);
+    this.#slices.charge(arrivedMs);
+  }
+
+  handleNext(): boolean {
+    const next = this.#unhandled.shift();
+    if (next === undefined || !this.isOpen) return false;
+    const startedMs = this.#clock.monotonicMs();
+    this.delayMs = startedMs - next.arrivedMs;
+    try {
+      this.#handle(next.item, true);
+    } catch (error) {
+      if (!(error instanceof CborError)) throw error;
+      this.close(`it sent an invalid frame: ${error.message}`);
+    }
+    this.#slices.charge(startedMs);
+    this.#updatePaused();
+    return this.#unhandled.length > 0;
+  }
+
+  #handle(item: Uint8Array, isOwn: boolean): void {
+    countWork();
     const { correlationId, body } = decodeCall(item, isOwn, this.#readerOf);
     // Ignore a duplicate request. An error reply would tell the client that the request was not executed, but the
     // original request may still be executing.
@@ -322,7 +369,8 @@ class ServedClient<Request> implements RpcServerConnection {
   #updatePaused(): void {
     const { maxInflightRequests, maxInflightBytes } = this.#limits;
     const share = this.#isPaused ? 0.75 : 1;
-    const isPaused = this.#waiting.length > 0 || this.#inflight >= share * maxInflightRequests ||
+    const isPaused = this.#waiting.length + this.#unhandled.length > 0 ||
+      this.#inflight >= share * maxInflightRequests ||
       this.#inflightBytes >= share * maxInflightBytes;
     if (isPaused === this.#isPaused) return;
     this.#isPaused = isPaused;

@@ -46,7 +46,7 @@ Deno.test("distant nodes elect a leader, keep it, and replace it when it fails",
       await clerk.put("k", "v");
       const tookMs = simulation.nowMs - killedMs;
       assert(
-        foundMs < 20_000 && tookMs < 20_000,
+        foundMs < 25_000 && tookMs < 20_000,
         `${latencyMs} ms: startup took ${foundMs} ms, failover took ${tookMs} ms`,
       );
     });

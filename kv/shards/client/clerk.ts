@@ -298,8 +298,9 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
     this.#isClosed = true;
     this.#signal?.removeEventListener("abort", this.#onSignal);
     const clients = [...this.#shards.values(), this.#controllerClerk].map((client) => client.close());
-    const pools = [this.#connections.close(), this.#spareConnections.close()];
-    await Promise.all([...pools, this.#configurations[Symbol.asyncDispose](), ...clients]);
+    // The clients need the connections to close their sessions.
+    await Promise.all([this.#configurations[Symbol.asyncDispose](), ...clients]);
+    await Promise.all([this.#connections.close(), this.#spareConnections.close()]);
   }
 
   /** Same as {@link close}. */

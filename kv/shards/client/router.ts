@@ -278,6 +278,14 @@ class ShardConnection implements ServerConnection {
     return this.#isOpen && this.#shared.client.isOpen;
   }
 
+  get version(): number {
+    return this.#shared.client.version;
+  }
+
+  get pendingCalls(): number {
+    return this.#shared.client.pendingCalls;
+  }
+
   call<Body = CborValue>(
     body: CborValue | BodyWriter,
     callback: (outcome: RpcOutcome<Body>) => void,

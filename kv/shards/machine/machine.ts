@@ -81,7 +81,7 @@
  *
  * @module
  */
-import { timeStepsSince } from "../../../raft/core/version.ts";
+import { sessionLimitsSince, timeStepsSince } from "../../../raft/core/version.ts";
 import type { Outcome } from "../../state/store.ts";
 import type { KvAnswer } from "../../operations/answers.ts";
 import { type KvQuery } from "../../operations/queries.ts";
@@ -115,6 +115,7 @@ import {
   HostedShard,
   type LeavingShard,
   type OwnerChange,
+  sessionAllowanceOf,
 } from "./state.ts";
 import type { CopyFailure } from "../protocol.ts";
 import { firstShardSequence } from "../store_identity.ts";
@@ -328,6 +329,7 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
       if (hosted === undefined) return { kind: "elsewhere", number: this.number };
       const state = this.#state;
       const bytesBefore = hosted.bytesIn(state);
+      if (this.#clusterVersion >= sessionLimitsSince) hosted.sessionAllowance = sessionAllowanceOf(hosted, state);
       const result = hosted.applyWithin(state, state.quotaBytes - this.#storeBytes, command.command, context);
       this.#storeBytes += hosted.bytesIn(state) - bytesBefore;
       this.onLeases?.(hosted.store.nextExpiryMs(0));

@@ -21,6 +21,7 @@ import { defineThresholds } from "../../../raft/ports/thresholds.ts";
 import type { Restoring } from "../../../raft/service/served_machine.ts";
 import type { SessionCommand, SessionResult } from "../../../raft/service/protocol.ts";
 import { Sessions } from "../../../raft/service/server/sessions.ts";
+import { sessionMemoryFor } from "../../../raft/service/session_table.ts";
 
 /**
  * Sequence numbers reserved per millisecond of cluster time. When a shard's newest commands are lost in a failure, the
@@ -32,10 +33,25 @@ const numbersPerMs = 16;
 /** What a group's quota counts. */
 type Accounting = Pick<GroupState, "countsMemory">;
 
+/**
+ * Returns how much memory the sessions of a served shard may use, in bytes: what the other shards leave of the group's
+ * limit, and at least an equal share.
+ */
+export function sessionAllowanceOf({ sessionBytes }: HostedShard, { serving, quotaBytes }: GroupState): number {
+  const limit = sessionMemoryFor(quotaBytes);
+  const share = limit / serving.size;
+  if (sessionBytes <= share) return share;
+  let othersBytes = -sessionBytes;
+  for (const hosted of serving.values()) othersBytes += hosted.sessionBytes;
+  return Math.max(share, limit - othersBytes);
+}
+
 /** A shard with its data. */
 export class HostedShard extends Sessions<Operation, Outcome, KvQuery, KvAnswer> {
   /** The shard's key/value store. */
   readonly store: KvMachine;
+  /** How much memory the shard's sessions may use, in bytes. The group sets it before each command. */
+  sessionAllowance: number | null = null;
 
   /** The first cluster version whose members can decode the results in the restored sessions. */
   #resultsSince = 0;
@@ -54,6 +70,10 @@ export class HostedShard extends Sessions<Operation, Outcome, KvQuery, KvAnswer>
 
   protected override restoredResult(result: Outcome): void {
     this.#resultsSince = Math.max(this.#resultsSince, sinceOfOutcome(result));
+  }
+
+  protected override get maxSessionBytes(): number | null {
+    return this.sessionAllowance;
   }
 
   /** Returns the shard's size as the group's quota counts it, in bytes. */

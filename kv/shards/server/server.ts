@@ -24,6 +24,8 @@ import { NodeOptionsError, type RaftNode } from "../../../raft/mod.ts";
 import { checkNode, invalidNodeOption, type NodeFindings, realPlatform } from "../../../raft/embed/open.ts";
 import type { Clock } from "../../../raft/ports/clock.ts";
 import { networkWith } from "../../../raft/ports/tls_network.ts";
+import { kvProtocol } from "../../protocol.ts";
+import { demandOf } from "../../../raft/service/server/admission.ts";
 import {
   type RequestHandler,
   serviceKinds,
@@ -203,6 +205,7 @@ export class ShardServer implements AsyncDisposable {
       readRequest: readGroupRequest,
       isCommand: (request) => request.kind === "shard" && request.request.kind === "execute",
       featureDelayMs: () => options.upgradeAfterMs ?? 0,
+      demandOf: (request) => request.kind === "shard" ? demandOf(request.request, kvProtocol) : null,
       machine: (clock) => machine = new ShardGroupMachine(group, () => wake(), { clock, fitBytes }),
       createHandler: (node) => {
         const server = new ShardServer(options, machine, node);

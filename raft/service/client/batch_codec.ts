@@ -3,9 +3,10 @@
  *
  * @module
  */
+import { requestTimeoutsSince } from "../../core/version.ts";
 import type { Batch } from "./calls.ts";
 import type { ClientSession } from "./client_session.ts";
-import { executeRequest, readRequest, waitRequest } from "../protocol.ts";
+import { executeRequest, readRequest, timedRequest, waitRequest } from "../protocol.ts";
 import { itemReader, itemsReader, type Reply, type ReplyItem } from "../replies.ts";
 import type { Protocol } from "../served_machine.ts";
 import type { BodyReader, BodyWriter } from "../../wire/rpc.ts";
@@ -27,8 +28,20 @@ export class BatchCodec<Command, Result, Query, Answer> {
     this.#readAnswer = itemReader(protocol.answer);
   }
 
-  /** Returns the request for a batch. `current` is the client's session, if it has one. */
-  requestOf(batch: Batch, kind: Exclude<Batch["kind"], "open">, current: ClientSession | null): BodyWriter {
+  /** Returns the request for a batch that is sent now. `current` is the client's session, if it has one. */
+  requestOf(
+    batch: Batch,
+    kind: Exclude<Batch["kind"], "open">,
+    current: ClientSession | null,
+    serverVersion = 0,
+  ): BodyWriter {
+    const request = this.#untimed(batch, kind, current);
+    const timeoutMs = batch.deadlineMs - batch.sentAtMs;
+    const isTimed = kind !== "wait" && serverVersion >= requestTimeoutsSince && timeoutMs < 2 ** 32;
+    return isTimed ? timedRequest(timeoutMs, request) : request;
+  }
+
+  #untimed(batch: Batch, kind: Exclude<Batch["kind"], "open">, current: ClientSession | null): BodyWriter {
     const { calls: { length }, firstSerial, session } = batch;
     if (kind === "wait") return waitRequest(batch.waitMs, batch.items());
     if (kind !== "commands") return readRequest(kind, length, batch.items());

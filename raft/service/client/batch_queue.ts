@@ -13,39 +13,60 @@ const maxWriters = 16;
 
 /** Batches that are not in flight. */
 export class BatchQueue {
+  readonly #urgent = new LinkedList<Batch>();
   readonly #toRetry = new LinkedList<Batch>();
   readonly #unsent = new LinkedList<Batch>();
-  /** In send order: batches to retry, then batches that were never sent. */
-  readonly lists: readonly LinkedList<Batch>[] = [this.#toRetry, this.#unsent];
+  /** In send order: urgent batches, batches to retry, then batches that were never sent. */
+  readonly lists: readonly LinkedList<Batch>[] = [this.#urgent, this.#toRetry, this.#unsent];
   /**
    * For each kind, the batch that still accepts calls. This is a plain object, because constantly adding and deleting
    * Map entries would slow down garbage collection; see {@link LinkedList}.
    */
-  readonly #collecting: { [Kind in BatchKind]?: Batch | undefined } = {};
+  readonly #collecting: { [Kind in BatchKind | "urgent"]?: Batch | undefined } = {};
   readonly #writers: CborWriter[] = [];
 
+  /** Whether no batch is waiting. */
+  get isEmpty(): boolean {
+    return this.lists.every(({ oldest }) => oldest === null);
+  }
+
   /** Returns the batch for the next call of a kind. With `isAlone`, the call gets a separate batch. */
-  batchFor(kind: BatchKind, isAlone: boolean): Batch {
+  batchFor(kind: BatchKind, isAlone: boolean, isUrgent: boolean): Batch {
     const { callsPerBatch, bytesPerBatch } = clientLimits;
-    const current = isAlone ? undefined : this.#collecting[kind];
+    const key = isUrgent ? "urgent" : kind;
+    const current = isAlone ? undefined : this.#collecting[key];
     if (current !== undefined && current.calls.length < callsPerBatch && current.writer.length < bytesPerBatch) {
       return current;
     }
     const batch = new Batch(kind, this.#writers.pop());
-    this.#collecting[kind] = isAlone ? undefined : batch;
-    this.#unsent.add(batch);
+    batch.isUrgent = isUrgent;
+    this.#collecting[key] = isAlone ? undefined : batch;
+    (isUrgent ? this.#urgent : this.#unsent).add(batch);
     return batch;
   }
 
   /** Queues a batch for a retry. */
   retry(batch: Batch): void {
-    this.#toRetry.add(batch);
+    (batch.isUrgent ? this.#urgent : this.#toRetry).add(batch);
   }
 
   /** Takes a batch out of one of the {@link lists}. The batch then accepts no further calls. */
   take(list: LinkedList<Batch>, batch: Batch): void {
     list.remove(batch);
-    if (this.#collecting[batch.kind] === batch) this.#collecting[batch.kind] = undefined;
+    const key = batch.isUrgent ? "urgent" : batch.kind;
+    if (this.#collecting[key] === batch) this.#collecting[key] = undefined;
+  }
+
+  /** Takes out the batches at the front of each list whose calls all have an outcome. */
+  takeSettled(): Batch[] {
+    const settled: Batch[] = [];
+    for (const list of this.lists) {
+      for (let batch = list.oldest; batch?.isSettled; batch = list.oldest) {
+        this.take(list, batch);
+        settled.push(batch);
+      }
+    }
+    return settled;
   }
 
   /** Reuses the buffer of a completed batch. */

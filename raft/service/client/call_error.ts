@@ -8,6 +8,8 @@
 export type CallErrorReason =
   /** No answer arrived in time. */
   | "timeout"
+  /** The cluster had too much work to answer in time. The outcome is always "notDone". */
+  | "overloaded"
   /** The caller's signal was aborted. */
   | "aborted"
   /** The client was closed. */

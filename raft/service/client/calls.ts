@@ -32,15 +32,14 @@ export class Call {
   begin = 0;
   end = 0;
   /**
-   * Whether the call has failed with the outcome "notDone", for example by timing out before it was sent. The caller
-   * then relies on the command never being executed. So if the batch is sent later, it contains null in place of this
-   * command.
+   * Whether the call has failed. If the batch is sent later, it contains null in place of this command. After the
+   * outcome "notDone", the caller relies on that. After "unknown", it saves work that nobody waits for.
    */
   isAbandoned = false;
   /** The cluster that the call is restricted to, if any. */
   scope: ClusterScope | undefined = undefined;
-  /** Whether a leader rejected the call because its disk is full. */
-  wasRejectedDiskFull = false;
+  /** What the cluster lacked when it last refused the call, if anything. */
+  shortage: "diskFull" | "overloaded" | null = null;
   /** Which server last refused the call, and why; empty if no server has. */
   lastRefusal = "";
   /** The servers that could not serve this long-poll query, if any. */
@@ -84,7 +83,7 @@ export class Call {
     if (this.isSettled) return;
     const { kind, mayHaveRun, isInFlight } = this.batch;
     const isUnknown = kind === "commands" && (mayHaveRun || isInFlight && reason !== "invalid");
-    this.isAbandoned = !isUnknown;
+    this.isAbandoned = true;
     this.settle(
       new CallError(isUnknown ? "unknown" : "notDone", reason, message, cause === undefined ? {} : { cause }),
     );
@@ -107,6 +106,8 @@ export class Batch implements Linked<Batch> {
   readonly calls: Call[] = [];
   /** The encoded calls. */
   readonly writer: CborWriter;
+  /** Whether the calls overtake others; see `Protocol.isUrgent`. */
+  isUrgent = false;
   /** Whether the batch may have been executed: it was sent, and the reply may have been lost. */
   mayHaveRun = false;
   /** Whether the batch has been sent and awaits its reply. */
@@ -156,6 +157,13 @@ export class Batch implements Linked<Batch> {
     return this.sentAtMs + this.waitMs;
   }
 
+  /** The earliest deadline of the calls without an outcome, in monotonic milliseconds; may be Infinity. */
+  get deadlineMs(): number {
+    let deadlineMs = Infinity;
+    for (const call of this.calls) if (!call.isSettled) deadlineMs = Math.min(deadlineMs, call.deadlineMs);
+    return deadlineMs;
+  }
+
   /** Whether all calls have an outcome. */
   get isSettled(): boolean {
     return this.calls.every((call) => call.isSettled);
@@ -188,6 +196,7 @@ export class Batch implements Linked<Batch> {
       call.batch = part;
       part.calls.push(call);
     }
+    part.isUrgent = this.isUrgent;
     part.mayHaveRun = this.mayHaveRun;
     part.session = this.session;
     part.firstSerial = this.firstSerial + from;

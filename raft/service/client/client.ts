@@ -18,8 +18,7 @@
  * without missing or repeating events. Long-poll queries use separate connections, can go to any node, and do not count
  * towards the limit on calls in flight. If the node that holds a query stops, the query is retried on another node.
  *
- * Calls have no individual timers. While calls are pending, a periodic scan checks their deadlines and keeps the
- * process alive. An idle client does not prevent the process from exiting.
+ * Under overload, calls wait in the client, and fail early if they cannot complete in time (`flow_control.ts`).
  *
  * @module
  */
@@ -28,13 +27,14 @@ import { ShapeError } from "../../encoding/fields.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { expectAddresses } from "../../ports/network.ts";
 import { BatchCodec, type BatchReply } from "./batch_codec.ts";
-import { batchesIn, BatchQueue } from "./batch_queue.ts";
+import { BatchQueue } from "./batch_queue.ts";
 import { Batch, type BatchKind, Call } from "./calls.ts";
 import { CallError, refusedByServer } from "./call_error.ts";
 import { ClientSession } from "./client_session.ts";
-import { timeoutScanMs, TimeoutScanner } from "./timeout_scanner.ts";
+import { FlowControl } from "./flow_control.ts";
+import { SessionRelease } from "./session_release.ts";
+import { PendingCalls } from "./pending_calls.ts";
 import {
-  clientLimits,
   type ClientSettings,
   maxCallBytes,
   type ServiceCallOptions,
@@ -45,7 +45,8 @@ import {
   timeoutProblem,
 } from "./options.ts";
 import { ClusterScope, replacedMessage } from "./cluster_scope.ts";
-import { LeaderLink, type Link } from "./leader_link.ts";
+import type { Link } from "./connector.ts";
+import { LeaderLink } from "./leader_link.ts";
 import { Refusals } from "./refusals.ts";
 import { KnownMembers } from "./server_choice.ts";
 import { openRequest } from "../protocol.ts";
@@ -53,12 +54,6 @@ import type { Protocol } from "../served_machine.ts";
 import { type Refusal, type Reply, type ReplyItem, replyReader } from "../replies.ts";
 import { maxOutstanding } from "../session_table.ts";
 import type { RpcOutcome } from "../../wire/rpc_client.ts";
-
-/**
- * Backoff time, in milliseconds, after a server reports overload. The actual pause is chosen at random between 50% and
- * 100% of this value.
- */
-const overloadPauseMs = 50;
 
 /** Reads the reply to {@link openRequest}. */
 const readOpened = replyReader((reader) => reader.unsigned());
@@ -78,26 +73,24 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   readonly #codec: BatchCodec<Command, Result, Query, Answer>;
   readonly #members: KnownMembers;
   readonly #link: LeaderLink;
-  readonly #scanner: TimeoutScanner;
+  readonly #pending: PendingCalls;
   /** A separate client for {@link wait}; created on first use. */
   #longPollClient: ServiceClient<Command, Result, Query, Answer> | null = null;
   /** See {@link spare}. */
   #spare: ServiceClient<Command, Result, Query, Answer> | null = null;
   readonly #queue = new BatchQueue();
-  /** The number of calls that have no outcome yet. */
-  #pendingCalls = 0;
+  readonly #flow: FlowControl;
+  readonly #release: SessionRelease<Result>;
   #session: ClientSession | null = null;
   /** The cluster in which the session is valid. */
   #scope = new ClusterScope();
   #isOpening = false;
   #isClosed = false;
+  #closing: Promise<unknown> | null = null;
   /** Whether {@link #sendAll} will run at the end of this turn. */
   #isSendingDue = false;
   /** Time of the first call in this turn, in monotonic milliseconds. It is valid only while #isSendingDue is true. */
   #turnMs = 0;
-  /** No batch is sent before this time, in monotonic milliseconds; 0 for no pause. */
-  #pausedUntilMs = 0;
-  #lastProgressMs = 0;
 
   /** `addresses` lists at least one node of the cluster, as `HOST:PORT`. The client connects at the first call. */
   constructor(
@@ -111,14 +104,20 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     this.#protocol = protocol;
     this.#options = settingsOf(options);
     this.#clock = this.#options.clock;
-    this.#scanner = new TimeoutScanner(this.#clock, () => this.#scan());
     this.#codec = new BatchCodec(protocol, this.#options.sendsTokenCommands === true);
     this.#link = new LeaderLink(addresses, this.#options, {
-      isWanted: () => this.#pendingCalls > 0,
+      isWanted: () => this.#pending.count > 0,
       onOpen: (link) => this.#connected(link),
-      onWrongAddresses: (reasons) => this.#calls().forEach((call) => call.fail("invalid", reasons)),
+      onWrongAddresses: (reasons) => this.#pending.calls().forEach((call) => call.fail("invalid", reasons)),
       members: this.#members,
     });
+    this.#flow = new FlowControl(this.#options.random);
+    this.#pending = new PendingCalls(this.#options, this.#queue, this.#link, this.#flow, () => {
+      // While no server can be reached, nothing else removes failed calls from the queue.
+      for (const batch of this.#queue.takeSettled()) this.#complete(batch);
+      this.#scheduleSending();
+    });
+    this.#release = new SessionRelease(this.#clock, protocol, () => this.#session, () => this.#link.current?.client);
   }
 
   /**
@@ -128,6 +127,16 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
    */
   get servers(): readonly string[] {
     return [...new Set([...this.#addresses, ...this.#members.reported])];
+  }
+
+  /**
+   * Whether this client's connection carries requests behind which an urgent call may be stuck.
+   *
+   * @internal
+   */
+  get isCrowded(): boolean {
+    const link = this.#link.current;
+    return link !== null && (link.client.pendingCalls ?? Infinity) > (link.inFlight.oldest?.isUrgent ? 1 : 0);
   }
 
   /** Executes a command exactly once. Rejects with a {@link CallError}. */
@@ -149,7 +158,8 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     convert?: (result: Result, command: Command, isRepeated: boolean) => unknown,
   ): Promise<unknown> {
     const isLong = this.#protocol.isLong?.(command) ?? false;
-    return this.#call("commands", this.#protocol.command, command, options, convert, isLong);
+    const isUrgent = this.#protocol.isUrgent?.(command) ?? false;
+    return this.#call("commands", this.#protocol.command, command, options, convert, isLong, isUrgent);
   }
 
   /** Runs a query. Rejects with a {@link CallError}. */
@@ -189,13 +199,22 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     return this.#spare ??= this.#newPart({ connect: connectSpare, onWaiting: undefined });
   }
 
-  /** Fails all pending calls and closes all connections. */
+  /** Fails all pending calls, and closes the session and all connections. */
   async [Symbol.asyncDispose](): Promise<void> {
+    await (this.#closing ??= this.#close());
+  }
+
+  #close(): Promise<unknown> {
     this.#isClosed = true;
-    this.#scanner.close();
-    for (const call of this.#calls()) call.fail("closed", "the client was closed");
-    const parts = [this.#longPollClient, this.#spare];
-    await Promise.all([this.#link.close(), ...parts.map((part) => part?.[Symbol.asyncDispose]())]);
+    this.#pending.scanner.close();
+    for (const call of [...this.#pending.calls(), ...this.#pending.turnedAway.calls]) {
+      call.fail("closed", "the client was closed");
+    }
+    // Closing the session could overtake a command in flight, which would otherwise still take effect.
+    const isWriting = this.#pending.batches().some(({ kind, isInFlight }) => kind === "commands" && isInFlight);
+    if (isWriting) this.#session = null;
+    const parts = [this.#longPollClient, this.#spare].map((part) => part?.[Symbol.asyncDispose]());
+    return Promise.all([this.#release.close(() => this.#link.close()), ...parts]);
   }
 
   /** Creates a sub-client. It has its own connection, but shares what this client knows about the cluster. */
@@ -212,6 +231,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     options: ServiceCallOptions & Partial<ServiceWaitOptions>,
     convert: ((outcome: Out, item: Item, isRepeated: boolean) => unknown) | undefined,
     isLong = false,
+    isUrgent = false,
   ): Promise<unknown> {
     return new Promise((resolve, reject) => {
       const { timeoutMs = this.#options.timeoutMs, signal } = options;
@@ -223,12 +243,14 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       const onAbort = signal === undefined ? null : (): void => {
         call.fail("aborted", "its signal was aborted", signal.reason);
       };
-      const batch = this.#queue.batchFor(kind, isLong);
+      const isRefused = !isUrgent &&
+        this.#flow.refuses(timeoutMs, this.#pending.count - this.#pending.turnedAway.calls.length, this.#turnMs);
+      const batch = isRefused ? this.#pending.turnedAway : this.#queue.batchFor(kind, isLong, isUrgent);
       const call = new Call(batch, item, sinceMs, timeoutMs, (outcome, isRepeated) => {
         if (onAbort !== null) signal?.removeEventListener("abort", onAbort);
         // While only long-poll queries are pending, the next timeout scan is scheduled for much later. Cancel that scan
         // when the last query ends, or its timer would keep the process alive.
-        if (--this.#pendingCalls === 0 && kind === "wait") this.#scanner.stop();
+        if (--this.#pending.count === 0 && kind === "wait") this.#pending.scanner.stop();
         if (outcome instanceof CallError) return reject(this.#options.explain?.(outcome, item) ?? outcome);
         if (convert === undefined) return resolve(outcome);
         try {
@@ -239,13 +261,14 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       });
       batch.waitMs = options.waitMs ?? 0;
       call.scope = options.scope;
-      const problem = batch.add(call, shape, item, maxCallBytes);
+      if (isRefused) batch.calls.push(call);
+      const problem = isRefused ? null : batch.add(call, shape, item, maxCallBytes);
       if (problem !== null) return reject(this.#error("notDone", "invalid", problem, item));
-      if (this.#pendingCalls++ === 0) this.#lastProgressMs = this.#turnMs;
+      if (this.#pending.count++ === 0) this.#pending.lastProgressMs = this.#turnMs;
       if (signal?.aborted) return onAbort?.();
       if (onAbort !== null) signal?.addEventListener("abort", onAbort, { once: true });
-      if (call.deadlineMs <= this.#turnMs) return this.#timeOut(call);
-      this.#scanner.repeat(this.#turnMs, call.deadlineMs);
+      if (call.deadlineMs <= this.#turnMs) return this.#pending.timeOut(call, this.#turnMs);
+      this.#pending.scanner.repeat(this.#turnMs, call.deadlineMs);
     });
   }
 
@@ -254,6 +277,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       if (!this.#scope.admits(server)) this.#resetSession();
       this.#scope.enter(server);
     }
+    this.#flow.forgetBase(this.#clock.monotonicMs());
     this.#scheduleSending();
   }
 
@@ -261,7 +285,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   #resetSession(): void {
     this.#scope = new ClusterScope();
     this.#session = null;
-    for (const batch of this.#batches()) {
+    for (const batch of this.#pending.batches()) {
       batch.session = 0;
       if (batch.kind === "commands" && (batch.mayHaveRun || batch.isInFlight)) {
         batch.fail("expired", replacedMessage);
@@ -281,20 +305,20 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   }
 
   #sendAll(): void {
-    if (this.#pendingCalls === 0 || this.#isClosed) return;
+    if (this.#pending.count === 0 || this.#isClosed) return;
     const link = this.#link.current;
     if (link === null) return this.#link.want();
     // A closing connection remains the current one until all its requests have an outcome.
-    if (!link.client.isOpen || this.#isPaused()) return;
-    while (link.inFlightCalls < clientLimits.maxInFlightCalls && link.inFlightBytes < clientLimits.maxInFlightBytes) {
-      const batch = this.#next(link);
-      if (batch === null) return;
-      this.#send(link, batch);
+    if (!link.client.isOpen) return;
+    const nowMs = this.#clock.monotonicMs();
+    for (let batch = this.#next(link, nowMs); batch !== null; batch = this.#next(link, nowMs)) {
+      this.#send(link, batch, nowMs);
     }
+    this.#flow.isBacklogged = !this.#queue.isEmpty && !this.#flow.isOpen(nowMs);
   }
 
   /** Takes the next batch to send; null if none can be sent now. */
-  #next(link: Link): Batch | null {
+  #next(link: Link, nowMs: number): Batch | null {
     const { server } = link.client;
     // A new server may not be the leader. So send it only one batch at a time, until a reply shows that it is in
     // contact with a leader.
@@ -302,11 +326,17 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     for (const list of this.#queue.lists) {
       if (list.oldest === null) continue;
       for (const batch of list) {
+        if (!batch.isUrgent && !this.#flow.isOpen(nowMs)) return null;
         if (isProbing && batch.kind !== "stale" && batch.kind !== "wait") continue;
         // The session has expired, so the cluster no longer knows whether the batch was executed.
         if (batch.mayHaveRun && batch.session !== 0 && batch.session !== this.#session?.id) this.#failExpired(batch);
+        const { kind } = batch;
+        // A command that may have run is sent until its deadline, because only a reply can tell its outcome.
+        const maySkip = !batch.isUrgent && !batch.mayHaveRun;
         for (const call of batch.calls) {
           if (server !== undefined && call.scope?.admits(server) === false) call.fail("expired", replacedMessage);
+          if (call.deadlineMs <= nowMs && kind !== "wait") this.#pending.timeOut(call, nowMs);
+          else if (maySkip && this.#flow.isHopeless(call, nowMs)) this.#pending.shed(call, nowMs);
         }
         const isWanted = !batch.isSettled;
         if (isWanted && batch.kind === "commands" && this.#options.sessions && !this.#ensureSerials(batch)) {
@@ -335,12 +365,13 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     return true;
   }
 
-  #send(link: Link, batch: Batch): void {
-    const { kind, calls: { length } } = batch;
+  #send(link: Link, batch: Batch, nowMs: number): void {
+    const { kind } = batch;
     batch.isInFlight = true;
-    batch.sentAtMs = this.#turnMs;
+    batch.sentAtMs = nowMs;
     link.inFlight.add(batch);
-    if (kind !== "wait") link.inFlightCalls += length;
+    this.#flow.sent(batch);
+    if (kind === "commands") this.#release.sent(batch);
     link.inFlightBytes += batch.writer.length;
     if (kind === "open") {
       link.client.call(openRequest, (outcome: RpcOutcome<Reply<number>>) => {
@@ -348,7 +379,8 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
         this.#received(link, batch, outcome, (id) => this.#opened(link, id));
       }, readOpened);
     } else {
-      link.client.call(this.#codec.requestOf(batch, kind, this.#session), (outcome: RpcOutcome<BatchReply>) => {
+      const request = this.#codec.requestOf(batch, kind, this.#session, link.client.version);
+      link.client.call(request, (outcome: RpcOutcome<BatchReply>) => {
         this.#received(link, batch, outcome, (items) => this.#done(link, batch, items));
       }, this.#codec.readerOf(batch));
     }
@@ -367,9 +399,10 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   ): void {
     batch.isInFlight = false;
     link.inFlight.remove(batch);
-    if (batch.kind !== "wait") link.inFlightCalls -= batch.calls.length;
     link.inFlightBytes -= batch.writer.length;
-    if (outcome.kind === "reply") this.#handleReply(link, batch, outcome.body, done);
+    const nowMs = this.#clock.monotonicMs();
+    this.#flow.ended(batch, outcome.kind === "reply" ? outcome.body.kind : null, nowMs);
+    if (outcome.kind === "reply") this.#handleReply(link, batch, outcome.body, done, nowMs);
     else {
       if (outcome.kind === "lost") batch.mayHaveRun = true;
       else if (link.client.isOpen) {
@@ -389,17 +422,18 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     else this.#queue.retry(batch);
   }
 
-  #handleReply<Done>(link: Link, batch: Batch, reply: Reply<Done>, done: (done: Done) => void): void {
-    const nowMs = this.#clock.monotonicMs();
+  #handleReply<Done>(link: Link, batch: Batch, reply: Reply<Done>, done: (done: Done) => void, nowMs: number): void {
     this.#link.answered(link, nowMs);
     if (reply.kind === "done") {
       // Any server can answer a stale read, so such an answer does not prove that the server is in contact with a
-      // leader.
-      if (batch.kind !== "stale") this.#link.confirm(link, nowMs, Math.max(0, nowMs - batch.dueMs));
-      this.#lastProgressMs = nowMs;
+      // leader. While a refused long poll goes from server to server, the link must keep backing off.
+      if (batch.kind !== "stale" && !batch.calls[0]?.refusals) {
+        this.#link.confirm(link, nowMs, Math.max(0, nowMs - batch.dueMs));
+      }
+      this.#pending.lastProgressMs = nowMs;
       return done(reply.done);
     }
-    this.#refused(link, batch, reply);
+    this.#refused(link, batch, reply, nowMs);
   }
 
   #done<Item>(link: Link, batch: Batch, items: readonly ReplyItem<Item>[]): void {
@@ -419,6 +453,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
         return this.#tryOtherServers(link, batch, item);
       } else call.settle(item);
     }
+    if (batch.kind === "commands") this.#release.received(items as readonly ReplyItem<Result>[]);
     this.#complete(batch, rest);
     for (const part of rest) {
       part.mayHaveRun = true;
@@ -447,19 +482,13 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       const isFirst = refusals.add(server, refusal);
       const { length } = refusals.remaining(servers);
       if (length === 0) call.settle(refusal);
-      else if (isFirst) this.#setRefusalDeadline(call, this.#clock.monotonicMs(), length);
+      else if (isFirst) this.#pending.setRefusalDeadline(call, this.#clock.monotonicMs(), length);
       if (!call.isSettled) this.#link.leave(link, refusals.next(servers, this.#members.unreachable));
     }
     this.#retry(batch);
   }
 
-  /** After a server has refused a query, sets the deadline by which `count` other servers must answer it. */
-  #setRefusalDeadline(call: Call, fromMs: number, count = 1): void {
-    call.timeoutMs = fromMs - call.startedMs + count * this.#options.attemptTimeoutMs;
-    this.#scanner.at(call.deadlineMs);
-  }
-
-  #refused(link: Link, batch: Batch, refusal: Refusal): void {
+  #refused(link: Link, batch: Batch, refusal: Refusal, nowMs: number): void {
     const { address } = link;
     switch (refusal.kind) {
       case "elsewhere":
@@ -474,7 +503,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
         );
         return this.#link.leave(link, refusal.address);
       case "expired":
-        this.#link.confirm(link, this.#clock.monotonicMs(), 0);
+        this.#link.confirm(link, nowMs, 0);
         if (batch.session === this.#session?.id) this.#session = null;
         if (batch.mayHaveRun) return this.#failExpired(batch);
         batch.session = 0;
@@ -495,7 +524,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       case "forbidden":
         if (batch.kind !== "open") return this.#failInvalid(batch, "forbidden", refusal.message);
         // Without a session no command can be executed.
-        for (const call of this.#calls()) {
+        for (const call of this.#pending.calls()) {
           const { kind, isInFlight } = call.batch;
           if (kind === "commands" && !isInFlight) call.fail("forbidden", refusal.message);
         }
@@ -504,10 +533,12 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
         return this.#tryOtherServers(link, batch, new CallError("notDone", "tooManyWaiting", refusal.message));
       case "overloaded":
       case "diskFull":
-        for (const call of batch.calls) call.wasRejectedDiskFull = refusal.kind === "diskFull";
+        for (const call of batch.calls) call.shortage = refusal.kind;
+        if (refusal.kind === "overloaded") this.#pending.shedRefused(batch, nowMs);
         this.#retry(batch);
         this.#link.setWaitReason(refusal.kind, address, refusal.message);
-        return this.#pauseSending();
+        this.#flow.pause(nowMs);
+        return this.#pending.scanner.at(this.#flow.pausedUntilMs);
       default:
         if (refusal.kind === "unknown") batch.mayHaveRun = true;
         else for (const call of batch.calls) call.lastRefusal = `${address} says: ${refusal.message}`;
@@ -533,64 +564,8 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     batch.isComplete = true;
   }
 
-  #pauseSending(): void {
-    const nowMs = this.#clock.monotonicMs();
-    this.#pausedUntilMs = nowMs + overloadPauseMs * (0.5 + 0.5 * this.#options.random.next());
-    this.#scanner.at(this.#pausedUntilMs);
-  }
-
-  #isPaused(): boolean {
-    if (this.#pausedUntilMs > 0 && this.#clock.monotonicMs() >= this.#pausedUntilMs) this.#pausedUntilMs = 0;
-    return this.#pausedUntilMs > 0;
-  }
-
   #error(outcome: CallError["outcome"], reason: CallError["reason"], message: string, item: unknown): Error {
     const error = new CallError(outcome, reason, message);
     return this.#options.explain?.(error, item) ?? error;
-  }
-
-  #timeOut(call: Call): void {
-    if (call.wasRejectedDiskFull) return call.fail("diskFull", "the leader's disk is full");
-    if (call.refusals !== null) {
-      // Some servers have refused this long-poll query. But the current server may have accepted the query, and may
-      // still be waiting for an answer to become available. In that case, extend the deadline past the query's wait
-      // time.
-      const { isInFlight, dueMs } = call.batch;
-      if (isInFlight && this.#clock.monotonicMs() < dueMs) return this.#setRefusalDeadline(call, dueMs);
-      return call.settle(call.refusals.last);
-    }
-    const cause = this.#options.unavailableReason?.() || call.lastRefusal || this.#link.timeoutDetail;
-    const within = `no answer within ${Math.round(call.timeoutMs)} ms`;
-    call.fail("timeout", cause === "" ? within : `${within}; ${cause}`);
-  }
-
-  #batches(): Batch[] {
-    return batchesIn([...this.#queue.lists, ...this.#link.links.map(({ inFlight }) => inFlight)]);
-  }
-
-  /** Returns all calls without an outcome. */
-  #calls(): Call[] {
-    return this.#batches().flatMap(({ calls }) => calls.filter(({ isSettled }) => !isSettled));
-  }
-
-  /** Fails calls that have timed out, and disconnects from unresponsive servers. */
-  #scan(): void {
-    const nowMs = this.#clock.monotonicMs();
-    let nextMs = Infinity;
-    let oldestMs = Infinity;
-    for (const call of this.#calls()) {
-      if (call.deadlineMs <= nowMs) this.#timeOut(call);
-      // A long-poll query is not late until its wait time has passed.
-      const dueMs = call.batch.isInFlight ? Math.max(nowMs, call.batch.dueMs) : nowMs;
-      nextMs = Math.min(nextMs, call.deadlineMs, dueMs + timeoutScanMs);
-      if (dueMs === nowMs) oldestMs = Math.min(oldestMs, call.startedMs);
-    }
-    this.#link.checkSilence(nowMs);
-    if (oldestMs < nowMs) this.#link.notify(nowMs, oldestMs, Math.max(oldestMs, this.#lastProgressMs));
-    this.#scheduleSending();
-    if (this.#pausedUntilMs > nowMs && this.#pausedUntilMs < nextMs) nextMs = this.#pausedUntilMs;
-    if (this.#pendingCalls === 0) this.#scanner.stop();
-    else if (oldestMs === Infinity) this.#scanner.pauseUntil(nextMs);
-    else this.#scanner.repeat(nowMs, nextMs);
   }
 }

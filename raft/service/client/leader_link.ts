@@ -7,6 +7,10 @@
  * exponentially, to avoid flooding a struggling cluster. A connection to a server that is not the leader is *drained*
  * instead of being closed at once: it stays open until the requests sent on it have been answered.
  *
+ * After a leader's crash, all clients search at once, and each TLS handshake costs a server milliseconds. So a search
+ * opens only one connection to each server. A slow dial is not restarted: it continues while the next server is tried.
+ * A drained connection is *parked* for the next round. The search ends when a server proves that it has a leader.
+ *
  * When the leader's host crashes, the connections to it stay open, but no replies arrive. So when a server is silent,
  * the link asks another server who the leader is.
  *
@@ -20,24 +24,13 @@ import { Backoff, type Timer } from "../../ports/clock.ts";
 import { messageOf } from "../../ports/file_system.ts";
 import type { Network } from "../../ports/network.ts";
 import { networkWith } from "../../ports/tls_network.ts";
-import type { Batch } from "./calls.ts";
-import { LinkedList } from "../../collections/linked_list.ts";
-import {
-  type ClientSettings,
-  type ClientWaiting,
-  type Connect,
-  noticeMs,
-  notifyWaiting,
-  type ServerConnection,
-  type WaitingReason,
-} from "./options.ts";
-import { findRival } from "./cluster_survey.ts";
+import { addressStaggerMs } from "../../ports/race.ts";
+import { askTimeoutMs, Connector, type Link, NotInClusterError } from "./connector.ts";
+import { type ClientSettings, type ClientWaiting, noticeMs, notifyWaiting, type WaitingReason } from "./options.ts";
 import { WrongAddresses } from "./wrong_addresses.ts";
 import { statusRequest } from "../protocol.ts";
 import { AdaptiveTimeout, type KnownMembers, ServerList } from "./server_choice.ts";
 import { askStatus, readStatus } from "../status.ts";
-import { GrowingTimeout } from "../../wire/dial.ts";
-import { RpcClient } from "../../wire/rpc_client.ts";
 
 /** The minimum and maximum backoff after a round, in milliseconds. */
 const minPauseMs = 10;
@@ -52,39 +45,11 @@ const silencesPerAnswer = 5;
 /** Interval, in milliseconds, at which the client refreshes the member list from a responsive server. */
 const refreshMs = 5_000;
 
-/**
- * Timeout, in milliseconds, for asking another server who the leader is. It applies separately to connecting and to
- * waiting for the reply, and is long enough for an election to finish.
- */
-const askTimeoutMs = 600;
-
-/** The longest dial timeout, as a multiple of `attemptTimeoutMs`. */
-const maxDialTimeoutFactor = 4;
-
-/** A connection and its unanswered requests. */
-export interface Link {
-  /** The server's address. */
-  readonly address: string;
-  /** The connection. */
-  readonly client: ServerConnection;
-  /** Unanswered requests, in the order of sending. */
-  readonly inFlight: LinkedList<Batch>;
-  /** The number of calls in the unanswered requests, and their total size in bytes. */
-  inFlightCalls: number;
-  inFlightBytes: number;
-  /** Whether this server has sent a reply that it could only send while in contact with a leader. */
-  isConfirmed: boolean;
-  /**
-   * The time of the server's last *progress*, in monotonic milliseconds. Progress is any reply that proves that the
-   * server is in contact with a leader. The initial value is the time at which the connection was opened.
-   */
-  lastProgressMs: number;
-  /**
-   * Tracks a reply that is still arriving: when the client last noticed new bytes, and how many bytes the connection
-   * has received in total.
-   */
-  lastBytesMs: number;
-  receivedBytes: number;
+/** A dial in progress. */
+interface Dial {
+  readonly abort: AbortController;
+  /** Resolves when the dial has ended. */
+  readonly ended: Promise<void>;
 }
 
 /** The client that owns a {@link LeaderLink}. */
@@ -111,19 +76,21 @@ export class LeaderLink {
   #current: Link | null = null;
   /** Aborted by {@link close}. */
   readonly #closing = new AbortController();
-  #dialling: Promise<void> | null = null;
+  readonly #connector: Connector;
+  /** The dials in progress, by address. */
+  readonly #dials = new Map<string, Dial>();
+  /** Idle connections that the search for the leader may use again, by address. */
+  readonly #parked = new Map<string, Link>();
   /** The pending request that asks another server for the leader. */
   #asking: Promise<void> | null = null;
   /** How long the client waits for a silent server. */
   readonly #timeout: AdaptiveTimeout;
-  /** The dial timeout, and the number of dials that have timed out since a server last answered. */
-  readonly #dialTimeout: GrowingTimeout;
-  #dialTimeouts = 0;
   /**
    * How often each address was dialled since the last progress. A host name may resolve to several IP addresses. This
    * count selects the IP address to try first, so that successive dials rotate through them.
    */
-  readonly #dials = new Map<string, number>();
+  readonly #dialCounts = new Map<string, number>();
+  /** No further server is tried until this timer fires: the link is backing off, or waiting for a dial. */
   #pause: Timer | null = null;
   readonly #pauses: Backoff;
   /** The leader hint: the server to try next, if any. */
@@ -150,11 +117,11 @@ export class LeaderLink {
     this.#owner = owner;
     this.#waitReason = { reason: "connecting", server: addresses[0] ?? "", detail: "" };
     this.#timeout = new AdaptiveTimeout(attemptTimeoutMs);
-    this.#dialTimeout = new GrowingTimeout(attemptTimeoutMs, maxDialTimeoutFactor * attemptTimeoutMs);
     this.#pauses = new Backoff(minPauseMs, maxPauseMs, random);
     // Clients should not all start with the same server.
     this.#servers = new ServerList(addresses, Math.floor(random.next() * addresses.length), owner.members);
     this.#wrong = new WrongAddresses(addresses);
+    this.#connector = new Connector(settings, this.#network, this.#servers);
   }
 
   /** The connection to send on; null if there is none. */
@@ -186,12 +153,19 @@ export class LeaderLink {
     return this.#draining.size === 0 ? current : [...current, ...this.#draining];
   }
 
-  /** Connects, unless a connection is open or being opened. */
+  /** Tries the next server, unless a connection is open or it is too early. */
   want(): void {
-    if (this.#isClosed || this.#current !== null || this.#dialling !== null || this.#pause !== null) return;
+    if (this.#isClosed || this.#current !== null || this.#pause !== null) return;
     const hint = this.#hint;
     this.#hint = null;
-    this.#dialling = this.#dial(hint ?? this.#servers.next(), hint !== null);
+    const address = hint ?? this.#nextServer();
+    const parked = this.#parked.get(address);
+    this.#parked.delete(address);
+    if (parked?.client.isOpen && this.#connector.isInCluster(address, parked.client)) return this.#use(parked);
+    parked?.client.close("the server is in another cluster");
+    if (this.#dials.has(address)) return void this.#wantAfter(addressStaggerMs);
+    const abort = new AbortController();
+    this.#dials.set(address, { abort, ended: this.#dial(address, hint !== null, abort.signal) });
   }
 
   /**
@@ -202,7 +176,7 @@ export class LeaderLink {
     const { server } = link.client;
     // Use the member list from the handshake only if the handshake was recent. Otherwise a periodic refresh may have
     // fetched a newer list.
-    const isFresh = !link.isConfirmed && nowMs - link.lastProgressMs < refreshMs;
+    const isFresh = !link.isConfirmed && nowMs - link.openedMs < refreshMs;
     if (isFresh && server !== undefined) this.#servers.setMembers(server.clusterId, server.addresses);
     if (!link.isConfirmed && server !== undefined) this.#servers.settle(server.clusterId);
     link.isConfirmed = true;
@@ -210,7 +184,8 @@ export class LeaderLink {
     if (link !== this.#current) return;
     this.#timeout.answered(tookMs, nowMs);
     this.#tries = 0;
-    if (this.#dials.size > 0) this.#dials.clear();
+    if (this.#dialCounts.size > 0) this.#dialCounts.clear();
+    if (this.#dials.size + this.#parked.size > 0) this.#endSearch("the client has found another server");
     this.#lastingReason = null;
     this.#pauses.reset();
     this.#servers.found();
@@ -241,15 +216,14 @@ export class LeaderLink {
     if (link !== this.#current) return;
     this.#current = null;
     if (link.inFlight.oldest !== null) this.#draining.add(link);
-    else link.client.close("the client has switched to another server");
+    else this.#park(link);
     if (hint !== null && hint !== link.address) this.#hint = hint;
     this.#tryNext();
   }
 
-  /** Called when a request was answered or lost. Closes a draining connection after its last request. */
+  /** Called when a request was answered or lost. Parks a draining connection after its last request. */
   settled(link: Link): void {
-    if (link.inFlight.oldest !== null || !this.#draining.delete(link)) return;
-    link.client.close("the client has switched to another server");
+    if (link.inFlight.oldest === null && this.#draining.delete(link)) this.#park(link);
   }
 
   /**
@@ -306,10 +280,10 @@ export class LeaderLink {
   /** Closes all connections and stops dialling. */
   async close(): Promise<void> {
     this.#closing.abort(new Error("the client was closed"));
-    this.#pause?.cancel();
-    this.#pause = null;
+    this.#cancelPause();
+    this.#endSearch("the client was closed");
     for (const link of this.links) link.client.close("the client was closed");
-    await Promise.all([this.#dialling, this.#asking]);
+    await Promise.all([...[...this.#dials.values()].map(({ ended }) => ended), this.#asking]);
   }
 
   get #isClosed(): boolean {
@@ -343,148 +317,109 @@ export class LeaderLink {
     link.client.close(`${leader.id} leads`);
   }
 
-  async #dial(address: string, isHint: boolean): Promise<void> {
-    const { clock, clusterName, token, connect } = this.#settings;
+  /** Returns the next server of the round, preferring one that is not being dialled. */
+  #nextServer(): string {
+    let address = this.#servers.next();
+    for (let left = this.#dials.size; left > 0 && this.#dials.has(address); left--) address = this.#servers.next();
+    return address;
+  }
+
+  async #dial(address: string, isHint: boolean, signal: AbortSignal): Promise<void> {
+    const { clock, attemptTimeoutMs, connect } = this.#settings;
     // Report "connecting" only for the first attempt. On later attempts, the reason for the last failure is more
     // informative.
-    if (this.#tries === 0) this.setWaitReason("connecting", address, "");
-    let link: Link | null = null;
+    if (this.#tries === 0 && this.#dials.size === 0) this.setWaitReason("connecting", address, "");
     const startedMs = clock.monotonicMs();
-    const firstIp = this.#dials.get(address) ?? 0;
-    this.#dials.set(address, firstIp + 1);
-    const timing = { ...this.#dialTimeout.timing, firstIp };
-    try {
-      const connectOptions: Parameters<Connect>[1] = {
-        ...timing,
-        signal: this.#closing.signal,
-        onClosed: (reason) => {
-          if (link !== null) this.#onClosed(link, reason);
-        },
-      };
-      const client = connect === undefined
-        ? await RpcClient.connect(this.#network, address, { clock, clusterName, token, ...connectOptions })
-        : await connect(address, connectOptions);
-      this.#dialTimeouts = 0;
-      this.#wrong.connected(address);
-      if (clock.monotonicMs() - startedMs < this.#settings.attemptTimeoutMs) this.#dialTimeout.reset();
-      if (client.server?.clusterId === "") return this.#dialled(await this.#askWhyWaiting(address, client));
-      const others = this.#servers.unverified(address, client.server?.addresses ?? []);
-      if (others.length > 0 && connect === undefined) await this.#verify(address, client, others);
-      this.#checkServer(address, client);
-      if (isHint || this.#lastingReason?.server === address) this.#lastingReason = null;
-      link = {
-        address,
-        client,
-        inFlight: new LinkedList(),
-        inFlightCalls: 0,
-        inFlightBytes: 0,
-        isConfirmed: false,
-        lastProgressMs: clock.monotonicMs(),
-        lastBytesMs: clock.monotonicMs(),
-        receivedBytes: client.receivedBytes ?? 0,
-      };
-    } catch (error) {
-      this.#servers.failed(address, clock.monotonicMs() - startedMs);
-      if (this.#dialTimeout.isUsedUp(clock.monotonicMs() - startedMs)) this.#noteDialTimeout();
-      this.setWaitReason("unreachable", address, messageOf(error));
+    const firstIp = this.#dialCounts.get(address) ?? 0;
+    this.#dialCounts.set(address, firstIp + 1);
+    // Another server is of little use if this one is known to lead, or if it is already busy with the handshake.
+    let pause = this.#wantAfter(isHint ? attemptTimeoutMs : Math.min(addressStaggerMs, attemptTimeoutMs));
+    const onReached = (): void => {
+      if (this.#pause === pause) pause = this.#wantAfter(startedMs + attemptTimeoutMs - clock.monotonicMs());
+    };
+    const fail = (problem: string): void =>
+      this.#unreachable(address, isHint, clock.monotonicMs() - startedMs, problem);
+    const overdue = connect === undefined
+      ? clock.after(
+        attemptTimeoutMs,
+        () => fail(`Cannot connect to ${address}: no answer within ${attemptTimeoutMs} ms`),
+      )
+      : null;
+    const onClosed = (link: Link, reason: string): void => this.#onClosed(link, reason);
+    const link = await this.#connector.open(address, { firstIp, signal, onReached, onClosed }).catch((error) => {
+      if (signal.aborted) return;
+      if (error instanceof NotInClusterError) {
+        this.#reached(address);
+        this.#lastingReason = this.#waitReason = { reason: "unavailable", server: address, detail: error.message };
+        return;
+      }
+      fail(messageOf(error));
       // Once the client has reached its cluster, this is an outage like any other: a proxy may answer for a stopped
       // node.
       const reasons = this.#wrong.failed(address, error);
       if (reasons !== null && this.#owner.members.clusterId === "") this.#owner.onWrongAddresses(reasons);
-      if (isHint) {
-        const detail = `the leader is at ${address}, which this client cannot reach: ${this.#waitReason.detail}`;
-        this.#lastingReason = this.#waitReason = { reason: "unreachable", server: address, detail };
-      }
-    }
-    this.#dialled(link);
-  }
-
-  /**
-   * Counts a dial that has timed out. The dial timeout grows only after a whole round of timeouts. Otherwise a single
-   * dead host would increase the timeout, and the client would take longer to move on to the other servers.
-   */
-  #noteDialTimeout(): void {
-    if (++this.#dialTimeouts < this.#servers.roundSize) return;
-    this.#dialTimeouts = 0;
-    this.#dialTimeout.grow();
-  }
-
-  #dialled(link: Link | null): void {
-    this.#dialling = null;
-    if (this.#isClosed) link?.client.close("the client was closed");
-    else if (link === null || !link.client.isOpen) this.#tryNext();
-    else {
-      this.#current = link;
-      this.#owner.onOpen(link);
-    }
-  }
-
-  /**
-   * Closes the connection to a server that is not in a cluster yet, and records why the server is waiting. The client
-   * learns a server's cluster id only from the handshake. If the connection stayed open, the server might later join
-   * any cluster, and the client would not know which cluster its session belongs to.
-   */
-  async #askWhyWaiting(address: string, client: ServerConnection): Promise<null> {
-    client.close("the server is in no cluster yet");
-    const { attemptTimeoutMs: timeoutMs } = this.#settings;
-    const options = { ...this.#settings, network: this.#network, signal: this.#closing.signal, timeoutMs };
-    const detail = await askStatus(address, options).then(({ waiting }) => waiting, messageOf);
-    this.#servers.reached(address);
-    this.setWaitReason("unavailable", address, detail || "this server is in no cluster yet");
-    this.#lastingReason = this.#waitReason;
-    return null;
-  }
-
-  /**
-   * Checks that a server belongs to the right cluster. The check counts at how many of the client's configured
-   * addresses each cluster answers. Throws if another cluster has a higher count than this server's cluster. In a tie,
-   * throws only if the client has already chosen the other cluster.
-   */
-  async #verify(address: string, client: ServerConnection, others: readonly string[]): Promise<void> {
-    const { server } = client;
-    const { clock, clusterName, chosen } = this.#settings;
-    if (server === undefined || server.clusterId === chosen.clusterId) return;
-    const rival = await findRival(server, others, async (other, decided) => {
-      const signal = AbortSignal.any([decided, this.#closing.signal]);
-      const asked = await RpcClient.connect(this.#network, other, {
-        clock,
-        clusterName,
-        timeoutMs: askTimeoutMs,
-        signal,
-      });
-      asked.close();
-      return asked.server;
     });
-    if (rival !== null) {
-      const found = `${address} is in cluster ${server.clusterId}, but cluster ${rival.clusterId} answers at ` +
-        rival.addresses.join(", ");
-      if (rival.isLarger || rival.clusterId === chosen.clusterId) {
-        client.close("the server is in another cluster");
-        throw new Error(`${found}; check the data directory of ${address}`);
-      }
-      console.warn(
-        `Balsa: ${found}. This client uses cluster ${server.clusterId}. Give the client addresses from only one cluster`,
-      );
-    }
-    chosen.clusterId = server.clusterId;
+    overdue?.cancel();
+    this.#dials.delete(address);
+    if (signal.aborted) return link?.client.close(messageOf(signal.reason));
+    if (link?.client.isOpen) return this.#opened(link, isHint, link.openedMs - startedMs);
+    if (this.#current === null && (this.#pause === pause || this.#pause === null)) this.#tryNext();
   }
 
-  /** Checks a new connection. Throws if the server is in another cluster. */
-  #checkServer(address: string, client: ServerConnection): void {
-    const { server } = client;
-    if (server !== undefined) {
-      if (!this.#servers.isInCluster(address, server.clusterId, server.origin?.formerIds)) {
-        client.close("the server is in another cluster");
-        throw new Error(`${address} is in another cluster (${server.clusterId}), not the one that this client uses`);
-      }
-      this.#servers.addMembers(server.clusterId, server.addresses);
-      this.#refreshedMs = this.#settings.clock.monotonicMs();
-    }
+  #reached(address: string): void {
     this.#servers.reached(address);
+    // The addresses of a shard's client are only names, which its `connect` resolves.
+    if (this.#settings.connect === undefined) this.#wrong.connected(address);
+  }
+
+  #unreachable(address: string, isHint: boolean, tookMs: number, problem: string): void {
+    this.#servers.failed(address, tookMs);
+    this.setWaitReason("unreachable", address, problem);
+    if (!isHint) return;
+    const detail = `the leader is at ${address}, which this client cannot reach: ${problem}`;
+    this.#lastingReason = this.#waitReason = { reason: "unreachable", server: address, detail };
+  }
+
+  #opened(link: Link, isHint: boolean, tookMs: number): void {
+    const { address, openedMs } = link;
+    this.#reached(address);
+    this.#refreshedMs = openedMs;
+    // A server that was slow in the handshake will be slow to answer. Asking others about it would add more handshakes.
+    this.#timeout.recordFalseAlarm(tookMs, openedMs);
+    if (isHint || this.#lastingReason?.server === address) this.#lastingReason = null;
+    if (this.#current === null) return this.#use(link);
+    this.#parked.get(address)?.client.close("the client has a newer connection");
+    this.#parked.set(address, link);
+  }
+
+  #use(link: Link): void {
+    this.#cancelPause();
+    this.#current = link;
+    this.#owner.onOpen(link);
+  }
+
+  /** Keeps a drained connection for the next round if that is of use, and closes it otherwise. */
+  #park(link: Link): void {
+    const { address, client } = link;
+    // An address that is not a member's own may stand for several servers, so the next dial may reach another one.
+    const isOfUse = client.server?.addresses.includes(address) && !this.#current?.isConfirmed;
+    if (!isOfUse || this.#parked.has(address) || this.#isClosed) {
+      return client.close("the client has switched to another server");
+    }
+    link.isConfirmed = false;
+    this.#parked.set(address, link);
+  }
+
+  /** Aborts the dials, and closes the parked connections. */
+  #endSearch(reason: string): void {
+    for (const { abort } of this.#dials.values()) abort.abort(new Error(reason));
+    for (const { client } of this.#parked.values()) client.close(reason);
+    this.#parked.clear();
   }
 
   #onClosed(link: Link, reason: string): void {
     this.#draining.delete(link);
+    if (this.#parked.get(link.address) === link) this.#parked.delete(link.address);
     if (link !== this.#current) return;
     this.#current = null;
     if (this.#isClosed) return;
@@ -496,16 +431,23 @@ export class LeaderLink {
   #tryNext(): void {
     if (this.#isClosed) return;
     this.#tries++;
-    const isEndOfRound = this.#tries % this.#servers.roundSize === 0;
-    if (!isEndOfRound) {
-      if (this.#owner.isWanted()) this.want();
-      return;
-    }
+    this.#cancelPause();
+    if (this.#tries % this.#servers.roundSize === 0) this.#wantAfter(this.#pauses.next());
+    else if (this.#owner.isWanted()) this.want();
+  }
+
+  /** Tries no further server for `delayMs`. */
+  #wantAfter(delayMs: number): Timer {
     this.#pause?.cancel();
-    this.#pause = this.#settings.clock.after(this.#pauses.next(), () => {
+    return this.#pause = this.#settings.clock.after(delayMs, () => {
       this.#pause = null;
       if (this.#owner.isWanted()) this.want();
     });
+  }
+
+  #cancelPause(): void {
+    this.#pause?.cancel();
+    this.#pause = null;
   }
 }
 

@@ -20,7 +20,7 @@ export const maxCallBytes: number = 1.25 * 1024 * 1024;
 
 /** Limits on batch size and on data in flight. */
 export const clientLimits: Readonly<
-  Record<"callsPerBatch" | "bytesPerBatch" | "maxInFlightCalls" | "maxInFlightBytes", number>
+  Record<"callsPerBatch" | "bytesPerBatch" | "maxInFlightCalls", number>
 > = defineThresholds("client", {
   /**
    * A batch accepts no more calls once it has this many calls or bytes, so that a request stays far below the frame
@@ -28,12 +28,8 @@ export const clientLimits: Readonly<
    */
   callsPerBatch: { normal: 256, tiny: 2 },
   bytesPerBatch: { normal: 64 * 1024, tiny: 64 },
-  /**
-   * Maximum number of calls and bytes in flight on a connection. Further calls wait until replies free up capacity. The
-   * limits can be exceeded by at most one batch.
-   */
+  /** Maximum number of calls in flight, which can be exceeded by one batch; see also `flow_control.ts`. */
   maxInFlightCalls: { normal: 2048, tiny: 2 },
-  maxInFlightBytes: { normal: 16 * 1024 * 1024, tiny: 256 },
 });
 
 /** Options of one call. */
@@ -96,6 +92,10 @@ export interface ServerConnection extends Pick<RpcClient, "isOpen" | "call" | "c
    * silent server. A connection may omit this field if its replies are always short.
    */
   readonly receivedBytes?: number;
+  /** The highest cluster version that the server supports, if known. */
+  readonly version?: number;
+  /** The number of unanswered requests, including those of other clients that share the connection. */
+  readonly pendingCalls?: number;
   /**
    * Present only in a sharded store, where a router chooses the server. It holds the address of the chosen server, and
    * the addresses of all servers in that server's shard group.
@@ -106,6 +106,8 @@ export interface ServerConnection extends Pick<RpcClient, "isOpen" | "call" | "c
 interface ConnectOptions {
   /** Total timeout for connecting and for the handshake, in milliseconds. */
   readonly timeoutMs: number;
+  /** Called when the host has accepted the connection, before the handshake. */
+  readonly onReached?: () => void;
   /** Aborts the attempt. */
   readonly signal: AbortSignal;
   /** Called once, after the connection has closed and the outcomes of all its calls have been reported. */

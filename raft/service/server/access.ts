@@ -97,13 +97,15 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
     command: SessionCommand<Command>,
     entry: Uint8Array,
     callback: (outcome: SubmitOutcome<SessionResult<Result> | Refusal>) => void,
+    timeoutMs?: number,
   ): void {
     const { served, node } = this.#options;
     if (node.state !== "running") return served.submit(command, entry, callback);
     const isLeader = node.leader === node.id;
     if (isLeader && this.#isCurrent) {
       const refusal = this.#checkCommand(command);
-      return refusal === null ? served.submit(command, entry, callback) : callback({ kind: "done", result: refusal });
+      if (refusal !== null) return callback({ kind: "done", result: refusal });
+      return served.submit(command, entry, callback, timeoutMs);
     }
     // A follower must not pass the command to `served` and rely on `served` to refuse it. The node might become the
     // leader in the meantime, and `served` would then run the command unchecked.

@@ -9,7 +9,6 @@
  *
  * @module
  */
-import type { CborValue } from "../../encoding/cbor.ts";
 import type { NotDoneReason, ReadOutcome, SubmitOutcome } from "../../node/errors.ts";
 import type { RaftNode } from "../../node/node.ts";
 import { currentVersion } from "../../node/state_machine.ts";
@@ -20,18 +19,18 @@ import { doneToCbor, itemReply, listReply, type Refusal, refusalReply } from "..
 import { type ServiceStatus, statusToCbor } from "../status.ts";
 import { tokensResult } from "../tokens.ts";
 import { chunkReply, type ViewChunk, type Views } from "../views.ts";
-import type { BodyWriter } from "../../wire/rpc.ts";
-import { failWith, type RpcServerConnection } from "../../wire/rpc_server.ts";
+import { failWith, type Respond, type RpcServerConnection } from "../../wire/rpc_server.ts";
 
 /** The backend that serves requests. It is either a replicated state machine or a part of one, such as a shard. */
 export interface Served<Command, Result, Query, Answer> {
   /** The machine on this node. */
   readonly machine: Pick<ServedMachine<Command, Result, Query, Answer>, "protocol" | "waiting">;
-  /** Executes a command; `entry` is the encoded command. */
+  /** Executes a command; `entry` is the encoded command. It need not start after `timeoutMs` milliseconds. */
   submit(
     command: SessionCommand<Command>,
     entry: Uint8Array,
     callback: (outcome: SubmitOutcome<SessionResult<Result> | Refusal>) => void,
+    timeoutMs?: number,
   ): void;
   /** Answers queries once the state is as recent as `consistency` demands. */
   read(
@@ -53,7 +52,6 @@ export interface Served<Command, Result, Query, Answer> {
   readonly views?: Pick<Views<Query>, "first" | "next"> | undefined;
 }
 
-type Respond = (reply: CborValue | BodyWriter) => void;
 type Request<Command, Query, Kind> = Extract<ServiceRequest<Command, Query>, { readonly kind: Kind }>;
 
 /**
@@ -118,7 +116,7 @@ function view<Command, Result, Query, Answer>(
 
 function execute<Command, Result, Query, Answer>(
   served: Served<Command, Result, Query, Answer>,
-  { command, entry }: Request<Command, Query, "execute">,
+  { command, entry, timeoutMs }: Request<Command, Query, "execute">,
   respond: Respond,
   clientVersion: number,
 ): void {
@@ -142,7 +140,7 @@ function execute<Command, Result, Query, Answer>(
     } else if (result.kind === "tokens") respond(listReply(result.results, tokensResult));
     else if (result.kind === "opened") respond(doneToCbor(result.session));
     else if (result.kind !== "changes") respond(refusalReply(result));
-  });
+  }, timeoutMs);
 }
 
 /**

@@ -22,6 +22,7 @@ import {
 } from "../../embed/open.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { Access, type AccessOptions } from "./access.ts";
+import { Admission, type Demand, demandOf } from "./admission.ts";
 import { ServiceClient } from "../client/client.ts";
 import type { LogCommand, SpeculativeEntry } from "./changes_entry.ts";
 import type { ServiceClientOptions } from "../client/options.ts";
@@ -136,7 +137,10 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
       : null;
     this.#served = {
       machine: sessions.inner,
-      submit: (command, entry, callback) => (this.#executor ?? replica).submitDecoded(command, entry, callback),
+      submit: (command, entry, callback, timeoutMs) =>
+        this.#executor === null
+          ? replica.submitDecoded(command, entry, callback)
+          : this.#executor.submitDecoded(command, entry, callback, timeoutMs),
       read: (queries, consistency, callback) => replica.readWith(queries, consistency, callback),
       node: replica.node,
       refusal: (reason, leader) => node.refusal(reason, leader),
@@ -172,6 +176,7 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
       readRequest: (item, offset, isOwn) => sessions.protocol.readRequest(item, offset, isOwn),
       isCommand: ({ kind }) => kind === "execute",
       featureDelayMs: rules.featureDelayMs,
+      demandOf: (request) => demandOf(request, machine.protocol),
       machine: (_clock, emit) => {
         if (sessions instanceof SpeculativeSessions) sessions.emit = emit;
         return sessions;
@@ -301,7 +306,8 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
   }
 
   /**
-   * Resolves once this replica has applied everything that was acknowledged before the call. Rejects with a `NotDoneError`.
+   * Resolves once this replica has applied everything that was acknowledged before the call. Rejects with a
+   * `NotDoneError`.
    */
   async caughtUp(options?: ReadOptions): Promise<void> {
     await this.#node.replica.read([], options);
@@ -444,6 +450,8 @@ interface Serving<Request, Command, Result, Query, Answer, Handler extends Reque
   readonly isCommand: (request: Request) => boolean;
   /** See `MachineOptions.featureDelayMs`. */
   readonly featureDelayMs: ((version: number) => number) | undefined;
+  /** Returns what a request asks of the node; null if it needs no admission. */
+  readonly demandOf: (request: Request) => Demand | null;
   /** Creates the machine. The wall time of `clock` follows the wall time of a majority of the members. */
   readonly machine: (clock: Clock, emit: OpenedRaft["tell"]) => StateMachine<Command, Result, Query, Answer>;
   /** Creates the request handler. Called once, when the machine is running. */
@@ -463,6 +471,7 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
   readonly replica: ReplicatedStateMachine<Command, Result, Query, Answer>;
   readonly #options: ServiceOptions;
   readonly #statistics: RequestHandler<never>["figures"];
+  readonly #admission: Admission;
   #calls = 0;
   /** Adds answered commands or queries to the status. */
   readonly countCalls = (count: number): void => void (this.#calls += count);
@@ -478,6 +487,7 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
     this.opened = opened;
     this.replica = replica;
     this.#statistics = figures;
+    this.#admission = new Admission(opened.clock, () => opened.metrics?.instruments.shedRequests.add());
   }
 
   /**
@@ -486,7 +496,7 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
    */
   static async start<Request, Command, Result, Query, Answer, Handler extends RequestHandler<Request>>(
     options: ServiceOptions,
-    { readRequest, isCommand, featureDelayMs, machine, createHandler }: Serving<
+    { readRequest, isCommand, demandOf, featureDelayMs, machine, createHandler }: Serving<
       Request,
       Command,
       Result,
@@ -500,8 +510,12 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
     const opened = await openRaft<Request>(options, {
       readRequest,
       onRequest: (request, respond, client, hold) => {
-        if (handler !== null) handler.handle(request, respond, client, hold);
-        else respond(refusalReply({ kind: "unavailable", message: "this node is starting" }));
+        if (node === null || handler === null) {
+          return respond(refusalReply({ kind: "unavailable", message: "this node is starting" }));
+        }
+        const [{ handle }, demand] = [handler, demandOf(request)];
+        if (demand === null) handle(request, respond, client, hold);
+        else node.#admission.admit(demand, client, respond, (end) => handle(request, end, client, hold));
       },
       failureReply: (failure) => failureReply(failure, isCommand(failure.request)),
       authorizeOperator: (caller) =>
@@ -556,6 +570,7 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
   /** Transfers leadership, stops the node, answers all waiting callers, and closes the port and the directory. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.replica[Symbol.asyncDispose]();
+    this.#admission.close();
     await this.opened[Symbol.asyncDispose]();
   }
 }

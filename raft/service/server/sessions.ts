@@ -6,6 +6,7 @@
  *
  * @module
  */
+import { sessionLimitsSince } from "../../core/version.ts";
 import { mixWord } from "../../encoding/checksums.ts";
 import { ShapeError } from "../../encoding/fields.ts";
 import { endFrame, FrameReader } from "../../encoding/snapshot_frames.ts";
@@ -31,9 +32,11 @@ import {
   type SnapshotHead,
 } from "../session_snapshot.ts";
 import {
+  closingSerial,
   type FrozenSessions,
   maxOutstanding,
   type Session,
+  sessionMemoryFor,
   type SessionOptions,
   SessionTable,
 } from "../session_table.ts";
@@ -41,7 +44,10 @@ import { TokenTable } from "../tokens.ts";
 
 const expired = { kind: "expired" } as const;
 
-/** A machine with the sessions and access tokens of its clients. `Entry` is the type of log entries that a subclass adds. */
+/**
+ * A machine with the sessions and access tokens of its clients. `Entry` is the type of log entries that a subclass
+ * adds.
+ */
 export class Sessions<Command, Result, Query, Answer, Entry = never>
   implements StateMachine<SessionCommand<Command> | Entry, SessionResult<Result>, readonly Query[], readonly Answer[]> {
   /** Encodes requests and replies for clients. */
@@ -63,6 +69,7 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
    * move to a Raft group whose clock is behind. Even then, the time never decreases.
    */
   #clusterTimeMs = 0;
+  #clusterVersion = 0;
 
   /** Wraps a machine that is in its initial state. Only tests set `options`. */
   constructor(inner: ServedMachine<Command, Result, Query, Answer>, options: SessionOptions = {}) {
@@ -96,6 +103,21 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
   /** Number of sessions. */
   get size(): number {
     return this.#sessions.size;
+  }
+
+  /** The estimated memory use of the sessions, in bytes. */
+  get sessionBytes(): number {
+    return this.#sessions.memoryBytes;
+  }
+
+  /** The limit on {@link sessionBytes}; null if the cluster's version has no such limit. */
+  protected get maxSessionBytes(): number | null {
+    return this.#clusterVersion >= sessionLimitsSince ? sessionMemoryFor(this.inner.quotaBytes) : null;
+  }
+
+  /** See `StateMachine.usesVersion`. */
+  usesVersion(clusterVersion: number): void {
+    this.#clusterVersion = clusterVersion;
   }
 
   /**
@@ -135,7 +157,7 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
 
   /** The inner machine's statistics and the number of sessions. */
   figures(): StateFigures {
-    return { ...this.inner.figures?.(), sessions: this.size };
+    return { ...this.inner.figures?.(), sessions: this.size, sessionBytes: this.sessionBytes };
   }
 
   /** Executes commands, skipping duplicates. */
@@ -156,6 +178,9 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
         const { firstSerial, lowestSerial, commands } = command;
         const session = this.#sessions.find(command.session, lowestSerial, nowMs);
         if (session === null) return expired;
+        if (lowestSerial === closingSerial && commands.length === 0 && this.maxSessionBytes !== null) {
+          this.#sessions.close(session.id);
+        }
         // A correct client never has this many outstanding commands.
         if (firstSerial + commands.length - session.lowestSerial > maxOutstanding) return expired;
         return { kind: "results", results: this.#executeAll(session, firstSerial, commands) };
@@ -166,7 +191,7 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
   /** Advances cluster time to an entry's timestamp, expires idle sessions, and returns the current cluster time. */
   protected advanceTime(clusterTimeMs: number): number {
     if (clusterTimeMs > this.#clusterTimeMs) this.#clusterTimeMs = clusterTimeMs;
-    this.#sessions.expire(this.#clusterTimeMs);
+    this.#sessions.expire(this.#clusterTimeMs, this.maxSessionBytes);
     return this.#clusterTimeMs;
   }
 

@@ -15,7 +15,7 @@
  *
  * @module
  */
-import { deduplicationSince, speculativeEntriesSince } from "../../core/version.ts";
+import { deduplicationSince, sessionLimitsSince, speculativeEntriesSince } from "../../core/version.ts";
 import { CborWriter, Pool } from "../../encoding/cbor_writer.ts";
 import type { SubmitOutcome } from "../../node/errors.ts";
 import type { ReplicatedStateMachine } from "../../embed/replicated_state_machine.ts";
@@ -77,6 +77,8 @@ interface Request<Command, Result> {
   readonly command: ClientCommand<Command>;
   readonly entry: Uint8Array;
   readonly callback: (outcome: Outcome<Result>) => void;
+  /** When the client stops waiting, in monotonic milliseconds; may be Infinity. */
+  readonly deadlineMs: number;
   /** How many times the request has run in a void entry. */
   runs: number;
 }
@@ -155,17 +157,19 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
     this.#options = options;
   }
 
-  /** Executes a client's commands. Token commands and requests to open a session go straight to the log. */
+  /** Executes a client's commands. Token commands and requests about sessions go straight to the log. */
   submitDecoded(
     command: SessionCommand<Command>,
     entry: Uint8Array,
     callback: (outcome: Outcome<Result>) => void,
+    timeoutMs = Infinity,
   ): void {
-    if (command.kind !== "batch" && command.kind !== "plain") {
-      return this.#options.replica.submitDecoded(command, entry, callback);
-    }
-    const { replica, sessions } = this.#options;
+    const { replica, sessions, clock } = this.#options;
     const { clusterVersion, leader } = replica.node;
+    const isDirect = command.kind === "open" || command.kind === "tokens";
+    if (isDirect || (command.commands.length === 0 && clusterVersion >= sessionLimitsSince)) {
+      return replica.submitDecoded(command, entry, callback);
+    }
     const since = sessions.commandCodec.sinceOf(command);
     if (since > clusterVersion) {
       return void replica.raiseVersionForCommand(since).then((reason) => {
@@ -175,7 +179,7 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
     }
     const { session, firstSerial, lowestSerial } = command.kind === "batch" ? command : withoutSession;
     const position = { session, firstSerial, lowestSerial, endSerial: firstSerial + command.commands.length };
-    this.#waiting.push({ position, command, entry, callback, runs: 0 });
+    this.#waiting.push({ position, command, entry, callback, deadlineMs: clock.monotonicMs() + timeoutMs, runs: 0 });
     this.#schedule();
   }
 
@@ -299,6 +303,10 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
     let [isFull, isHeld] = [false, false];
     for (const request of this.#waiting) {
       const { position, command: { commands }, callback } = request;
+      if (request.deadlineMs < startedMs) {
+        callback({ kind: "notDone", reason: "overloaded", leader: null });
+        continue;
+      }
       const isLarge = size.commands + commands.length > thresholds.maxCommands ||
         size.bytes + size.changes.length > thresholds.maxBytes;
       isFull ||= size.commands > 0 &&

@@ -75,7 +75,7 @@ export class SpeculativeSessions<Command, Result, Query, Answer>
         return { kind: "changes", results: [] };
       case "batch":
       case "plain": {
-        this.#ranIndex = index;
+        if (command.commands.length > 0) this.#ranIndex = index;
         const { sequence } = this;
         const result = super.apply(command, context);
         // An executed command invalidates the leader's speculative state. A command skipped as a duplicate does not.

@@ -228,13 +228,13 @@ Deno.test("Clerk: after a timeout it tries another server, with the same serial 
   });
 });
 
-Deno.test("Clerk: it gives up connecting to a server that does not respond", async () => {
+Deno.test("Clerk: it tries the next server after 250 ms without a connection", async () => {
   await withClerk(2, async (cluster, clerk) => {
     cluster.network.silent.add(cluster.addresses[0] ?? "");
     const put = clerk.put("k", "v");
-    await cluster.clock.advance(1900);
+    await cluster.clock.advance(240);
     assertEquals(cluster.seen, []);
-    await cluster.after(200, put);
+    await cluster.after(20, put);
   });
 });
 
@@ -250,7 +250,7 @@ Deno.test("Clerk: timeouts distinguish a write that was never sent from one that
     await assertCode(read, "timeout");
 
     cluster.script = () => ({ kind: "refuse", reply: { kind: "overloaded", message: "" } });
-    await assertCode(cluster.after(10_000, clerk.append("k", "x", { timeoutMs: 5000 })), "timeout");
+    await assertCode(cluster.after(10_000, clerk.append("k", "x", { timeoutMs: 5000 })), "overloaded");
     cluster.stopServer(cluster.addresses[0] ?? "");
     await settle();
     await assertCode(cluster.after(400, clerk.append("k", "x", { timeoutMs: 300 })), "timeout");

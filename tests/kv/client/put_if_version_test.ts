@@ -97,7 +97,7 @@ Deno.test('putIfVersion: a cancelled call returns "maybe" if it may have been ex
         () => cluster.after(900, clerk.putIfVersion("k", "d", 1, { timeoutMs: 300 })),
         ClerkError,
       );
-      assertEquals(never.code, "timeout");
+      assertEquals(never.code, "overloaded");
       cluster.script = () => ({ kind: "ignore" });
       const closing = clerk.putIfVersion("k", "e", 1);
       await cluster.clock.advance(200);

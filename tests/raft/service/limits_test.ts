@@ -3,15 +3,16 @@ import { clientLimits, maxCallBytes } from "../../../raft/service/client/options
 import { maxBatch } from "../../../raft/service/protocol.ts";
 import { replyThresholds } from "../../../raft/service/replies.ts";
 import { maxOutstanding } from "../../../raft/service/session_table.ts";
+import { windowThresholds } from "../../../raft/service/window.ts";
 import { wireLimits } from "../../../raft/wire/limits.ts";
 
 Deno.test("service limits: the limits are consistent with each other", () => {
-  const { callsPerBatch, bytesPerBatch, maxInFlightCalls, maxInFlightBytes } = clientLimits;
+  const { callsPerBatch, bytesPerBatch, maxInFlightCalls } = clientLimits;
   assert(callsPerBatch <= maxBatch);
   const largestBatch = bytesPerBatch + maxCallBytes + 1024;
   assert(largestBatch < wireLimits.maxClientFrameBytes, "the largest batch fits in a client's frame and in the log");
   assert(maxOutstanding >= maxInFlightCalls + 2 * callsPerBatch, "the session limit does not throttle a client");
   assert(maxInFlightCalls <= wireLimits.maxInflightRequests, "a server does not stop reading from a client");
-  assert(maxInFlightBytes + largestBatch < wireLimits.maxInflightBytes);
+  assert(windowThresholds.max + largestBatch < wireLimits.maxInflightBytes);
   assert(8 * replyThresholds.bytes <= wireLimits.maxReplyFrameBytes);
 });

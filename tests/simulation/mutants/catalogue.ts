@@ -22,6 +22,7 @@ import type { Mutant } from "./mutant.ts";
 import { nodeMutants } from "./node_and_machine.ts";
 import { operationMutants } from "./operations.ts";
 import { storeCallMutants } from "./store_calls.ts";
+import { overloadMutants } from "./overload.ts";
 import { rebuildMutants } from "./rebuilds.ts";
 import { recoveryMutants } from "./recoveries.ts";
 import { replicateMutants } from "./replicate.ts";
@@ -44,6 +45,7 @@ export const catalogue: readonly Mutant[] = [
   ...readMutants,
   ...nodeMutants,
   ...catchUpMutants,
+  ...overloadMutants,
   ...storageMutants,
   ...keyValueMutants,
   ...operationMutants,

@@ -65,7 +65,7 @@ export const keyValueMutants: readonly Mutant[] = [
     name: "given-up-call-sent-all-the-same",
     origin: "protocol.ts: null is sent in place of an abandoned command",
     file: "raft/service/client/calls.ts",
-    find: "    this.isAbandoned = !isUnknown;\n",
+    find: "    this.isAbandoned = true;\n",
     replace: "",
     whyItMatters: "a write is reported as not done, and is then executed with the rest of its batch",
   },

@@ -67,7 +67,7 @@ const mutants: readonly Omit<Mutant, "origin">[] = [
   },
   {
     name: "rebuilt-node-is-foreign",
-    file: "raft/service/client/leader_link.ts",
+    file: "raft/service/client/connector.ts",
     find: "if (rival.isLarger || ",
     replace: "if (",
     whyItMatters: "a new client reads from, and writes to, a node that was started on another cluster's directory",

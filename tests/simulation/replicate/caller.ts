@@ -151,7 +151,7 @@ export class Caller {
       return true;
     } catch (error) {
       if (error instanceof Violation) throw error;
-      if (["timeout", "tooManyWaiting"].includes(reasonOf(error))) return false;
+      if (["timeout", "overloaded", "tooManyWaiting"].includes(reasonOf(error))) return false;
       throw new Violation("connect", `follow() of ${this.name} failed: ${error}`, { cause: error });
     }
   }
@@ -161,6 +161,7 @@ export class Caller {
     const tookMs = this.#context.simulation.nowMs - startMs;
     const reason = reasonOf(error);
     if (signal?.aborted && (reason === "aborted" || error === signal.reason)) return;
+    if (reason === "overloaded" && timeoutMs < patientMs) return;
     // A read on a node is retried while the node refuses it. If the read times out, its error has the reason for the
     // last refusal instead of "timeout".
     const isTimeout = reason === "timeout" || error instanceof NotDoneError;

@@ -5,6 +5,8 @@
  */
 import { catchUpUnderLoad, hopelessCatchUp } from "./catch_up.ts";
 import { faultsUnderLoad, longLogUnderLoad } from "./faults.ts";
+import { burstOfReads, manyOverloadingClients, overload, reconnectStorm } from "./overload.ts";
+import { departingClients } from "./sessions.ts";
 import type { SteadyCase } from "./world.ts";
 
 export const steadyCases: readonly SteadyCase[] = [
@@ -12,4 +14,9 @@ export const steadyCases: readonly SteadyCase[] = [
   longLogUnderLoad,
   catchUpUnderLoad,
   hopelessCatchUp,
+  overload,
+  manyOverloadingClients,
+  burstOfReads,
+  reconnectStorm,
+  departingClients,
 ];

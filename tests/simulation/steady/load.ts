@@ -4,11 +4,11 @@
  *
  * @module
  */
-import { CallError } from "../../../raft/service/client/call_error.ts";
+import { ClerkError } from "../../../kv/mod.ts";
 import type { Simulation } from "../../../raft/testing/mod.ts";
 
 /**
- * Starts calls at random intervals until it is stopped. A call may fail with a `CallError`; any other error fails the
+ * Starts calls at random intervals until it is stopped. A call may fail with a `ClerkError`; any other error fails the
  * run.
  */
 export class Load {
@@ -27,7 +27,7 @@ export class Load {
     this.perSecond = perSecond;
     const random = simulation.random.stream(`load ${name}`);
     const onError = (error: unknown): void => {
-      if (error instanceof CallError) this.failed++;
+      if (error instanceof ClerkError) this.failed++;
       else simulation.scheduler.fail(error);
     };
     const next = (): void => {

@@ -152,7 +152,7 @@ Deno.test("service client: while calls are waiting, the reason is reported once 
 
 Deno.test("service client: many clients share one timer, each call times out at its own deadline, and no timer leaks", async () => {
   const clock = new ManualClock();
-  const connect = (): Promise<never> => new Promise(() => {});
+  const connect = () => Promise.resolve({ isOpen: true, call: () => () => {}, close() {} });
   const options = { network: new MemoryPlatform().network, clock, random: { next: () => 0 }, connect };
   const timeouts = Array.from({ length: 50 }, (_, at) => 150 + 7 * at);
   const took: number[] = [];

@@ -1,0 +1,218 @@
+/**
+ * Admission control: limits the requests that a node works on, and refuses those that have waited too long.
+ *
+ * An accepted command cannot be withdrawn, and heartbeats travel behind it. So a node keeps only about 100 ms of work
+ * in progress. Other requests wait here, where refusing them is cheap and certain. Connections take turns, so one
+ * client's import delays another client's call by one batch at most.
+ *
+ * Requests are divided into *lanes*, each with its own limit and queue. Renewals therefore never wait behind writes,
+ * and reads do not wait for a slow disk.
+ *
+ * @module
+ */
+import type { Clock, Timer } from "../../ports/clock.ts";
+import { defineThresholds } from "../../ports/thresholds.ts";
+import { failWith, type Respond, type RpcServerConnection } from "../../wire/rpc_server.ts";
+import type { ServiceRequest } from "../protocol.ts";
+import { type Refusal, refusalReply } from "../replies.ts";
+import type { Protocol } from "../served_machine.ts";
+import { costOf, smoothed, Window } from "../window.ts";
+
+const thresholds = defineThresholds("admission", {
+  /** Maximum total cost of the requests that wait in one lane; see {@link costOf}. */
+  maxQueuedCost: { normal: 64 * 1024 * 1024, tiny: 16 * 1024 },
+});
+
+/** Maximum time that a request waits, in milliseconds. After two seconds, a client would suspect a dead server. */
+const maxQueueMs = 1_000;
+/** A request waits for at most this fraction of its timeout. */
+const maxQueueShare = 0.8;
+
+/** A request is late if it takes this many milliseconds longer than twice the latency of an idle node. */
+const toleranceMs = 100;
+
+/** Interval between checks for requests that have waited too long, in milliseconds. */
+const sweepMs = 20;
+
+/** What a request asks of a node. */
+export interface Demand {
+  readonly lane: "urgent" | "commands" | "reads";
+  /** See {@link costOf}. */
+  readonly cost: number;
+  /** How long the client waits for the reply, in milliseconds; Infinity if it did not say. */
+  readonly timeoutMs: number;
+}
+
+/** Returns the demand of a request; null if it needs no admission, because it does not wait for other nodes. */
+export function demandOf<Command, Query>(
+  request: ServiceRequest<Command, Query>,
+  { isUrgent }: Pick<Protocol<Command, unknown, Query, unknown>, "isUrgent">,
+): Demand | null {
+  if (request.kind === "read" && request.consistency !== "stale") {
+    return { lane: "reads", cost: costOf(request.queries.length, 0), timeoutMs: request.timeoutMs ?? Infinity };
+  }
+  if (request.kind !== "execute") return null;
+  const { command, entry, timeoutMs = Infinity } = request;
+  // A renewal may need a new session, and an operator must be able to revoke the token of a client that floods the
+  // node.
+  if (command.kind === "open" || command.kind === "tokens") {
+    return { lane: "urgent", cost: costOf(1, entry.length), timeoutMs };
+  }
+  const lane = command.commands.every((one) => one !== null && isUrgent?.(one)) ? "urgent" : "commands";
+  return { lane, cost: costOf(command.commands.length, entry.length), timeoutMs };
+}
+
+type Client = Pick<RpcServerConnection, "isOpen" | "delayMs">;
+
+/** A request that has not started. */
+interface Ticket {
+  readonly cost: number;
+  /** When it is refused, in monotonic milliseconds. */
+  readonly refuseAtMs: number;
+  readonly respond: Respond;
+  readonly handle: (respond: Respond) => void;
+}
+
+/** The admission control of one node. */
+export class Admission {
+  readonly #lanes: Readonly<Record<Demand["lane"], Lane>>;
+
+  /** `onRefused` is called for each request that is refused. */
+  constructor(clock: Clock, onRefused: () => void) {
+    const lane = (): Lane => new Lane(clock, onRefused);
+    this.#lanes = { urgent: lane(), commands: lane(), reads: lane() };
+  }
+
+  /** Calls `handle`, now or later, or refuses the request. `handle` must call its argument once, with the reply. */
+  admit(demand: Demand, client: Client, respond: Respond, handle: Ticket["handle"]): void {
+    this.#lanes[demand.lane].admit(demand, client, respond, handle);
+  }
+
+  /** Refuses all waiting requests, because the node is stopping. */
+  close(): void {
+    for (const lane of Object.values(this.#lanes)) lane.refuse(Infinity, stopping);
+  }
+}
+
+const overloaded: Refusal = { kind: "overloaded", message: "too many calls are waiting" };
+const stalled: Refusal = { kind: "unavailable", message: "this server has completed no call for a second" };
+const stopping: Refusal = { kind: "unavailable", message: "this server has stopped" };
+
+class Lane {
+  readonly #clock: Clock;
+  readonly #onRefused: () => void;
+  readonly #window = new Window();
+  /**
+   * The waiting requests of each connection, oldest first. No array is empty. The first connection has the next turn.
+   */
+  readonly #queues = new Map<Client, Ticket[]>();
+  #queuedCost = 0;
+  /** The latency of a request that waits for no other, in milliseconds. */
+  #baseMs = Infinity;
+  /** The smoothed time from the start of a request to its end, in milliseconds. */
+  #latencyMs = 0;
+  /** When a request last started or ended, in monotonic milliseconds. */
+  #progressMs = 0;
+  #sweep: Timer | null = null;
+  #isStartDue = false;
+
+  constructor(clock: Clock, onRefused: () => void) {
+    this.#clock = clock;
+    this.#onRefused = onRefused;
+  }
+
+  admit({ cost, timeoutMs }: Demand, client: Client, respond: Respond, handle: Ticket["handle"]): void {
+    const nowMs = this.#clock.monotonicMs();
+    const leftMs = timeoutMs - (client.delayMs ?? 0);
+    // Leave time for executing the request, or for the refusal to reach the client.
+    const waitMs = Math.min(leftMs - 2 * this.#latencyMs, leftMs * maxQueueShare, maxQueueMs);
+    const ticket = { cost, refuseAtMs: nowMs + waitMs, respond, handle };
+    if (leftMs > 0 && this.#queues.size === 0 && this.#window.isOpen) return this.#start(ticket, nowMs);
+    if (waitMs <= 0 || this.#queuedCost >= thresholds.maxQueuedCost) return this.#refuse(ticket, overloaded);
+    const queue = this.#queues.get(client) ?? [];
+    queue.push(ticket);
+    this.#queues.set(client, queue);
+    this.#queuedCost += cost;
+    this.#scheduleSweep();
+  }
+
+  /** Refuses the requests that may not wait beyond `untilMs`. */
+  refuse(untilMs: number, refusal: Refusal): void {
+    for (const [client, queue] of this.#queues) {
+      const overdue = queue.filter(({ refuseAtMs }) => refuseAtMs <= untilMs);
+      if (overdue.length === queue.length) this.#queues.delete(client);
+      else if (overdue.length > 0) this.#queues.set(client, queue.filter(({ refuseAtMs }) => refuseAtMs > untilMs));
+      for (const ticket of overdue) {
+        this.#queuedCost -= ticket.cost;
+        this.#refuse(ticket, refusal);
+      }
+    }
+    this.#scheduleSweep();
+  }
+
+  #refuse({ respond }: Ticket, refusal: Refusal): void {
+    this.#onRefused();
+    respond(refusalReply(refusal));
+  }
+
+  /** Keeps a timer running while requests wait. */
+  #scheduleSweep(): void {
+    if (this.#queues.size === 0) {
+      this.#sweep?.cancel();
+      this.#sweep = null;
+      return;
+    }
+    this.#sweep ??= this.#clock.after(sweepMs, () => {
+      this.#sweep = null;
+      const nowMs = this.#clock.monotonicMs();
+      // A client stays with an overloaded server. If this node is cut off or stuck, the client must try another one.
+      this.refuse(nowMs, nowMs - this.#progressMs >= maxQueueMs ? stalled : overloaded);
+    });
+  }
+
+  #start({ cost, respond, handle }: Ticket, startedMs: number): void {
+    this.#window.add(cost);
+    this.#progressMs = startedMs;
+    let hasEnded = false;
+    const end: Respond = (reply) => {
+      if (!hasEnded) this.#ended(cost, startedMs);
+      hasEnded = true;
+      respond(reply);
+    };
+    try {
+      handle(end);
+    } catch (error) {
+      end(failWith(error));
+    }
+  }
+
+  #ended(cost: number, startedMs: number): void {
+    this.#progressMs = this.#clock.monotonicMs();
+    const tookMs = this.#progressMs - startedMs;
+    this.#latencyMs = smoothed(this.#latencyMs, tookMs);
+    // With the smallest window, any latency is due to the disk or the network. This tracks a base latency that rises.
+    if (tookMs < this.#baseMs || this.#window.isSmallest) this.#baseMs = tookMs;
+    this.#window.remove(cost, tookMs > 2 * this.#baseMs + toleranceMs ? "late" : "prompt");
+    if (this.#isStartDue || this.#queues.size === 0) return;
+    // Requests end while the node applies entries, which is no time to start others.
+    this.#isStartDue = true;
+    queueMicrotask(() => this.#startWaiting());
+  }
+
+  #startWaiting(): void {
+    this.#isStartDue = false;
+    const nowMs = this.#clock.monotonicMs();
+    // A connection that is set again goes to the end of the map, where this loop reaches it again.
+    for (const [client, queue] of this.#queues) {
+      if (!this.#window.isOpen) break;
+      const ticket = queue.shift();
+      this.#queues.delete(client);
+      if (queue.length > 0) this.#queues.set(client, queue);
+      if (ticket === undefined) continue;
+      this.#queuedCost -= ticket.cost;
+      if (client.isOpen && ticket.refuseAtMs > nowMs) this.#start(ticket, nowMs);
+      else this.#refuse(ticket, overloaded);
+    }
+    this.#scheduleSweep();
+  }
+}

@@ -1,0 +1,77 @@
+/**
+ * Bugs that make a cluster collapse under overload, or keep the memory of clients that have left.
+ *
+ * @module
+ */
+import type { Mutant } from "./mutant.ts";
+
+const origin = "every backlog converges, and a retry adds no load";
+const release = "raft/service/client/session_release.ts";
+
+const mutants: readonly Omit<Mutant, "origin">[] = [
+  {
+    name: "overload-client-sends-everything",
+    file: "raft/service/client/flow_control.ts",
+    find: " && this.#window.isOpen && ",
+    replace: " && ",
+    whyItMatters: "the leader spends its time on receiving calls that it must refuse",
+  },
+  {
+    name: "overload-server-accepts-everything",
+    file: "raft/service/server/admission.ts",
+    find: "leftMs > 0 && this.#queues.size === 0 && this.#window.isOpen",
+    replace: "leftMs > -Infinity",
+    whyItMatters: "every call waits in the log until its client has given up",
+  },
+  {
+    name: "overload-deadline-not-sent",
+    file: "raft/service/client/batch_codec.ts",
+    find: "return isTimed ? timedRequest(timeoutMs, request) : request;",
+    replace: "return request;",
+    whyItMatters: "the leader works on calls that have timed out",
+  },
+  {
+    name: "overload-renewals-wait-in-line",
+    file: "kv/protocol.ts",
+    find: "  isUrgent: isRenewal,\n",
+    replace: "",
+    whyItMatters: "an overloaded client loses its leases and locks",
+  },
+  {
+    name: "overload-requests-not-sliced",
+    file: "raft/wire/time_slices.ts",
+    find: "const sliceMs = 20;",
+    replace: "const sliceMs = Infinity;",
+    whyItMatters: "heartbeats wait behind clients' requests, and the leader is deposed",
+  },
+  {
+    name: "overload-search-redials",
+    file: "raft/service/client/leader_link.ts",
+    find: "if (!isOfUse || ",
+    replace: "if (true || ",
+    whyItMatters: "while there is no leader, all clients repeat their handshakes several times a second",
+  },
+  {
+    name: "session-not-closed",
+    file: release,
+    find: "this.#report(closingSerial, resolve)",
+    replace: "this.#report(this.#session()?.lowestSerial ?? 1, resolve)",
+    whyItMatters: "the sessions of closed clients stay for an hour",
+  },
+  {
+    name: "session-results-kept-while-idle",
+    file: release,
+    find: "    this.#watch();\n  }\n",
+    replace: "  }\n",
+    whyItMatters: "an idle client keeps the results of its last burst",
+  },
+  {
+    name: "session-memory-unlimited",
+    file: "raft/service/session_table.ts",
+    find: " || this.memoryBytes > maxMemoryBytes",
+    replace: "",
+    whyItMatters: "clients that crash fill the memory of all nodes, although the store is empty",
+  },
+];
+
+export const overloadMutants: readonly Mutant[] = mutants.map((mutant) => ({ ...mutant, origin, focus: "steady" }));

@@ -1,0 +1,51 @@
+/**
+ * Batch jobs come and go. The memory that their sessions use returns to its level, or stays within its limit if they
+ * crash.
+ *
+ * @module
+ */
+import type { Clerk } from "../../../kv/mod.ts";
+import type { SteadyCase, SteadyWorld } from "./world.ts";
+
+const maxBytes = 100_000;
+
+export const departingClients: SteadyCase = {
+  name: "departing clients",
+  thresholds: { "sessions.maxBytes": maxBytes },
+  async run(world) {
+    const { cluster, random } = world;
+    world.startLoad({ perSecond: 20, call: (clerk, n) => clerk.put("k", `${n}`) });
+    await world.disturb();
+    await world.drains({ name: "entries that a replica lacks", size: () => world.lag, tolerated: 10, withinMs: 5_000 });
+    const runJobs = async (machine: string, count: number): Promise<Clerk[]> => {
+      const clerks = Array.from({ length: count }, () => cluster.client(machine));
+      for (const clerk of clerks) {
+        await Promise.all(Array.from({ length: random.between(150, 250) }, () => clerk.delete("missing")));
+      }
+      return clerks;
+    };
+    const size = (): number => sessionBytes(world);
+    // The load's own session varies by a few results.
+    const level = size() + 300;
+
+    const idle = await runJobs("idle", 10);
+    await world.drains({ name: "bytes of idle sessions", size, tolerated: level + 10 * 200, withinMs: 3_000 });
+    await Promise.all([...idle, ...await runJobs("closing", 10)].map((clerk) => clerk.close()));
+    await world.drains({ name: "bytes of closed sessions", size, tolerated: level, withinMs: 500 });
+
+    for (let job = 0; job < 40; job++) {
+      await runJobs("crashing", 1);
+      cluster.kill("crashing");
+    }
+    await world.drains({ name: "bytes of abandoned sessions", size, tolerated: maxBytes + 300, withinMs: 500 });
+  },
+};
+
+/** Returns the highest memory use of sessions that any server reports. */
+function sessionBytes({ cluster }: SteadyWorld): number {
+  const metrics = [...cluster.servers.values()].flatMap(({ service }) => service.metrics?.read() ?? []);
+  const gauges = metrics.filter(({ name }) => name === "balsa_sessions_size_bytes");
+  const values = gauges.flatMap((gauge) => "samples" in gauge ? gauge.samples.map(({ value }) => value) : []);
+  if (values.length === 0) throw new Error("No server reports balsa_sessions_size_bytes");
+  return Math.max(...values);
+}
