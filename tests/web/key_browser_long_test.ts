@@ -205,7 +205,7 @@ async function followLinks(world: World): Promise<void> {
   await page.open(`${api}/#key=link/pad+`);
   await page.untilText("#state", /^Live$/);
   await untilEditor(page, "[pad ]");
-  await untilKeys(page, ["link/pad", "link/pad␊", "link/pad ", "link/padU+00A0"]);
+  await untilKeys(page, ["link/pad", "link/pad\\n", "link/pad ", "link/padU+00A0"]);
   assertEquals([await page.texts("#keys .space"), await page.texts("#key .space")], [[" "], [" "]]);
   await select(page, "link/pad");
   await untilEditor(page, "[pad]");

@@ -19,17 +19,15 @@ export function messageOf(error: unknown): string {
 }
 
 /**
- * Returns a name with its whitespace and invisible characters marked, so that different names never look the same. A
- * space gets a mark from the style sheet, a control character becomes its symbol (␊), and any other its code (U+00A0).
+ * Returns a name with its whitespace and invisible characters marked, so that `pad` and `pad ` look different. A space
+ * is shaded, and any other such character becomes its escape, such as \n, or its code, such as U+00A0.
  */
 export function visibleName(name: string): (Node | string)[] {
   return name.split(/([\p{Z}\p{Cc}\p{Cf}])/u).map((part, at) => {
     if (at % 2 === 0) return part;
-    const code = part.codePointAt(0) ?? 0;
     if (part === " ") return html("span", { class: "space" }, part);
-    const symbol = code < 32
-      ? String.fromCharCode(0x2400 + code)
-      : `U+${code.toString(16).toUpperCase().padStart(4, "0")}`;
+    const code = (part.codePointAt(0) ?? 0).toString(16).toUpperCase().padStart(4, "0");
+    const symbol = /[\t\n\r]/.test(part) ? JSON.stringify(part).slice(1, -1) : `U+${code}`;
     return html("span", { class: "invisible" }, symbol);
   });
 }
