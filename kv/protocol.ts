@@ -217,6 +217,10 @@ export interface KvStatus extends Omit<ServiceStatus, "figures"> {
     /** The number of pending timers and effects. `retrying` is how many of them wait for a retry. */
     readonly scheduled: number;
     readonly retrying: number;
+    /** The number of failed jobs, which run again only on request. Absent if there are none. */
+    readonly failed?: number;
+    /** The version of a migration's step that has begun but not ended. Absent if there is none. */
+    readonly migratingTo?: number;
     /**
      * The number of object properties, array items, and Map and Set members in the state. `maxEntries` is the limit on
      * that number. Both are 0 if the node does not report them.
@@ -248,6 +252,8 @@ function programOf(figures: ServiceStatus["figures"]): NonNullable<KvStatus["pro
     stateVersion: Number(stateVersion),
     scheduled: Number(timers) + Number(effects),
     retrying: Number(retrying),
+    ...figures.failedJobs !== undefined && { failed: Number(figures.failedJobs) },
+    ...figures.migratingTo !== undefined && { migratingTo: Number(figures.migratingTo) },
     entries: Number(figures.entries ?? 0),
     maxEntries: Number(figures.maxEntries ?? 0),
     problem: String(programProblem),

@@ -83,3 +83,9 @@ export const upgradeRequestsSince = 8;
 
 /** The changes of `replicate()` may contain byte patches and moved maps; see `replicate/state/changes.ts`. */
 export const compactChangesSince = 7;
+
+/**
+ * `replicate()` keeps failed jobs and the history of a job, and runs migrations in steps; see
+ * `replicate/job_record.ts`.
+ */
+export const jobHistorySince = 8;

@@ -15,16 +15,18 @@ export function whyNotAlive(node: ManagedNode | null): string | null {
 
 /**
  * Returns the reason the node is not ready for clients, or null. A ready node is a member, has free disk space, knows a
- * leader and has caught up.
+ * leader and has caught up, and its service reports no problem.
  */
-export function whyNotReady(node: ManagedNode | null): string | null {
+export function whyNotReady(node: ManagedNode | null, serviceProblem: string | null = null): string | null {
   if (node === null) return "the node is opening its data directory";
   const { leader, waiting, commitIndex, lastApplied, isDiskFull } = node.status();
   const problem = whyNotAlive(node) ?? (waiting === "" ? null : waiting);
   if (problem !== null) return problem;
   if (leader === null) return "the node knows no leader: a majority of the members must run and reach each other";
   if (isDiskFull) return "the disk is full: the node accepts no writes until space is freed";
-  return node.hasCaughtUp ? null : `the node is catching up: it has applied ${lastApplied} of ${commitIndex} entries`;
+  return node.hasCaughtUp
+    ? serviceProblem
+    : `the node is catching up: it has applied ${lastApplied} of ${commitIndex} entries`;
 }
 
 /** Measurements that are checked once a minute. */

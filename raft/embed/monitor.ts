@@ -75,6 +75,7 @@ export class Monitor implements AsyncDisposable {
       NodeOptions,
     clock: Clock,
     clusterStatus: ClusterStatusSource = () => null,
+    serviceProblem: () => string | null = () => null,
   ) {
     this.#clock = clock;
     this.#tls = tls;
@@ -83,7 +84,7 @@ export class Monitor implements AsyncDisposable {
     const node = () => this.#parts?.members.node ?? null;
     this.#httpSources = {
       whyNotAlive: () => whyNotAlive(node()),
-      whyNotReady: () => whyNotReady(node()),
+      whyNotReady: () => whyNotReady(node(), serviceProblem()),
       metrics: this.metrics,
       clusterStatus: cachedFor(
         statusLifetimeMs,
@@ -144,6 +145,7 @@ export class Monitor implements AsyncDisposable {
     instruments.diskSize.set(this.#diskSpace?.totalBytes);
     if (this.#certificate !== null) instruments.certificateEnd.set(this.#certificate.expiresMs / 1000);
     if (members.node === null) return;
+    instruments.ready.set(this.#httpSources.whyNotReady() === null);
     measureNode(members.node, instruments);
     // Only the leader reports connections, because followers connect to other members on demand.
     if (members.node.status().role !== "leader") return;
@@ -222,7 +224,6 @@ function measureProcess({ cpuSeconds, residentBytes, heapBytes, heapLimit }: Nod
 function measureNode(node: ManagedNode, instruments: NodeInstruments): void {
   const status = node.status();
   const { configuration: { voters, learners }, storage, last, commitIndex, lastApplied } = status;
-  instruments.ready.set(whyNotReady(node) === null);
   instruments.hasLeader.set(status.leader !== null);
   instruments.isLeader.set(status.role === "leader");
   instruments.term.set(status.currentTerm);

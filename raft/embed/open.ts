@@ -100,6 +100,8 @@ export interface ClientService<Request> {
   readonly authorizeOperator?: (caller: Caller) => OperatorRefusal | null;
   /** Collects the status of all members for `/status.json`. Returns null while the node is starting. */
   readonly clusterStatus?: ClusterStatusSource;
+  /** Returns why the service cannot serve, for `/readyz`; null if it can. */
+  readonly whyNotReady?: () => string | null;
 }
 
 /**
@@ -116,7 +118,7 @@ export async function openRaft<Request = never>(
   refuseOldDeno();
   validateNodeOptions(options);
   const { platform = realPlatform, http } = options;
-  const monitor = new Monitor(options, platform.clock, service?.clusterStatus);
+  const monitor = new Monitor(options, platform.clock, service?.clusterStatus, service?.whyNotReady);
   try {
     if (http !== undefined) await monitor.serve(http);
     return await openMonitored(options, service, platform, monitor);

@@ -116,7 +116,7 @@ export const platformNames: readonly string[] = [
 const essential = new Set([
   ...["prefix", "from", "to", "reverse", "cursor", "fromIndex", "lease", "ttlMs", "leaseMs"],
   ...["compare", "then", "else", "key", "version", "absent", "idempotencyKey"],
-  ...["tls", "backups", "migrate", "effects", "every", "shardCount", "hashTags"],
+  ...["tls", "backups", "migrate", "migrations", "effects", "every", "shardCount", "hashTags"],
 ]);
 
 const expiry = ["ttl", "expire", "expires", "expiry", "expireIn", "expiresIn", "expireAt", "expiresAt", "ex", "px"];
@@ -137,7 +137,7 @@ const synonyms: Readonly<Record<string, readonly string[]>> = {
   reverse: ["descending", "desc"],
   fromIndex: ["from", "index", "since", "revision", "startRevision"],
   idempotencyKey: ["idempotency"],
-  migrate: ["migration"],
+  migrations: ["migration"],
   tls: ["ssl"],
   dataDir: ["dir", "data", "directory", "dataDirectory"],
   directory: ["dir", "path"],

@@ -24,6 +24,7 @@ export const nodeEvents = {
   quotaChanged: ["info", "The leader has changed the store's quota; the message gives the sizes."],
   roomAgain: ["info", "The disk has free space again, and the node continues."],
   backupSaved: ["info", "A scheduled backup was saved; the message gives its path."],
+  timersOverdue: ["info", "A new leader runs the replicate() timers that were due before its term."],
   stateUpgrading: ["info", "The leader fills in new fields of a replicate() state, or migrates it."],
   stopping: ["info", "The node was asked to stop."],
 
@@ -56,8 +57,11 @@ export const nodeEvents = {
   fieldMissing: ["warn", "A replicate() state from an earlier release lacks a field that is not filled in."],
   valueAltered: ["warn", "A replicate() state keeps a value differently than JavaScript; the message has its path."],
   stateNearlyFull: ["warn", "A replicate() state has reached 80 % of its limit on entries."],
-  timerFailed: ["warn", "A scheduled replicate() command threw, or the leader's program lacks it."],
-  effectFailed: ["warn", "An attempt of a replicate() effect failed or timed out, and will be retried."],
+  timerFailed: ["warn", "A replicate() timer or a migration's batch threw, was parked, or is unknown to the leader."],
+  effectFailed: ["warn", "A replicate() effect failed, timed out, was parked, or is unknown to the leader."],
+  jobInterrupted: ["warn", "A replicate() job runs again, because its last attempt did not finish."],
+  migrationUnordered: ["warn", "migrate() covered several versions at once, and scheduled timers."],
+  fieldDiffers: ["warn", "The initial value of a new field of a replicate() state is not a constant."],
   requestFailed: [
     "warn",
     "A request failed with an unexpected error; its caller got the error, and the node continues.",

@@ -66,6 +66,13 @@ export const nodeMetrics = {
   storeBytes: ["gauge", "balsa_store_size_bytes", "Size of all keys and values in the store."],
   storeQuota: ["gauge", "balsa_store_quota_bytes", "Maximum size of the store, if it is limited."],
   storeFit: ["gauge", "balsa_store_memory_bytes", "Maximum size of the store that fits in this node's memory."],
+  jobs: [
+    "gauge",
+    "balsa_jobs",
+    "Jobs of a replicate() program, by kind: scheduled timers and effects, and failed jobs.",
+  ],
+  jobsRetrying: ["gauge", "balsa_jobs_retrying", "Scheduled jobs with an attempt that has not succeeded."],
+  jobsOverdue: ["gauge", "balsa_jobs_overdue_seconds", "How long the oldest due job has been waiting to start."],
   sessions: ["gauge", "balsa_sessions", "Client sessions in the replicated state."],
   sessionBytes: ["gauge", "balsa_sessions_size_bytes", "Memory that client sessions and their stored results use."],
 

@@ -26,6 +26,7 @@
  * @module
  */
 import { Follow } from "./feed/follow.ts";
+import { jobsOf } from "./jobs/listing.ts";
 import { objectProtocol } from "./object_protocol.ts";
 import { callsOf, readCheck } from "./calls.ts";
 import type { Replicated } from "./replicate.ts";
@@ -43,7 +44,7 @@ export type ConnectOptions =
 /**
  * A replicated state as seen from a process that is not a member. It has the same API as a node, except for `status`.
  */
-export type Connected<App> = Pick<App, Extract<keyof App, "call" | "read" | "follow">> & AsyncDisposable;
+export type Connected<App> = Pick<App, Extract<keyof App, "call" | "read" | "follow" | "jobs">> & AsyncDisposable;
 
 /**
  * Connects to a replicated state. `addresses` lists at least one node of the cluster, as `HOST:PORT`. The connection is
@@ -73,6 +74,7 @@ export function connect<App extends { readonly call: unknown }>(
       return copy.read(selector) as never;
     },
     follow: (selector, followOptions) => new Follow(viewers, selector, followOptions),
+    jobs: jobsOf(client),
     async [Symbol.asyncDispose]() {
       copy.close();
       await client[Symbol.asyncDispose]();

@@ -10,7 +10,7 @@
  *
  * @module
  */
-import { systemAreaSince } from "../core/version.ts";
+import { currentVersion } from "../core/version.ts";
 import { ShapeError } from "../encoding/fields.ts";
 import { digestOf } from "../node/value_digest.ts";
 import { type Clock, type Random, realClock, realRandom } from "../ports/clock.ts";
@@ -27,9 +27,19 @@ import {
   objectProtocol,
   type ObjectResult,
 } from "./object_protocol.ts";
+import { newFieldFigures } from "./new_fields.ts";
 import { type CommandSources, deterministic, randomFrom, sourcesOf } from "./old_commands.ts";
-import { Program, type ProgramOptions, type ReplicatedCommand, versionCounter } from "./program.ts";
-import { failingCounter, hasRecurring } from "./jobs/schedule.ts";
+import {
+  migratingCounter,
+  Program,
+  type ProgramOptions,
+  type ReplicatedCommand,
+  requiredVersion,
+  versionCounter,
+} from "./program.ts";
+import { overdueMs, retryingCounter } from "./job_record.ts";
+import { pageOfJobs } from "./jobs/listing.ts";
+import { hasRecurring } from "./jobs/schedule.ts";
 import { SpeculativeObject } from "./speculative_object.ts";
 import { decodePlain, maxEntries, PlainState, StateReader } from "./state/state.ts";
 import { hasSystemWrites, splitChanges, SystemArea, SystemAreaReader, tables } from "./system_area.ts";
@@ -52,6 +62,9 @@ export class ObjectMachine<State extends object>
   readonly initialAlterations: Alteration[] = [];
   /** Called after a log entry has changed the system area ({@link system}). */
   onSystemChange: () => void = () => {};
+  /** Whether every node gives a new field the same initial value; see `new_fields.ts`. */
+  isConstant: (field: string) => boolean = () => true;
+  readonly #clock: Clock;
   readonly #random: Random;
   #system = new SystemArea();
   #isInitialized = false;
@@ -66,6 +79,7 @@ export class ObjectMachine<State extends object>
   ) {
     this.state = new PlainState(initial, (alteration) => this.initialAlterations.push(alteration));
     this.program = new Program(this.state.copy(), commands, options);
+    this.#clock = clock;
     this.#random = random;
     this.waiting = new Feed(clock, random, () => this.#isInitialized ? this.state.freeze() : null);
     this.sources = sourcesOf(commands);
@@ -90,8 +104,8 @@ export class ObjectMachine<State extends object>
    */
   get isPrepared(): boolean {
     const { program } = this;
-    if (!this.#isInitialized) return !program.needsSystemArea;
-    return this.#system.number(versionCounter) === program.version && program.absentFields(this).length === 0 &&
+    if (!this.#isInitialized) return program.since === 0;
+    return requiredVersion(this.#system) === program.version && program.absentFields(this).length === 0 &&
       hasRecurring(this.#system, program);
   }
 
@@ -141,6 +155,13 @@ export class ObjectMachine<State extends object>
     return new SpeculativeObject({ state, system }, this.program, this.#random, this.#isInitialized, isChecked);
   }
 
+  /**
+   * See {@link ServedMachine.whyNotReady}. A cluster version that is too low does not count, or no upgrade could end.
+   */
+  whyNotReady(): string | null {
+    return this.unavailableReason(currentVersion);
+  }
+
   /** See {@link ServedMachine.unavailableReason}. */
   unavailableReason(clusterVersion: number): string | null {
     const { program } = this;
@@ -149,13 +170,13 @@ export class ObjectMachine<State extends object>
   }
 
   /**
-   * Reads the committed state. Top-level fields that are new in this program have their initial values, even if the
-   * leader has not added them to the stored state yet.
+   * Reads the committed state. Top-level fields that are new in this program have their initial values if those are
+   * constants, even if the leader has not added them to the stored state yet.
    */
   read<Answer>(selector: (state: State) => Answer, clusterVersion: number): Answer {
     const { program } = this;
-    const isOutdated = program.version < this.#system.number(versionCounter);
-    const fields = isOutdated ? [] : program.newFields(this, clusterVersion);
+    const isOutdated = program.version < requiredVersion(this.#system);
+    const fields = isOutdated ? [] : program.newFields(this, clusterVersion).filter(this.isConstant);
     return (fields.length === 0 ? this.state : this.state.withFieldsOf(program.initial, fields)).read(selector);
   }
 
@@ -181,17 +202,21 @@ export class ObjectMachine<State extends object>
     const counts = {
       programVersion: this.program.version,
       stateVersion: system.number(versionCounter),
+      migratingTo: system.number(migratingCounter),
       timers: system.count(tables.timers),
       effects: system.count(tables.effects),
-      retrying: system.number(failingCounter),
+      retrying: system.number(retryingCounter),
+      failedJobs: system.count(tables.failed),
+      overdueMs: overdueMs(system, this.#clock.wallMs()),
       idempotencyKeys: system.count(tables.results),
     };
-    const programProblem = this.unavailableReason(systemAreaSince);
+    const programProblem = this.whyNotReady();
     return {
       commands: JSON.stringify(this.sources),
       entries: this.state.entries,
       maxEntries,
       ...Object.fromEntries(Object.entries(counts).filter(([, count]) => count > 0)),
+      ...this.#isInitialized && newFieldFigures(this.program, this),
       ...programProblem !== null && { programProblem },
     };
   }
@@ -219,7 +244,7 @@ export class ObjectMachine<State extends object>
 
   /** Answers the queries of `connect()` clients. */
   query(query: FeedQuery): FeedAnswer {
-    return this.waiting.answer(query);
+    return query.kind === "jobs" ? { kind: "jobs", page: pageOfJobs(this.#system, query) } : this.waiting.answer(query);
   }
 
   /**

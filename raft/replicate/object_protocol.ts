@@ -6,6 +6,7 @@
  *         | [1, name, argument]
  *         | [2, argument, name, key]    a call that requires cluster version 7; `key` is its idempotency key, or ""
  *         | [3]                         makes the leader prepare the state for its program; requires version 7
+ *         | [4, id] | [5, id]           cancels or retries a job; requires version 8. The id is UTF-8 bytes
  * result  = [0, value]
  *         | [1, message, code?]         the command threw
  *         | [2, message, code?]         the command was invalid
@@ -13,7 +14,7 @@
  * ```
  *
  * Earlier releases decode every kind of command except 0 as `[kind, name, argument]`, and ignore further fields. If
- * they accepted kind 2, they would run the call and ignore its idempotency key. So kinds 2 and 3 deliberately have no
+ * they accepted kind 2, they would run the call and ignore its idempotency key. So kinds 2 to 5 deliberately have no
  * string in the second position, and earlier releases fail to decode them.
  *
  * Earlier releases cannot read a result with details. So such a result is created only from cluster version 7 on, and a
@@ -21,7 +22,7 @@
  *
  * @module
  */
-import { systemAreaSince } from "../core/version.ts";
+import { jobHistorySince, systemAreaSince } from "../core/version.ts";
 import { CborError } from "../encoding/cbor.ts";
 import type { CborReader } from "../encoding/cbor_reader.ts";
 import { ShapeError } from "../encoding/fields.ts";
@@ -32,6 +33,7 @@ import type { Protocol } from "../service/served_machine.ts";
 import { encodePlain } from "./state/codec.ts";
 import { StateError } from "./state/copy.ts";
 import { type FeedAnswer, feedAnswers, feedQueries, type FeedQuery } from "./feed/feed_protocol.ts";
+import type { Job } from "./job_record.ts";
 import { replicatedMessages } from "./state/replicated_messages.ts";
 
 /** A call of one of the program's commands. */
@@ -48,11 +50,15 @@ export type ObjectCommand =
   | { readonly kind: "initialize"; readonly state: Uint8Array }
   | ObjectCall
   | { readonly kind: "prepare" }
+  /** Changes the job with this `Job.origin`. The result is a `JobChange`. */
+  | { readonly kind: "cancel" | "retry"; readonly id: string }
   // Only the leader's scheduler issues the remaining kinds. They have no encoding, so no client can send them.
-  /** Runs the earliest scheduled command, if it is due. */
-  | { readonly kind: "fire" }
-  /** Records the outcome of an effect's attempt. */
-  | { readonly kind: "settle"; readonly slot: string; readonly hasSucceeded: boolean }
+  /** Counts an attempt of a job before it begins. The result is the job's new slot, if the attempt may begin. */
+  | { readonly kind: "claim"; readonly job: Job }
+  /** Runs a timer. */
+  | { readonly kind: "fire"; readonly job: Job }
+  /** Records the outcome of an effect's attempt; `error` is null for a success. */
+  | { readonly kind: "settle"; readonly job: Job; readonly error: string | null }
   /** Removes some expired idempotency keys. */
   | { readonly kind: "forget" };
 
@@ -125,6 +131,9 @@ const initializeFields = inline({ state: bytes });
 const callFields = inline({ name: text, argument: bytes });
 const keyedCallFields = inline<Omit<ObjectCall, "kind">>({ argument: bytes, name: text, key: text });
 const prepareFields = inline({});
+const jobFields = inline({
+  id: converted(bytes, (id: string) => new TextEncoder().encode(id), (id) => new TextDecoder().decode(id)),
+});
 
 const errorCode: Layout<string | number> = {
   write: (to, code) => to.value(code),
@@ -143,6 +152,8 @@ export const objectProtocol: Protocol<ObjectCommand, ObjectResult, FeedQuery, Fe
     write(to, command) {
       if (command.kind === "initialize") writeVariant(to, 0, initializeFields, command);
       else if (command.kind === "prepare") writeVariant(to, 3, prepareFields, command);
+      else if (command.kind === "cancel") writeVariant(to, 4, jobFields, command);
+      else if (command.kind === "retry") writeVariant(to, 5, jobFields, command);
       else if (command.kind !== "call") throw new ShapeError(`a command of kind ${command.kind} cannot be sent`);
       else if (command.key === undefined) writeVariant(to, 1, callFields, command);
       else writeVariant(to, 2, keyedCallFields, command);
@@ -178,8 +189,10 @@ export const objectProtocol: Protocol<ObjectCommand, ObjectResult, FeedQuery, Fe
     const { details: _, ...rest } = result;
     return rest;
   },
-  sinceOf: (command) =>
-    command.kind === "initialize" || (command.kind === "call" && command.key === undefined) ? 0 : systemAreaSince,
+  sinceOf(command) {
+    if (command.kind === "initialize" || (command.kind === "call" && command.key === undefined)) return 0;
+    return command.kind === "cancel" || command.kind === "retry" ? jobHistorySince : systemAreaSince;
+  },
   keptBytesOf: (result) => result.kind === "done" ? result.value.length : result.details?.length ?? 0,
   query: { ...feedQueries, read: (from) => readOwn(feedQueries.read, from) },
   answer: feedAnswers,
@@ -191,6 +204,9 @@ function readCommand(from: CborReader): ObjectCommand {
   const kind = from.unsigned();
   if (kind === 0) return { kind: "initialize", ...initializeFields.read(from) };
   if (kind === 3 && fields === 1) return { kind: "prepare" };
+  if ((kind === 4 || kind === 5) && fields === 2) {
+    return { kind: kind === 4 ? "cancel" : "retry", ...jobFields.read(from) };
+  }
   return { kind: "call", ...(kind === 2 && fields === 4 ? keyedCallFields : callFields).read(from) };
 }
 

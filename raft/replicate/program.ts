@@ -2,10 +2,12 @@
  * A *program* is what the application passes to `replicate()`: its initial state, commands, effects, recurring work and
  * version. This module validates the program, and brings a stored state up to date with it.
  *
- * - The stored state has a version, 0 if it was never set. A leader whose program has a higher version runs `migrate`
- *   before any command. The changes and the new version are one log entry, so a migration takes effect once or not at
- *   all.
- * - After that entry, no change by an older program takes effect. There are two cases. If the change was computed on
+ * - The stored state has a version, 0 if it was never set. A leader whose program has a higher version migrates the
+ *   state in *steps*, one after the other, once a majority of the voters run that version. A step runs in *batches*. Each
+ *   batch is one log entry, and the last one also stores the step's version.
+ * - No command runs until the step to the program's own version has begun. Its further batches are a job
+ *   (`job_record.ts`), and commands run between them. So a failure midway is not an outage.
+ * - After the first batch, no change by an older program takes effect. There are two cases. If the change was computed on
  *   the unmigrated state, replicas ignore it: each entry names the entry that it builds on (`changes_entry.ts`), so
  *   they see that the change is outdated. And an older program never runs on the migrated state, because a leader
  *   checks the state's version before it runs commands on a new speculative copy.
@@ -19,7 +21,7 @@
  *
  * @module
  */
-import { systemAreaSince } from "../core/version.ts";
+import { jobHistorySince, systemAreaSince } from "../core/version.ts";
 import { describeNumber } from "../encoding/fields.ts";
 import type { Tell } from "../monitoring/events.ts";
 import { warnOnce } from "./state/alterations.ts";
@@ -65,7 +67,7 @@ export type NotAPromise = object & { readonly then?: never };
 export interface EffectContext {
   /** The same in every attempt, on every node. Pass it as an idempotency key to the service that you call. */
   readonly id: string;
-  /** 1 plus the number of failed attempts. */
+  /** Counts from 1. An attempt is counted before it starts, so one that crashes its node counts too. */
   readonly attempt: number;
   /** Aborted when the attempt times out, or when this node is no longer the leader. */
   readonly signal: AbortSignal;
@@ -77,6 +79,14 @@ export interface EffectContext {
  */
 export type ReplicatedEffect = { effect(argument: unknown, context: EffectContext): unknown }["effect"];
 
+/**
+ * One batch of a migration's step. Like a command, it changes the state in place. It returns "more" to be called again.
+ * New top-level fields already have their initial values.
+ */
+export type MigrationStep<State> = {
+  step(state: State & Record<string, unknown>, context: ReplicatedContext): "more" | undefined | void;
+}["step"];
+
 /** The optional parts of a program, besides its state and its commands. */
 export interface ProgramOptions<State> {
   /**
@@ -85,9 +95,13 @@ export interface ProgramOptions<State> {
    */
   readonly version?: number | undefined;
   /**
-   * Migrates a state that was stored by version `from` of the program. Like a command, it changes the state in place.
-   * It takes effect once, before any command of this version. New top-level fields already have their initial values.
-   * It does not run for a new cluster.
+   * The steps that migrate a stored state, each under the version that it produces. They run in order, and not in a new
+   * cluster. Commands run between the batches of the step to {@link version}, but not before.
+   */
+  readonly migrations?: Readonly<Record<number, MigrationStep<State>>> | undefined;
+  /**
+   * Migrates a state of version `from` in a single call: to {@link version}, or to the version before the first of the
+   * {@link migrations}. Timers that it schedules are not part of the migration.
    */
   migrate?(state: State & Record<string, unknown>, from: number, context: ReplicatedContext): void;
   /**
@@ -114,8 +128,24 @@ export interface ProgramOptions<State> {
  */
 export const maxDelayMs: number = 1000 * 365 * 24 * 3600 * 1000;
 
-/** The counter of the system area that holds the version of the state. */
+/** Two counters of the system area: the version of the state, and that of a step that has begun but not ended. */
 export const versionCounter = "version";
+export const migratingCounter = "migrating";
+
+/** Returns the lowest version of a program that can work on a state. */
+export function requiredVersion(system: SystemArea): number {
+  return system.number(migratingCounter) || system.number(versionCounter);
+}
+
+/** A step of a migration. */
+export interface Step<State> {
+  /** The version that the step produces. */
+  readonly version: number;
+  /** The program's function, if it has one. */
+  readonly code: ((...values: never[]) => unknown) | undefined;
+  /** Runs one batch. */
+  readonly run: (state: State & Record<string, unknown>, context: ReplicatedContext) => unknown;
+}
 
 /** A state and its system area: either the committed pair, or the leader's speculative copy. */
 export interface Stored<State extends object> {
@@ -131,7 +161,8 @@ export class Program<State extends object> {
   readonly effects: Readonly<Record<string, ReplicatedEffect>>;
   readonly every: ReadonlyMap<string, number>;
   readonly version: number;
-  readonly migrate: ProgramOptions<State>["migrate"];
+  /** The cluster version that the program needs even if no call uses it. */
+  readonly since: number;
   readonly effectTimeoutMs: number;
   readonly retentionMs: number;
   readonly maxResultsBytes: number;
@@ -143,6 +174,11 @@ export class Program<State extends object> {
   readonly warn: (alteration: Alteration) => void = warnOnce((event, message) => this.emit(event, message));
   /** Why this node's last attempt to initialize, fill in or migrate the state failed; null if it did not fail. */
   failure: string | null = null;
+  /** Whether a majority of the voters run this version. Only a leader finds that out; see `scheduler.ts`. */
+  majority: "present" | "absent" | "unknown" = "present";
+  readonly #migrate: ProgramOptions<State>["migrate"];
+  /** In ascending order. */
+  readonly #steps: readonly Step<State>[];
   readonly #fields: readonly string[];
   /** Fields that were missing before cluster version 7. A command may have deleted them, so they are not filled in. */
   readonly #presumedDeleted = new Set<string>();
@@ -151,8 +187,10 @@ export class Program<State extends object> {
   constructor(
     initial: PlainState<State>,
     commands: Readonly<Record<string, ReplicatedCommand<State>>>,
-    { version = 0, migrate, effects = {}, effectTimeoutMs = 60_000, every = {}, idempotency }: ProgramOptions<State>,
+    options: ProgramOptions<State>,
   ) {
+    const { version = 0, migrate, migrations = {}, effects = {}, effectTimeoutMs = 60_000, every = {}, idempotency } =
+      options;
     const { retentionMs = 24 * 3600 * 1000, maxBytes = 256 * 1024 * 1024 } = idempotency ?? {};
     if (!Number.isSafeInteger(version) || version < 0) {
       throw invalid(`version is ${describeNumber(version)}; give an integer of 0 or more`);
@@ -160,7 +198,7 @@ export class Program<State extends object> {
     if (migrate !== undefined && (typeof migrate !== "function" || version === 0)) {
       throw invalid("`migrate` must be a function, and needs a `version` of 1 or more");
     }
-    for (const [option, value] of Object.entries({ effects, every })) {
+    for (const [option, value] of Object.entries({ migrations, effects, every })) {
       if (typeof value !== "object" || value === null) throw invalid(`\`${option}\` must be an object`);
     }
     for (const [name, effect] of Object.entries(effects)) {
@@ -171,7 +209,8 @@ export class Program<State extends object> {
     this.commands = commands;
     this.effects = effects;
     this.version = version;
-    this.migrate = migrate;
+    this.#migrate = migrate;
+    this.#steps = stepsOf(migrations, version);
     this.#fields = initial.fields();
     this.effectTimeoutMs = positive("effectTimeoutMs", effectTimeoutMs);
     this.retentionMs = positive("idempotency.retentionMs", retentionMs);
@@ -180,11 +219,7 @@ export class Program<State extends object> {
     for (const name of this.every.keys()) {
       if (!this.has(name)) throw invalid(`\`every\` names ${name}, which is neither a command nor an effect`);
     }
-  }
-
-  /** Whether the program needs the system area even if no call uses it. */
-  get needsSystemArea(): boolean {
-    return this.version > 0 || this.every.size > 0;
+    this.since = this.#steps.length > 0 ? jobHistorySince : version > 0 || this.every.size > 0 ? systemAreaSince : 0;
   }
 
   command(name: string): ReplicatedCommand<State> | undefined {
@@ -207,14 +242,21 @@ export class Program<State extends object> {
 
   /** Checks the state's version and the cluster version. Returns why this program cannot run commands, or null. */
   versionProblem(system: SystemArea, clusterVersion: number): string | null {
-    const stored = system.number(versionCounter);
+    const stored = requiredVersion(system);
     if (stored > this.version) {
       return `the state has version ${stored}, but this node runs version ${this.version} of the program; deploy ` +
         `version ${stored} or later`;
     }
-    return this.version > 0 && clusterVersion < systemAreaSince
-      ? `a program with a \`version\` requires cluster version ${systemAreaSince}; start all members with this release`
-      : null;
+    if (this.version > 0 && clusterVersion < this.since) {
+      const option = this.#steps.length > 0 ? "`migrations`" : "a `version`";
+      return `a program with ${option} requires cluster version ${this.since}; start all members with this release`;
+    }
+    return stored < this.version && this.majority === "absent" ? this.lacksMajority : null;
+  }
+
+  /** Why the state is not migrated yet. */
+  get lacksMajority(): string {
+    return `version ${this.version} of the program takes over only once a majority of the voters run it; deploy it to more nodes`;
   }
 
   /** Returns the fields of `state()` that are missing from a stored state, except those recorded as deleted. */
@@ -249,16 +291,42 @@ export class Program<State extends object> {
     for (const field of this.absentFields(stored)) stored.system.write(deletionKey(field), "");
   }
 
-  /** The body of the transaction that fills in `fields`, and migrates a state of version `from`. */
-  upgrade(state: State, fields: readonly string[], from: number, context: ReplicatedContext): unknown {
+  /** Returns the step that follows version `from`, which must be lower than this program's. */
+  stepAfter(from: number): Step<State> {
+    const migrate = this.#migrate;
+    const version = (this.#steps[0]?.version ?? this.version + 1) - 1;
+    if (migrate === undefined || from >= version) {
+      return this.#steps.find((step) => step.version > from) ?? { version: this.version, code: undefined, run() {} };
+    }
+    const run: Step<State>["run"] = (state, context) => {
+      const returned: unknown = migrate.call(this, state, from, context);
+      return returned === "more" ? undefined : returned;
+    };
+    return { version, code: migrate, run };
+  }
+
+  /** The body of the transaction that fills in `fields`, and runs a batch of `step`. */
+  upgrade(state: State, fields: readonly string[], step: Step<State> | null, context: ReplicatedContext): unknown {
     for (const field of fields) Reflect.set(state, field, this.initial.field(field));
-    if (from === this.version) return undefined;
-    const returned: unknown = this.migrate?.(state as State & Record<string, unknown>, from, context);
+    const returned = step?.run(state as State & Record<string, unknown>, context);
     const isNewState = typeof returned === "object" && returned !== null && returned !== state &&
       this.#fields.length > 0 && this.#fields.every((field) => Object.hasOwn(returned, field));
     if (isNewState) throw new StateError("migrate() has returned a new state: change the state that it was given");
     return returned;
   }
+}
+
+function stepsOf<State>(migrations: Readonly<Record<number, MigrationStep<State>>>, last: number): Step<State>[] {
+  const steps = Object.entries(migrations).map(([key, run]) => {
+    const version = Number(key);
+    if (typeof run === "function" && Number.isInteger(version) && version >= 1 && version <= last) {
+      return { version, code: run, run };
+    }
+    throw invalid(
+      `migrations[${quote(key)}] must be a function, under a number from 1 to \`version\`, which is ${last}`,
+    );
+  });
+  return steps.sort((one, other) => one.version - other.version);
 }
 
 /**

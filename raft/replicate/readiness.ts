@@ -9,7 +9,7 @@ import type { ServiceCallOptions, ServiceReadOptions } from "../service/client/o
 import { StateError } from "./state/copy.ts";
 import type { ObjectMachine } from "./object_machine.ts";
 import { initialProblem } from "./object_protocol.ts";
-import { versionCounter } from "./program.ts";
+import { requiredVersion } from "./program.ts";
 import type { ObjectService } from "./scheduler.ts";
 
 type Client = ReturnType<ObjectService["client"]>;
@@ -55,7 +55,7 @@ export class Readiness<State extends object> {
     await service.caughtUp({ timeoutMs: this.#timeoutMs, ...options });
     const { currentTerm } = service.node.readableState;
     if (isStale || this.#askedTerm === currentTerm) return;
-    if (machine.system.number(versionCounter) >= machine.program.version) return;
+    if (requiredVersion(machine.system) >= machine.program.version) return;
     await this.#client.execute({ kind: "prepare" }, options).catch((error) => {
       // "invalid" means that cluster version 7 is not available yet. Migrations need that version, so there is no
       // migration to wait for, and the error is ignored.

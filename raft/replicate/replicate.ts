@@ -26,8 +26,8 @@
  *   },
  * });
  * await bank.call.transfer({ from: "ann", to: "bob", amount: 4 });
- * await bank.call.transfer({ from: "ann", to: "bob", amount: 40 }).catch((error) => console.log(error.message)); // not enough money
- * console.log(await bank.read(({ accounts }) => accounts.bob)); // 4
+ * await bank.call.transfer({ from: "ann", to: "bob", amount: 40 }).catch((error) => console.log(error.message)); // not
+ * enough money console.log(await bank.read(({ accounts }) => accounts.bob)); // 4
  * ```
  *
  * @module
@@ -39,11 +39,14 @@ import { ContactMonitor } from "./feed/contact_monitor.ts";
 import { StateError, withPrototypes } from "./state/copy.ts";
 import { Follow, type FollowOptions } from "./feed/follow.ts";
 import { claimProcess, closeWithServer } from "./host_process.ts";
+import type { CheckedCommands, CheckedEffect, CheckedEvery } from "./jobs/job_types.ts";
+import { type Jobs, jobsOf } from "./jobs/listing.ts";
+import { constantFields } from "./new_fields.ts";
 import { ObjectMachine } from "./object_machine.ts";
 import { MemberPrograms } from "./old_commands.ts";
 import type { ProgramOptions, ReplicatedCommand } from "./program.ts";
 import { Readiness } from "./readiness.ts";
-import { Scheduler } from "./scheduler.ts";
+import { type ObjectService, Scheduler } from "./scheduler.ts";
 import type { CommandState, CopiedAnswer, ReadFunction, StorableState } from "./state/state_types.ts";
 import { Viewers } from "./feed/viewers.ts";
 import { type BackupSchedule, BackupScheduler, backupsKind, validateSchedule } from "../admin/scheduled_backups.ts";
@@ -51,10 +54,11 @@ import { EventLog, type NodeEvent } from "../monitoring/events.ts";
 import { systemAreaSince } from "../core/version.ts";
 import { defaultUpgradeAfterMs } from "../node/members_port.ts";
 import { invalidNodeOption, realPlatform } from "../embed/open.ts";
+import type { Clock } from "../ports/clock.ts";
 import { CallError } from "../service/client/call_error.ts";
 import type { ServiceReadOptions } from "../service/client/options.ts";
 import { Service, serviceKinds, type ServiceOptions, type ServiceRules } from "../service/server/server.ts";
-import type { ServiceStatus } from "../service/status.ts";
+import type { ClusterStatus, ServiceStatus } from "../service/status.ts";
 import { OptionsCheck, tolerantNumber } from "../encoding/arguments.ts";
 
 export {
@@ -77,6 +81,7 @@ export type {
 export type {
   CommandResult,
   EffectContext,
+  MigrationStep,
   NotAPromise,
   ProgramOptions,
   ReplicatedCommand,
@@ -85,6 +90,16 @@ export type {
 } from "./program.ts";
 export { ReplicatedMap, type ReplicatedRange } from "./state/replicated_map.ts";
 export { type LargeCollection, StateError } from "./state/copy.ts";
+export type {
+  CheckedCommand,
+  CheckedCommands,
+  CheckedContext,
+  CheckedEffect,
+  CheckedEvery,
+  JobArgument,
+  JobName,
+} from "./jobs/job_types.ts";
+export type { JobInfo, JobListOptions, Jobs, JobState } from "./jobs/listing.ts";
 export type { ThrownError } from "./error_details.ts";
 export type { Follow, FollowOptions } from "./feed/follow.ts";
 export { CallError, type CallErrorReason } from "../service/client/call_error.ts";
@@ -120,6 +135,7 @@ const replicateCheck = new OptionsCheck<ReplicateOptions<object, unknown>>(inval
   upgradeAfterMs: tolerantNumber,
   backups: backupsKind,
   version: "unchecked",
+  migrations: "unchecked",
   migrate: "unchecked",
   effects: "unchecked",
   effectTimeoutMs: "unchecked",
@@ -153,6 +169,8 @@ export interface Replicated<State, Commands> extends AsyncDisposable {
    * `signal` is aborted. If several iterators use the same `look` function, it is evaluated once for all of them.
    */
   follow<Answer>(look: ReadFunction<State, Answer>, options?: FollowOptions): Follow<CopiedAnswer<Answer>>;
+  /** Lists, cancels and retries the cluster's timers and effects. */
+  readonly jobs: Jobs;
   /** The node's status. */
   status(): ServiceStatus;
   /** Stops the node, as `await using` does. */
@@ -165,15 +183,26 @@ export interface Replicated<State, Commands> extends AsyncDisposable {
  */
 export async function replicate<
   State extends object,
-  Commands extends Record<string, ReplicatedCommand<CommandState<State>>>,
+  Commands extends CheckedCommands<CommandState<State>, CommandName, CommandName | EffectName>,
+  // TypeScript knows the names before it checks the functions, unlike the types of the functions themselves.
+  CommandName extends string = string,
+  EffectName extends string = never,
+  Effects extends Record<string, CheckedEffect> = Record<string, CheckedEffect>,
+  Every = Record<string, number>,
 >(
-  options: ReplicateOptions<State, Commands> & {
+  options: Omit<ReplicateOptions<State, Commands>, "effects" | "every"> & {
     readonly state: () => StorableState<State>;
     /**
      * A command can call another command with `this.other(state)`. The calling command then needs an explicit return
      * type.
      */
-    readonly commands: ThisType<Commands>;
+    readonly commands: ThisType<Commands> & Record<CommandName, unknown>;
+    /** See {@link ProgramOptions.effects}. */
+    readonly effects?: (Effects & Record<EffectName, unknown>) | undefined;
+    /** See {@link ProgramOptions.every}. */
+    readonly every?:
+      | (Every & NoInfer<CheckedEvery<Every, Commands, Pick<Effects, EffectName & keyof Effects>>>)
+      | undefined;
   },
 ): Promise<Replicated<State, Commands>> {
   replicateCheck.assert("replicate()", options);
@@ -184,7 +213,13 @@ export async function replicate<
     );
   }
   const functions = commands as Record<string, ReplicatedCommand<State>>;
-  const machine = new ObjectMachine((state as () => State)(), functions, platform?.clock, platform?.random, options);
+  const machine = new ObjectMachine(
+    (state as () => State)(),
+    functions,
+    platform?.clock,
+    platform?.random,
+    options as ProgramOptions<State>,
+  );
   for (const [name, command] of Object.entries(commands)) {
     const variable = assignedVariable(String(command));
     if (variable === null) continue;
@@ -218,7 +253,7 @@ function upgradeRules(
 /** Starts one node. `machine` must be in its initial state. Closing the node also disposes of `claim`. */
 export async function serveObject<State extends object, Commands>(
   machine: ObjectMachine<State>,
-  options: ServiceOptions & Pick<ReplicateOptions<State, Commands>, "upgradeAfterMs" | "backups">,
+  options: ServiceOptions & Partial<Pick<ReplicateOptions<State, Commands>, "state" | "upgradeAfterMs" | "backups">>,
   claim?: Disposable,
 ): Promise<Replicated<State, Commands>> {
   const { id, onStopped = (error) => logStop(id, error), timeoutMs = 10_000 } = options;
@@ -238,23 +273,20 @@ export async function serveObject<State extends object, Commands>(
   }, upgradeRules(options));
   machine.program.emit = service.tell ?? new EventLog({ node: id, clock, onEvent: warnOnConsole }).tell;
   machine.initialAlterations.splice(0).forEach(machine.program.warn);
-  scheduler = new Scheduler(machine, service);
   const backups = options.backups && new BackupScheduler(options.backups, options, service);
   const client = service.client({ timeoutMs });
+  const jobs = jobsOf(client);
+  scheduler = new Scheduler(machine, service, jobs);
+  measureJobs(service);
   const closing = new AbortController();
+  const clusterStatus = (): Promise<ClusterStatus> => service.clusterStatus(closing.signal);
+  if (options.state) machine.isConstant = constantFields(machine.program, options.state, clusterStatus);
   const programs = new MemberPrograms({
     sources: machine.sources,
-    clusterStatus: () => service.clusterStatus(closing.signal),
+    clusterStatus,
     warn: (message) => service.tell === undefined ? console.warn(message) : service.tell("commandDiffers", message),
   });
-  const contact = new ContactMonitor({
-    clock,
-    limitMs: timeoutMs,
-    isLost: () => service.node.activeLeader === null,
-    error: () =>
-      new CallError("notDone", "timeout", `${id} is cut off; ${service.unavailableReason || "it has no leader"}`),
-  });
-
+  const contact = contactOf(service, clock, timeoutMs);
   const readiness = new Readiness(machine, service, client, timeoutMs);
   const read = <Answer>(selector: ReadFunction<State, Answer>): never =>
     machine.read(selector as (state: State) => never, service.node.clusterVersion);
@@ -289,10 +321,36 @@ export async function serveObject<State extends object, Commands>(
       return withPrototypes(read(selector));
     },
     follow: (selector, followOptions) => new Follow(viewers, selector, followOptions),
+    jobs,
     status: () => service.status(),
     close,
     [Symbol.asyncDispose]: close,
   };
+}
+
+function contactOf(service: ObjectService, clock: Clock, limitMs: number): ContactMonitor {
+  return new ContactMonitor({
+    clock,
+    limitMs,
+    isLost: () => service.node.activeLeader === null,
+    error: () =>
+      new CallError(
+        "notDone",
+        "timeout",
+        `${service.id} is cut off; ${service.unavailableReason || "it has no leader"}`,
+      ),
+  });
+}
+
+function measureJobs(service: ObjectService): void {
+  service.metrics?.onRead(({ jobs, jobsRetrying, jobsOverdue }) => {
+    const { timers = 0, effects = 0, failedJobs = 0, retrying = 0, overdueMs = 0 } = service.status().figures;
+    jobs.set(Number(timers), { kind: "timer" });
+    jobs.set(Number(effects), { kind: "effect" });
+    jobs.set(Number(failedJobs), { kind: "failed" });
+    jobsRetrying.set(Number(retrying));
+    jobsOverdue.set(Number(overdueMs) / 1000);
+  });
 }
 
 /** Reports the program's problems if there is no `onEvent`. */

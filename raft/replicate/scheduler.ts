@@ -7,30 +7,27 @@
  *   work by submitting commands, which run on the leader's speculative copy of the state. That copy may be ahead of the
  *   committed state, so each command checks again whether its work is due. A stale or repeated command therefore never
  *   does the work twice.
- * - One batch of commands is in flight at a time, and the task yields to the event loop between batches. Each timer is
- *   a separate request, so the leader can end a log entry between two timers when the entry's time budget is used up.
- *   The cost of a batch does not depend on the number of pending timers.
+ * - Each timer is a separate request, so the leader can end a log entry between two timers when the entry's time budget
+ *   is used up. The cost of a timer does not depend on the number of pending timers.
  * - The task proposes no log entries unless there is work.
  *
  * @module
  */
-import { systemAreaSince } from "../core/version.ts";
-import { defineThresholds } from "../ports/thresholds.ts";
+import { jobHistorySince, systemAreaSince } from "../core/version.ts";
 import type { Service } from "../service/server/server.ts";
 import type { ClusterStatus } from "../service/status.ts";
-import { EffectRunner } from "./jobs/effects.ts";
 import type { FeedAnswer, FeedQuery } from "./feed/feed_protocol.ts";
+import { EffectRunner } from "./jobs/effects.ts";
+import { type Job, jobAt } from "./job_record.ts";
+import type { Jobs } from "./jobs/listing.ts";
+import { TimerRunner } from "./jobs/timers.ts";
+import { hasMajority, successorIn } from "./member_versions.ts";
 import type { ObjectMachine } from "./object_machine.ts";
 import type { ObjectCommand, ObjectResult } from "./object_protocol.ts";
-import { versionCounter } from "./program.ts";
-import { sweepDelayMs } from "../service/idempotency.ts";
-import { timeOf } from "../service/records.ts";
+import { requiredVersion } from "./program.ts";
+import { decodePlain } from "./state/codec.ts";
 import { tables } from "./system_area.ts";
-
-const thresholds = defineThresholds("scheduler", {
-  /** Maximum number of timers in flight. */
-  batchTimers: { normal: 128, tiny: 1 },
-});
+import { sweepDelayMs } from "../service/idempotency.ts";
 
 /** The longest sleep, in milliseconds. Cluster time may jump, so the task must not sleep until a distant due time. */
 const maxSleepMs = 1_000;
@@ -54,13 +51,19 @@ export class Scheduler<State extends object> implements Disposable {
   #hasNews = false;
   #isClosed = false;
 
-  constructor(machine: ObjectMachine<State>, service: ObjectService) {
+  constructor(machine: ObjectMachine<State>, service: ObjectService, jobs: Jobs) {
     this.#machine = machine;
     this.#service = service;
     this.#effects = new EffectRunner({
       program: machine.program,
       clock: service.clock,
-      settle: async (slot, hasSucceeded) => await service.executeOwn({ kind: "settle", slot, hasSucceeded }) !== null,
+      claim: (job) => this.#claim(job),
+      async settle(job, error) {
+        const isRecorded = await service.executeOwn({ kind: "settle", job, error }) !== null;
+        if (isRecorded || error !== null || service.node.clusterVersion < jobHistorySince) return;
+        // The attempt may have blocked this node until it was deposed. Any leader can remove the job.
+        await jobs.cancel(job.origin).catch(() => {});
+      },
       onCapacity: () => this.#notify(),
     });
     machine.onSystemChange = () => this.#notify();
@@ -73,13 +76,13 @@ export class Scheduler<State extends object> implements Disposable {
     const leads = !this.#isClosed && node.state === "running" && node.leader === node.id;
     const term = leads ? node.readableState.currentTerm : undefined;
     if (term === this.#leading?.term) return;
-    const reason = new DOMException("this node is no longer the leader", "AbortError");
-    this.#leading?.controller.abort(reason);
+    this.#machine.program.majority = "unknown";
+    this.#leading?.controller.abort();
     this.#leading = term === undefined ? null : { term, controller: new AbortController() };
     this.#wake?.();
     // Defer the abort. It calls the program's abort listeners, which must not run in the middle of the node's event
     // processing.
-    queueMicrotask(() => this.#effects.abort(reason));
+    queueMicrotask(() => this.#effects.abort());
     if (this.#leading !== null) this.#lead(this.#leading.controller.signal).catch((error) => node.fail(error));
   }
 
@@ -95,7 +98,15 @@ export class Scheduler<State extends object> implements Disposable {
   }
 
   async #lead(signal: AbortSignal): Promise<void> {
-    for (let sleepMs = 0;; sleepMs = await this.#step(signal)) {
+    const { clock, node } = this.#service;
+    const timers = new TimerRunner({
+      clock,
+      emit: this.#machine.program.emit,
+      claim: (job) => this.#claim(job),
+      fire: (job) => this.#execute({ kind: "fire", job }),
+      canClaim: () => node.clusterVersion >= jobHistorySince,
+    });
+    for (let sleepMs = 0;; sleepMs = await this.#step(timers, signal)) {
       if (sleepMs > 0 && !this.#hasNews && !signal.aborted) await this.#sleep(sleepMs, true);
       if (!signal.aborted) await this.#sleep(0, false);
       if (signal.aborted) return;
@@ -116,28 +127,44 @@ export class Scheduler<State extends object> implements Disposable {
   }
 
   /** Does a bounded amount of work. Returns how long to sleep, in milliseconds. */
-  async #step(signal: AbortSignal): Promise<number> {
+  async #step(timers: TimerRunner, signal: AbortSignal): Promise<number> {
     const [machine, service] = [this.#machine, this.#service];
     const { appliedIndex, readableState: { log, currentTerm } } = service.node;
     if (log.termAt(appliedIndex) !== currentTerm) return catchUpMs;
-    if (service.node.clusterVersion < systemAreaSince) return await this.#upgradeCluster(signal);
+    const since = Math.max(systemAreaSince, machine.program.since);
+    if (service.node.clusterVersion < since) return await this.#upgradeCluster(signal);
     if (!machine.isPrepared) return await this.#prepare(signal);
     const { system } = machine;
     const nowMs = service.clock.wallMs();
-    const effectMs = this.#effects.start(system, nowMs, signal);
-    const commands = system.due(tables.timers, nowMs, thresholds.batchTimers).map((): ObjectCommand => ({
-      kind: "fire",
-    }));
-    if (system.due(tables.expiries, nowMs - sweepDelayMs, 1).length > 0) commands.push({ kind: "forget" });
-    if (commands.length === 0) {
-      const [slot] = system.due(tables.timers, Infinity, 1);
-      return Math.min(maxSleepMs, effectMs - nowMs, slot === undefined ? Infinity : timeOf(slot) - nowMs);
+    const effectMs = this.#effects.start(system, nowMs);
+    const hasExpired = system.due(tables.expiries, nowMs - sweepDelayMs, 1).length > 0;
+    const [timerMs] = await Promise.all([timers.run(system, nowMs), hasExpired && this.#execute({ kind: "forget" })]);
+    return hasExpired ? 0 : Math.min(maxSleepMs, effectMs - nowMs, timerMs - nowMs);
+  }
+
+  /** Executes a command and reports its failure. Pauses if the command was refused, so that no caller spins. */
+  async #execute(command: ObjectCommand): Promise<ObjectResult | null> {
+    const result = await this.#service.executeOwn(command);
+    if (result === null) await new Promise<void>((resolve) => this.#service.clock.after(retryMs, resolve).unref?.());
+    else if (result.kind !== "done") {
+      const isEffect = command.kind === "claim" && command.job.id !== "";
+      this.#machine.program.emit(isEffect ? "effectFailed" : "timerFailed", result.message);
     }
-    const results = await Promise.all(commands.map((command) => service.executeOwn(command)));
-    for (const result of results) {
-      if (result !== null && result.kind !== "done") machine.program.emit("timerFailed", result.message);
-    }
-    return results.includes(null) ? retryMs : 0;
+    return result;
+  }
+
+  /** Commits a claim. Resolves to the claimed job, or to null if no attempt may begin. */
+  async #claim(job: Job): Promise<Job | null> {
+    const result = await this.#execute({ kind: "claim", job });
+    if (result?.kind !== "done") return null;
+    const claimed = jobAt(this.#machine.system, decodePlain(result.value) as string | undefined);
+    if (claimed === null || job.unfinished === 0) return claimed;
+    this.#machine.program.emit(
+      "jobInterrupted",
+      `Attempt ${job.attempts} of ${job.name} did not finish, and it runs again. If it crashes or blocks its node, remove ` +
+        `it with balsa jobs cancel ${job.origin}`,
+    );
+    return claimed;
   }
 
   /**
@@ -148,55 +175,43 @@ export class Scheduler<State extends object> implements Disposable {
     const [machine, service] = [this.#machine, this.#service];
     const { program } = machine;
     if (machine.isInitialized) program.presumeDeletions(machine);
-    if (!program.needsSystemArea) return maxSleepMs;
-    const failure = await service.raiseVersion(systemAreaSince, 0);
+    if (program.since === 0) return maxSleepMs;
+    const failure = await service.raiseVersion(program.since, 0);
     if (failure === null) return catchUpMs;
     if (failure !== "notUnderstood" || signal.aborted) return retryMs;
     const what = program.version > 0 ? "run a program with a `version`" : "start the work in `every`";
     program.emit("programBlocked", `This node cannot ${what}: ${service.versionProblem}`);
-    if (program.version > 0) await this.#yield(signal);
+    if (program.version > 0) this.#yield(await service.clusterStatus(signal), signal);
     return retryMs;
   }
 
+  /** A migration cannot be undone. Were a minority to migrate, its loss would leave no node that can run commands. */
   async #prepare(signal: AbortSignal): Promise<number> {
     const [machine, service] = [this.#machine, this.#service];
+    const { program } = machine;
+    if (requiredVersion(machine.system) < program.version && program.majority !== "present") {
+      const cluster = await service.clusterStatus(signal);
+      if (signal.aborted) return retryMs;
+      program.majority = hasMajority(cluster, program.version) ? "present" : "absent";
+      // A deploy that has only begun is no problem, as long as an older node can take over.
+      if (program.majority === "absent" && this.#yield(cluster, signal)) return retryMs;
+    }
     const result = await service.executeOwn({ kind: "prepare" });
     const problem = machine.unavailableReason(service.node.clusterVersion);
     if (result !== null || problem === null || signal.aborted) return retryMs;
-    machine.program.emit("programBlocked", `This node cannot run commands: ${problem}`);
-    await this.#yield(signal);
+    program.emit("programBlocked", `This node cannot run commands: ${problem}`);
+    this.#yield(await service.clusterStatus(signal), signal);
     return retryMs;
   }
 
   /**
-   * Transfers leadership to a member that can run commands. If there is none, this node stays the leader and refuses
-   * calls.
+   * Transfers leadership to a member that can run commands, and returns whether there is one. If there is none, this
+   * node stays the leader and refuses calls.
    */
-  async #yield(signal: AbortSignal): Promise<void> {
+  #yield(cluster: ClusterStatus, signal: AbortSignal): boolean {
     const { node } = this.#service;
-    const cluster = await this.#service.clusterStatus(signal);
-    const successor = successorIn(cluster, this.#machine.system.number(versionCounter), node.clusterVersion);
+    const successor = successorIn(cluster, requiredVersion(this.#machine.system), node.clusterVersion);
     if (successor !== undefined && !signal.aborted) node.transferLeadership(successor);
+    return successor !== undefined;
   }
-}
-
-/**
- * Returns the member id of a voter that can run commands on a state of version `stored`. It prefers a voter whose
- * program has that same version, so that no migration is needed, and then the voter that has applied the most entries.
- */
-function successorIn(
-  { self, voters, members }: ClusterStatus,
-  stored: number,
-  clusterVersion: number,
-): string | undefined {
-  const candidates = members.flatMap((member) => {
-    if (member.kind !== "up" || member.id === self || !voters.includes(member.id)) return [];
-    const { state, figures, memberId, lastApplied } = member.status;
-    const version = Number(figures.programVersion ?? 0);
-    const canMigrate = version > stored && clusterVersion >= systemAreaSince;
-    const canServe = state === "running" && figures.programProblem === undefined && (version === stored || canMigrate);
-    return canServe ? [{ memberId, version, lastApplied }] : [];
-  });
-  return candidates.sort((one, other) => one.version - other.version || other.lastApplied - one.lastApplied)[0]
-    ?.memberId;
 }

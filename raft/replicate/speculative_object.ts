@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { systemAreaSince } from "../core/version.ts";
+import { jobHistorySince, systemAreaSince } from "../core/version.ts";
 import { CborWriter } from "../encoding/cbor_writer.ts";
 import type { Random } from "../ports/clock.ts";
 import { defineThresholds } from "../ports/thresholds.ts";
@@ -32,10 +32,21 @@ import {
   objectProtocol,
   type ObjectResult,
 } from "./object_protocol.ts";
-import { type Program, type ReplicatedContext, type Stored, versionCounter } from "./program.ts";
-import { hasRecurring, jobAt, Schedule } from "./jobs/schedule.ts";
+import {
+  migratingCounter,
+  type Program,
+  type ReplicatedContext,
+  requiredVersion,
+  type Step,
+  type Stored,
+  versionCounter,
+} from "./program.ts";
+import { findJob, type Job, migrationIndex, serialCounter } from "./job_record.ts";
+import type { JobChange } from "./jobs/listing.ts";
+import { hasRecurring, Schedule } from "./jobs/schedule.ts";
 import { manyEntries, maxEntries, type PlainState } from "./state/state.ts";
-import { type SystemArea, tables } from "./system_area.ts";
+import { type SystemArea } from "./system_area.ts";
+import { timeOf } from "../service/records.ts";
 
 const thresholds = defineThresholds("idempotency", {
   /** Maximum number of expired keys that one command removes. */
@@ -64,9 +75,10 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
   readonly #schedule: Schedule;
   #isInitialized: boolean;
   #isCheckDue: boolean;
-  /** The cluster version with which {@link prepare} last ran, and the problem that it returned. */
+  /** The cluster version with which {@link prepare} last ran. */
   #clusterVersion = 0;
-  #problem: string | null = null;
+  /** What {@link prepare} returns until the cluster version changes; undefined while it may have work to do. */
+  #prepared: string | null | undefined;
   /** See {@link RunContext.refusal}. */
   #refusal: string | undefined;
   /**
@@ -116,32 +128,38 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
   }
 
   /** See {@link Running.taskOf}. */
-  taskOf(command: ObjectCommand | null, clusterTimeMs: number): RunTask | null {
+  taskOf(command: ObjectCommand | null): RunTask | null {
     if (command === null) {
       const { version } = this.#program;
-      const isDue = version > 0 && this.#problem === null && this.system.number(versionCounter) < version;
+      const isDue = this.#prepared === undefined && requiredVersion(this.system) < version;
       return isDue ? { name: "migrate", id: `migration ${version}` } : null;
     }
-    if (command.kind !== "fire") return command.kind === "call" ? command : null;
-    const [slot] = this.system.due(tables.timers, clusterTimeMs, 1);
-    const job = jobAt(this.system, slot);
-    return job === null ? null : { name: job.name, id: `timer ${slot}` };
+    if (command.kind === "fire") return { name: command.job.name, id: `timer ${command.job.origin}` };
+    return command.kind === "call" ? command : null;
   }
 
-  /** Initializes or migrates the state, fills in new fields and declares recurring work; see {@link Running.prepare}. */
+  /**
+   * Initializes or migrates the state, fills in new fields and declares recurring work; see {@link Running.prepare}.
+   */
   prepare({ clusterTimeMs, clusterVersion, refusal }: EntryContext, changes: CborWriter): string | null {
-    if (clusterVersion === this.#clusterVersion) return this.#problem;
+    if (clusterVersion === this.#clusterVersion && this.#prepared !== undefined) return this.#prepared;
     this.#clusterVersion = this.#recorder.clusterVersion = clusterVersion;
+    this.#schedule.hasHistory = clusterVersion >= jobHistorySince;
     this.#refusal = refusal;
-    const program = this.#program;
-    this.#problem = program.versionProblem(this.system, clusterVersion);
-    if (this.#problem !== null) return this.#problem;
-    this.#problem = program.failure = this.#isInitialized
-      ? this.#upgrade(clusterTimeMs, changes)
-      : this.#bootstrap(changes);
-    if (this.#problem !== null || !this.#hasSystemArea || !this.#isInitialized) return this.#problem;
-    if (this.system.number(versionCounter) < program.version) this.system.setNumber(versionCounter, program.version);
-    if (!hasRecurring(this.system, program)) this.#schedule.declareRecurring(clusterTimeMs);
+    this.#prepared = undefined;
+    const [program, system] = [this.#program, this.system];
+    const problem = program.versionProblem(system, clusterVersion);
+    if (problem !== null) return problem;
+    if (requiredVersion(system) < program.version && program.majority !== "present") return program.lacksMajority;
+    program.failure = this.#isInitialized ? this.#upgrade(clusterTimeMs, changes) : this.#bootstrap(changes);
+    if (program.failure !== null || !this.#hasSystemArea || !this.#isInitialized) {
+      return this.#prepared = program.failure;
+    }
+    // Otherwise the next call runs the next batch, in an entry of its own.
+    if (requiredVersion(system) === program.version) {
+      this.#prepared = null;
+      if (!hasRecurring(system, program)) this.#schedule.declareRecurring(clusterTimeMs);
+    }
     this.finish(changes);
     return null;
   }
@@ -151,26 +169,62 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
    * null.
    */
   #bootstrap(changes: CborWriter): string | null {
-    return this.#program.needsSystemArea && this.#hasSystemArea ? this.#initialize(null, changes) : null;
+    if (this.#program.since === 0 || !this.#hasSystemArea) return null;
+    const problem = this.#initialize(null, changes);
+    if (problem === null && this.#program.version > 0) this.system.setNumber(versionCounter, this.#program.version);
+    return problem;
   }
 
-  /** Adds new top-level fields and migrates the state, in one transaction. Returns an error message, or null. */
+  /**
+   * Adds new top-level fields and runs a batch of the migration, in one transaction. Returns an error message, or null.
+   */
   #upgrade(nowMs: number, changes: CborWriter): string | null {
-    const program = this.#program;
-    const from = this.system.number(versionCounter);
+    const [program, system] = [this.#program, this.system];
+    const from = system.number(versionCounter);
     const fields = program.newFields(this, this.#clusterVersion);
-    if (fields.length === 0 && from === program.version) return null;
-    const steps = [
+    const step = requiredVersion(system) < program.version ? program.stepAfter(from) : null;
+    if (fields.length === 0 && step === null) return null;
+    const work = [
       ...fields.length > 0 ? [`fill in ${fields.map((field) => JSON.stringify(field)).join(", ")}`] : [],
-      ...from < program.version ? [`migrate from version ${from} to ${program.version}`] : [],
+      ...step !== null ? [`migrate from version ${from} to ${step.version}`] : [],
     ].join(" and ");
     this.#recordIn(changes);
-    const upgrade = (state: State, context: ReplicatedContext): unknown =>
-      program.upgrade(state, fields, from, context);
-    const result = this.#transact("migrate", upgrade, nowMs, copies.dropped, { code: program.migrate });
-    if (result.kind !== "done") return `cannot ${steps}: ${result.message}`;
-    program.emit("stateUpgrading", `The leader changes the stored state to ${steps}`);
+    const result = this.#migrate(fields, step, nowMs);
+    if (result.kind !== "done") return `cannot ${work}: ${result.message}`;
+    program.emit("stateUpgrading", `The leader changes the stored state to ${work}`);
     return null;
+  }
+
+  /** Fills in `fields`, runs one batch of `step`, and records whether the step has ended. */
+  #migrate(fields: readonly string[], step: Step<State> | null, nowMs: number): ObjectResult {
+    const [program, system] = [this.#program, this.system];
+    const [from, begun, serial] = [
+      system.number(versionCounter),
+      system.number(migratingCounter),
+      system.number(serialCounter),
+    ];
+    if (step !== null && begun > 0 && (step.version !== begun || step.code === undefined)) {
+      return { kind: "wrong", message: `the step to version ${begun} is unfinished; keep it in \`migrations\`` };
+    }
+    let hasMore = false;
+    const batch = (state: State, context: ReplicatedContext): unknown => {
+      const returned = program.upgrade(state, fields, step, context);
+      hasMore = returned === "more";
+      return returned;
+    };
+    const result = this.#transact("migrate", batch, nowMs, copies.dropped, { code: step?.code });
+    if (result.kind !== "done" || step === null) return result;
+    if (step.code !== step.run && step.version > from + 1 && system.number(serialCounter) > serial) {
+      program.emit(
+        "migrationUnordered",
+        `migrate() went from version ${from} to ${step.version} in one call, so the timers that it has scheduled run after all of it. ` +
+          "If a later version builds on their work, check the state, and use `migrations`",
+      );
+    }
+    if (hasMore || begun > 0) system.setNumber(migratingCounter, hasMore ? step.version : 0);
+    if (!hasMore) system.setNumber(versionCounter, step.version);
+    this.#schedule.continueMigration(hasMore, nowMs);
+    return result;
   }
 
   /** See {@link Running.run}. */
@@ -194,11 +248,14 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
     switch (command.kind) {
       case "call":
         return this.#call(command, clusterTimeMs);
+      case "claim":
       case "fire":
-        return this.#fire(clusterTimeMs);
+        return this.#start(command, clusterTimeMs);
       case "settle":
-        this.#settle(command.slot, command.hasSucceeded, clusterTimeMs);
-        return done;
+        return this.#settle(command.job, command.error, clusterTimeMs);
+      case "cancel":
+      case "retry":
+        return { kind: "done", value: encodeResult(this.#change(command, clusterTimeMs)) };
       case "forget":
         forgetExpired(this.system, clusterTimeMs, thresholds.sweepKeys);
         return done;
@@ -249,35 +306,64 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
     return result;
   }
 
-  /** Runs the earliest scheduled command, if it is due. The result reports only success or failure. */
-  #fire(nowMs: number): ObjectResult {
-    const [program, schedule] = [this.#program, this.#schedule];
-    const [slot] = this.system.due(tables.timers, nowMs, 1);
-    const job = schedule.take(slot);
-    if (job === null || slot === undefined) return done;
-    const { name, argument } = job;
-    if (program.effect(name) !== undefined) {
-      schedule.putAsEffect(job, nowMs);
-      return done;
-    }
-    if (program.command(name) === undefined) {
-      schedule.retry(job, nowMs);
+  /** Claims or runs a job, unless something else has happened to it, or this program cannot run it. */
+  #start({ kind, job }: { readonly kind: "claim" | "fire"; readonly job: Job }, nowMs: number): ObjectResult {
+    const schedule = this.#schedule;
+    // A claimed timer is in the slot of its retry.
+    const isDue = timeOf(job.slot) <= nowMs || (kind === "fire" && job.unfinished > 0);
+    if (!schedule.has(job) || !isDue) return done;
+    if (job.index !== migrationIndex && !this.#program.has(job.name)) {
+      schedule.postpone(job, "the leader's program lacks it", nowMs);
       const message =
-        `The scheduled ${name} is postponed, because the leader's program lacks it. Deploy one that has it`;
+        `The scheduled ${job.name} is postponed, because the leader's program lacks it. Deploy one that has it`;
       return { kind: "wrong", message };
     }
-    schedule.reschedule(job, slot, this.#refusal === undefined ? nowMs : nowMs + overrunPauseMs);
-    const result = this.#execute(name, argument, nowMs, copies.dropped);
-    if (result.kind === "done") return done;
-    return { ...result, message: `The scheduled command ${name} failed and changed nothing: ${result.message}` };
+    if (!schedule.isInPlace(job)) {
+      schedule.resume(job, nowMs);
+      return done;
+    }
+    if (kind === "fire") return this.#fire(job, nowMs);
+    const slot = schedule.claim(job, nowMs);
+    if (slot !== null) return { kind: "done", value: encodeResult(slot) };
+    const error = `${job.unfinished} attempts in a row did not finish, so it probably crashes or blocks its node`;
+    schedule.park(job, error, nowMs);
+    return { kind: "wrong", message: `The scheduled ${job.name} is parked: ${error}. See balsa jobs` };
   }
 
-  /** Records the outcome of an effect's attempt, unless the effect was cancelled or replaced in the meantime. */
-  #settle(slot: string, hasSucceeded: boolean, nowMs: number): void {
-    const job = this.#schedule.take(slot);
-    if (job === null) return;
-    if (hasSucceeded) this.#schedule.reschedule(job, slot, nowMs);
-    else this.#schedule.retry(job, nowMs);
+  /** Runs a timer, or the next batch of a migration. The result reports only success or failure. */
+  #fire(job: Job, nowMs: number): ObjectResult {
+    const [program, schedule] = [this.#program, this.#schedule];
+    const isMigration = job.index === migrationIndex;
+    const result = isMigration
+      ? this.#migrate([], program.stepAfter(this.system.number(versionCounter)), nowMs)
+      : this.#execute(job.name, job.argument, nowMs, copies.dropped);
+    if (result.kind === "done") {
+      schedule.finish(job, nowMs);
+      return done;
+    }
+    const { message } = result;
+    if (job.periodMs === 0) schedule.fail(job, message, nowMs);
+    else schedule.finish(job, this.#refusal === undefined ? nowMs : nowMs + overrunPauseMs, message);
+    const what = isMigration
+      ? `A batch of the migration to version ${program.version}`
+      : `The scheduled command ${job.name}`;
+    return { ...result, message: `${what} failed and changed nothing: ${message}` };
+  }
+
+  /** Records the outcome of an effect's attempt. A success counts even if a later attempt has begun. */
+  #settle(job: Job, error: string | null, nowMs: number): ObjectResult {
+    if (error === null) this.#change({ kind: "cancel", id: job.origin }, nowMs);
+    else if (this.#schedule.has(job)) this.#schedule.fail(job, error, nowMs);
+    return done;
+  }
+
+  #change({ kind, id }: { readonly kind: "cancel" | "retry"; readonly id: string }, nowMs: number): JobChange {
+    const job = findJob(this.system, id);
+    if (job === null) return "missing";
+    if (kind === "retry") this.#schedule.resume(job, nowMs);
+    else if (job.index === migrationIndex) return "migration";
+    else this.#schedule.finish(job, nowMs);
+    return "changed";
   }
 
   /** Runs a command of the program, for a call or for a timer. */

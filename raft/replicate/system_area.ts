@@ -9,8 +9,8 @@
  *   as long as the area is empty, a program stores the same bytes as under earlier releases.
  *
  * ```text
- * changes  = 23, bytes(key, value | null, …), the state's changes     null deletes; see `changes.ts` for the other codes
- * snapshot = 0xff, frames of [key, value, …], the end frame, the state's snapshot
+ * changes  = 23, bytes(key, value | null, …), the state's changes     null deletes; see `changes.ts` for the other
+ * codes snapshot = 0xff, frames of [key, value, …], the end frame, the state's snapshot
  * ```
  *
  * @module
@@ -33,11 +33,17 @@ export const tables = {
    * `program.ts`.
    */
   deletedFields: "d",
-  /** See `schedule.ts`. */
+  /** Jobs by slot; see `job_record.ts`. */
   timers: "t",
   effects: "e",
+  failed: "f",
+  /**
+   * The slots of jobs: by key, by name in `every`, of the one migration, and by the first slot of a job that has moved.
+   */
   timerKeys: "k",
   recurring: "r",
+  migration: "g",
+  moved: "m",
   ...idempotencyTables,
 } as const;
 

@@ -46,9 +46,15 @@ export class Records<Table extends string = string> {
     if (value !== null) this.#account(key, value, 1);
   }
 
-  /** Yields the records of a table in the order of their keys. They must not change during the iteration. */
-  records(table: Table): IterableIterator<readonly [key: string, value: string]> {
-    return this.#records.range(table, String.fromCharCode(table.charCodeAt(0) + 1));
+  /**
+   * Yields the records of a table in the order of their keys, all of them or those that follow the key `after`. They
+   * must not change during the iteration.
+   */
+  records(table: Table, after?: string): IterableIterator<readonly [key: string, value: string]> {
+    return this.#records.range(
+      after === undefined ? table : `${after}\0`,
+      String.fromCharCode(table.charCodeAt(0) + 1),
+    );
   }
 
   /** For a table that is sorted by time, returns up to `limit` keys whose time is at most `nowMs`, earliest first. */

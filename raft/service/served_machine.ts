@@ -230,6 +230,8 @@ export interface ServedMachine<Command, Result, Query, Answer> {
    * {@link running}.
    */
   unavailableReason?(clusterVersion: number): string | null;
+  /** Returns why the node must fail its readiness probe, or null. */
+  whyNotReady?(): string | null;
   /**
    * Returns a command that must run before all other commands, such as one that sets the initial state. Returns null if
    * there is none. Applies only to a machine with {@link running}.

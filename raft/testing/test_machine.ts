@@ -30,7 +30,8 @@ import { ObjectMachine } from "../replicate/object_machine.ts";
 import type { ObjectCommand } from "../replicate/object_protocol.ts";
 import type { ProgramOptions, ReplicatedCommand } from "../replicate/program.ts";
 import { type ReplicatedArgument, serveObject } from "../replicate/replicate.ts";
-import { jobAt } from "../replicate/jobs/schedule.ts";
+import { migrationIndex } from "../replicate/job_record.ts";
+import { requiredVersion } from "../replicate/program.ts";
 import { decodePlain } from "../replicate/state/state.ts";
 import { timeOf } from "../service/records.ts";
 import { tables } from "../replicate/system_area.ts";
@@ -213,18 +214,21 @@ export function replicatedNodes<State extends object, Commands extends Record<st
       const check = (text: () => string, refusal: string | null): void =>
         onApplied({ number: null, digest: 0, text, refusal, invariantHolds: () => copy.state.read(invariant) });
       copy.run = (command, context, changes) => {
-        const [slot] = command.kind === "fire" ? copy.system.due(tables.timers, context.clusterTimeMs, 1) : [];
-        const job = jobAt(copy.system, slot);
+        const job = command.kind === "fire" && copy.system.get(command.job.slot) !== undefined ? command.job : null;
         const result = withPlatform(platform, () => run(command, context, changes));
-        const isRefused = job !== null && result.kind === "wrong" && machine.program.has(job.name);
+        const isRefused = job?.index === migrationIndex
+          ? result.kind !== "done"
+          : job !== null && result.kind === "wrong" && machine.program.has(job.name);
         const text = (): string => job === null ? textOf(command) : `the timer ${textOf({ ...job, kind: "call" })}`;
-        check(text, isRefused ? result.message : null);
+        check(text, isRefused && result.kind !== "done" ? result.message : null);
         return result;
       };
       copy.prepare = (context, changes) => {
         const problem = withPlatform(platform, () => prepare(context, changes));
         const { failure } = machine.program;
-        if (failure !== null || changes.length > 0) check(() => "the migration", failure);
+        // The invariant describes this version, so it does not apply between the steps to earlier ones.
+        const isCurrent = requiredVersion(copy.system) === machine.program.version;
+        if (failure !== null || (changes.length > 0 && isCurrent)) check(() => "the migration", failure);
         return problem;
       };
       return copy;
@@ -400,7 +404,9 @@ class Run {
   readonly #random: SeededRandom;
   readonly #nodes = new Map<Name, TestedNode>();
   readonly #faults: string[] = [];
-  /** For each command number or entry id, the first replica that executed the command and the digest that it reported. */
+  /**
+   * For each command number or entry id, the first replica that executed the command and the digest that it reported.
+   */
   readonly #digests = new Map<number, { readonly digest: number; readonly node: Name }>();
   #problem: string | null = null;
   #callsLeft = 0;

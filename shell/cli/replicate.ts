@@ -1,7 +1,6 @@
 /**
- * The `state` and `call` commands. They work on a cluster that runs a *program*: an application's own state machine,
- * defined with `replicate()`. `state` prints the program's state, and `call` runs one of the program's commands.
- * Neither needs the program's code.
+ * The `state`, `call` and `jobs` commands. They work on a cluster that runs a *program*: an application's own state
+ * machine, defined with `replicate()`. None of them needs the program's code.
  *
  * @module
  */
@@ -11,15 +10,17 @@ import {
   CommandError,
   connect,
   type Connected,
+  type JobInfo,
+  type JobState,
   type Replicated,
   type ReplicatedCommand,
 } from "../../mod.ts";
 import { clusterIdOfBackup, openBackup, programIn } from "../../raft/internal.ts";
-import type { Command, Flags } from "../common/command.ts";
+import { type Command, type Flags, jsonOption } from "../common/command.ts";
 import { CommandFailed, exitFailed, exitUnknown, UsageError } from "../common/failure.ts";
 import type { Output } from "../common/output.ts";
-import { renderForTerminal } from "../common/render.ts";
-import { jsonLines, readPath, valueAt } from "../common/state_json.ts";
+import { counted, cut, palette, renderForTerminal, renderTable } from "../common/render.ts";
+import { compactJson, jsonLines, readPath, valueAt } from "../common/state_json.ts";
 import { type ClusterTarget, readTarget, targetOptions } from "../common/target.ts";
 import { describeReason, WaitingNotice } from "../common/waiting.ts";
 
@@ -46,6 +47,32 @@ export const replicateCommands: readonly Command<Output>[] = [
     ],
     examples: [["A transfer", `balsa call transfer '{"from":"ann","to":"bob","amount":40}'`]],
     run: callCommand,
+  },
+  {
+    name: "jobs",
+    description: "List the timers and effects of a replicate() program, failed ones first.",
+    options: [
+      ...targetOptions,
+      ["--state <state:string>", "Only jobs that are pending, running, retrying or failed"],
+      ["--limit <count:integer>", "List at most this many", { default: 100 }],
+      jsonOption,
+    ],
+    examples: [["What has failed, and why", "balsa jobs --state failed"]],
+    run: printJobs,
+  },
+  {
+    name: "jobs cancel",
+    arguments: "<id:string>",
+    description: "Remove a job. Recurring work skips one run.",
+    options: targetOptions,
+    run: (output, flags, [id = ""]) => changeJob(output, flags, "cancel", id),
+  },
+  {
+    name: "jobs retry",
+    arguments: "<id:string>",
+    description: "Run a job now, also one that has failed.",
+    options: targetOptions,
+    run: (output, flags, [id = ""]) => changeJob(output, flags, "retry", id),
   },
 ];
 
@@ -82,6 +109,40 @@ async function callCommand(output: Output, flags: Flags, [name = "", json]: read
     return await command(argument, { idempotencyKey: flags.text("idempotencyKey") });
   });
   if (result !== undefined) printJson(output, result);
+}
+
+const jobStates: readonly JobState[] = ["pending", "running", "retrying", "failed"];
+
+async function printJobs(output: Output, flags: Flags): Promise<void> {
+  const state = jobStates.find((state) => state === flags.text("state"));
+  if (state === undefined && flags.has("state")) {
+    throw new UsageError(`Cannot list the jobs: --state must be one of ${jobStates.join(", ")}`);
+  }
+  const limit = flags.integer("limit", 1) ?? Infinity;
+  const jobs: JobInfo[] = [];
+  await withProgram(output, flags, "list the jobs", async (program) => {
+    for await (const job of program.jobs.list({ state })) if (jobs.push(job) > limit) break;
+  });
+  const hasMore = jobs.splice(limit).length > 0;
+  if (flags.isSet("json")) printJson(output, jobs);
+  else if (jobs.length === 0) output.note(`There are no ${state === undefined ? "" : `${state} `}jobs.`);
+  else output.result(renderTable(jobHeaders, jobs.map(jobRow), palette(output.colors)));
+  if (hasMore) output.note(`There are more than ${counted(limit, "job")}; raise --limit, or use --state.`);
+}
+
+const jobHeaders = ["id", "kind", "name", "state", "time", ">attempts", "argument", "last error"];
+
+function jobRow({ id, kind, name, state, timeMs, attempts, argument, error }: JobInfo): string[] {
+  const cell = (text: string): string => renderForTerminal(text.replace(/\s+/g, " "));
+  const time = new Date(timeMs).toISOString().replace(/\.\d+Z$/, "Z");
+  const shown = argument === undefined ? "" : cut(cell(compactJson(argument)), 30);
+  return [id, kind, cell(name), state, time, String(attempts), shown, cell(error ?? "")];
+}
+
+async function changeJob(output: Output, flags: Flags, verb: "cancel" | "retry", id: string): Promise<void> {
+  const action = `${verb} the job ${renderForTerminal(id)}`;
+  if (await withProgram(output, flags, action, ({ jobs }) => jobs[verb](id))) return;
+  throw new CommandFailed(`Cannot ${action}: there is no such job; it may have ended. See balsa jobs`);
 }
 
 function readArgument(json: string): unknown {

@@ -144,14 +144,16 @@ function warnOfMisspelt(names: ReadonlySet<string>, sources: SettingsSources, no
 /** Flags that change only a command's output, not its effect. */
 const outputFlags = ["--json", "--consistency", "--check"];
 
-/** Returns whether the option `name` of the command `path` can also be set in the environment or in the settings file. */
+/**
+ * Returns whether the option `name` of the command `path` can also be set in the environment or in the settings file.
+ */
 export function isSetting(path: string, name: string): boolean {
   // A sharded store has the same commands as a single cluster, with the prefix "shards".
   const call = path.replace(/^shards /, "");
   const commandLineOnly = clusterCommands.find((command) => command.name === call)?.options
     ?.map(([definition]) => definition.split(" ")[0] ?? "").filter((flag) => !outputFlags.includes(flag)) ?? [];
   return !["help", "version", "config", "accept-loss", "backup", "idempotency-key"].includes(name) &&
-    !(path === "node" && name === "check") &&
+    !(path === "node" && name === "check") && !(path === "jobs" && ["state", "limit"].includes(name)) &&
     !commandLineOnly.includes(`--${name}`);
 }
 

@@ -266,7 +266,11 @@ function warningsOf(report: ServerReport): string[] {
   const warnings = [...concerns];
   if (program?.problem && role !== "leader") warnings.push(`it cannot lead: ${renderForTerminal(program.problem)}`);
   if (program?.retrying && role === "leader") {
-    warnings.push(`${program.retrying} of ${program.scheduled} timers and effects wait for a retry; see its log`);
+    warnings.push(`${program.retrying} of ${program.scheduled} timers and effects wait for a retry; see balsa jobs`);
+  }
+  if (program?.failed && role === "leader") warnings.push(`${counted(program.failed, "job")} failed; see balsa jobs`);
+  if (program?.migratingTo && role === "leader") {
+    warnings.push(`the migration to version ${program.migratingTo} has not ended`);
   }
   if (program?.maxEntries && program.entries >= 0.8 * program.maxEntries && role === "leader") {
     warnings.push(`the state has ${program.entries} of at most ${program.maxEntries} entries; use a ReplicatedMap`);

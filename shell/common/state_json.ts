@@ -68,7 +68,8 @@ export function* jsonLines(value: unknown, indent = "", before = "", after = "")
   yield indent + close + after;
 }
 
-function compactJson(value: unknown): string {
+/** Returns JSON on one line. */
+export function compactJson(value: unknown): string {
   const members = membersOf(value);
   if (members === null) return scalarJson(value);
   const items = Array.from(members.items, ([label, item]) => label + compactJson(item));

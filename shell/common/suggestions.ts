@@ -70,6 +70,7 @@ const commandLineOnly = new Set([
   "connect",
   "demo",
   "disk",
+  "jobs",
   "mapreduce",
   "node",
   "shards",

@@ -13,12 +13,23 @@ import { comparedReleases } from "./releases.ts";
 
 const current = await readCheckout(fileURLToPath(new URL("../..", import.meta.url)));
 
+/**
+ * `replicate()` checks the names in `after` and `every`, with types that the comparison cannot evaluate. They reject
+ * only programs that fail at run time; `tests/raft/replicate/types_test.ts` has the programs that must compile.
+ */
+const notComparable = [
+  "typeof replicate<1>: no longer includes Record",
+  "typeof replicate(parameter 1).every: no longer includes Readonly",
+  "typeof replicate(parameter 1).effects: no longer includes Readonly",
+  "typeof replicate(parameter 1).commands: no longer includes ThisType",
+];
+
 for (const { name } of comparedReleases.filter(({ hasApi }) => hasApi)) {
   Deno.test(`API of ${name}: no export, member, parameter or option is removed or narrowed`, async () => {
     const packed = await Deno.readFile(new URL(`${name}_api.json.gz`, import.meta.url));
     const released: Api = JSON.parse(new TextDecoder().decode(gunzipSync(packed)));
     assert("@balsa/balsa typeof Clerk" in released.exports, "the recording is incomplete");
-    const changes = breakingChanges(released, current);
+    const changes = breakingChanges(released, current).filter((change) => !notComparable.includes(change));
     if (changes.length === 0) return;
     const shortest = changes.toSorted((left, right) => left.length - right.length).slice(0, 20);
     throw new Error(`Programs for ${name} can break in ${changes.length} places:\n${shortest.join("\n")}`);

@@ -7,6 +7,7 @@
  */
 import { writeTtls } from "./expiring_keys.ts";
 import { writeKeyedWrites } from "./keyed_writes.ts";
+import { writeFailedJobs } from "./failed_jobs_program.ts";
 import { writeLockQueues } from "./lock_queues.ts";
 import { writeMemoryQuotas } from "./memory_quota.ts";
 import { program } from "./program.ts";
@@ -201,5 +202,7 @@ if ("ttl" in Clerk.prototype) {
   await writeRecoveredStore();
   for (const write of [writeLockQueues, writeMemoryQuotas, writeSchedulingProgram]) await write({ balsa, raft }, out);
 }
-if ("txn" in Clerk.prototype) await writeKeyedWrites({ balsa, raft }, out);
+if ("txn" in Clerk.prototype) {
+  for (const write of [writeKeyedWrites, writeFailedJobs]) await write({ balsa, raft }, out);
+}
 console.log(`Wrote the data of ${checkout} to ${out}`);

@@ -62,6 +62,7 @@ export const faultNames = [
   "node upgraded",
   "node downgraded",
   "program edited",
+  "job crashed its node",
   "cluster recovered from a directory",
   "cluster recovered twice",
   "cluster recovered beside a living majority",

@@ -127,6 +127,7 @@ export class Feed implements Waiting<FeedQuery, FeedAnswer> {
 
   /** Answers a query. */
   answer(query: FeedQuery): FeedAnswer {
+    if (query.kind === "jobs") return none;
     if (query.kind === "chunk") return this.#transfers.chunk(query.transfer, query.at) ?? none;
     if (query.id === 0) return this.#transfers.start() ?? none;
     const position = this.#positions.get(query.id);

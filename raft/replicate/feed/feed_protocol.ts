@@ -4,10 +4,12 @@
  * ```text
  * query  = [0, id]                               the changes since state `id`; may long-poll. Id 0 starts a transfer
  *        | [1, transfer, at]                     the chunk with index `at` of a transfer
+ *        | [2, state, cursor]                    a page of jobs; see `jobs/listing.ts`
  * answer = [0, isLast, [id, changes, …]]         each set of changes, with the id of the resulting state
  *        | [1, id, transfer, at, false, bytes]   a chunk of the encoded state with this id
  *        | [1, id, 2^32 + crc, at, true, bytes]  the last chunk, with the CRC-32 of all chunks
  *        | [2]                                   unknown id or transfer, no state yet, or too many transfers
+ *        | [3, bytes]                            a page of jobs
  * ```
  *
  * A *transfer* sends the whole encoded state to a client, one chunk per query.
@@ -29,12 +31,21 @@ import type { Shape } from "../../encoding/shape.ts";
 /** A query about the state. */
 export type FeedQuery =
   | { readonly kind: "since"; readonly id: number }
-  | { readonly kind: "chunk"; readonly transfer: number; readonly at: number };
+  | { readonly kind: "chunk"; readonly transfer: number; readonly at: number }
+  | JobsQuery;
+
+/** Asks for the jobs in `state` ("" for all) that follow the slot `cursor` ("" for the first page). */
+export interface JobsQuery {
+  readonly kind: "jobs";
+  readonly state: string;
+  readonly cursor: string;
+}
 
 /** The answer to a {@link FeedQuery}. */
 export type FeedAnswer =
   | { readonly kind: "changes"; readonly isLast: boolean; readonly changes: readonly KeptChanges[] }
   | StateChunk
+  | { readonly kind: "jobs"; readonly page: Uint8Array }
   | { readonly kind: "none" };
 
 /** A part of the encoded state. */
@@ -71,6 +82,7 @@ export function bytesOfChanges({ changes }: KeptChanges): number {
 /** Encodes queries. */
 export const feedQueries: Shape<FeedQuery> = {
   write(to, query) {
+    if (query.kind === "jobs") return to.value([2, query.state, query.cursor]);
     const fields = query.kind === "since" ? [0, query.id] : [1, query.transfer, query.at];
     to.array(fields.length);
     for (const field of fields) to.integer(field);
@@ -79,6 +91,7 @@ export const feedQueries: Shape<FeedQuery> = {
     const [fields, kind] = [from.array(), from.unsigned()];
     if (kind === 0 && fields === 2) return { kind: "since", id: from.unsigned() };
     if (kind === 1 && fields === 3) return { kind: "chunk", transfer: from.unsigned(), at: from.unsigned() };
+    if (kind === 2 && fields === 3) return { kind: "jobs", state: from.text(), cursor: from.text() };
     throw new ShapeError(`no query of kind ${kind} has ${fields} fields`);
   },
 };
@@ -86,6 +99,7 @@ export const feedQueries: Shape<FeedQuery> = {
 /** Encodes answers. */
 export const feedAnswers: Shape<FeedAnswer> = {
   write(to, answer) {
+    if (answer.kind === "jobs") return to.value([3, answer.page]);
     if (answer.kind === "none") {
       to.array(1);
       return to.integer(2);
@@ -111,6 +125,7 @@ export const feedAnswers: Shape<FeedAnswer> = {
     from.array();
     const kind = from.unsigned();
     if (kind === 2) return { kind: "none" };
+    if (kind === 3) return { kind: "jobs", page: from.bytes() };
     if (kind === 0) {
       const [isLast, items] = [from.boolean(), from.array()];
       const changes = Array.from({ length: items / 2 }, () => ({ id: from.unsigned(), changes: from.bytes() }));
@@ -122,6 +137,7 @@ export const feedAnswers: Shape<FeedAnswer> = {
   },
   bytesOf(answer) {
     if (answer.kind === "changes") return answer.changes.reduce((sum, one) => sum + bytesOfChanges(one), 0);
+    if (answer.kind === "jobs") return answer.page.length;
     return answer.kind === "chunk" ? answer.bytes.length : 0;
   },
 };

@@ -2,135 +2,136 @@
  * Runs the effects that are due, on the leader. An *effect* is an asynchronous function of the program, such as sending
  * mail. A command schedules it, and it is retried until an attempt succeeds.
  *
- * - The runner reads only the committed schedule. So an effect never starts before the command that scheduled it has
- *   been committed.
- * - A node runs one attempt of an effect at a time. It starts the next attempt only after the promise of the previous
- *   attempt has settled and the outcome has been submitted to the log.
- * - Attempts on different nodes can overlap, because a deposed leader cannot stop its attempt. It can only abort the
- *   attempt's `AbortSignal`.
- * - An attempt that times out no longer counts towards `maxInFlight`, so effects that hang do not block the others.
+ * - An attempt starts only after its *claim* is committed (`Schedule.claim`). So a deposed leader starts nothing, an
+ *   earlier cancellation wins, and an attempt counts even if it crashes or blocks its node.
+ * - The claim has already scheduled the next attempt, so an outcome that never reaches the log only causes a retry.
+ * - An attempt cannot be stopped; only its `AbortSignal` can be aborted. After a timeout or a failover, the next attempt
+ *   starts regardless, so attempts can overlap.
  *
  * @module
  */
 import { truncatedMessageOf } from "../../encoding/truncate.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { defineThresholds } from "../../ports/thresholds.ts";
+import type { Program } from "../program.ts";
 import { decodePlain } from "../state/codec.ts";
 import { withPrototypes } from "../state/copy.ts";
-import type { Program } from "../program.ts";
-import { type Job, jobAt } from "./schedule.ts";
-import { timeOf } from "../../service/records.ts";
 import { type SystemArea, tables } from "../system_area.ts";
+import { decodeJob, type Job } from "../job_record.ts";
+import { timeOf } from "../../service/records.ts";
 
 const thresholds = defineThresholds("effects", {
-  /** Maximum number of attempts in flight. */
+  /** Maximum number of attempts in flight. An attempt that has timed out does not count. */
   maxInFlight: { normal: 64, tiny: 1 },
 });
 
-/** Maximum length of an error message in an event, in characters. */
+/**
+ * Effects with this many unfinished attempts run one at a time. So one that crashes its node does not get its
+ * neighbours parked.
+ */
+const suspectAttempts = 3;
+
+/** Maximum length of an error message, in characters. */
 const maxMessageLength = 500;
 
 /** Options of an {@link EffectRunner}. */
 export interface EffectRunnerOptions {
-  readonly program: Pick<Program<object>, "effects" | "effect" | "effectTimeoutMs" | "emit">;
+  readonly program: Pick<Program<object>, "effects" | "effectTimeoutMs" | "emit">;
   readonly clock: Clock;
-  /** Records the outcome of an attempt. Resolves to whether the outcome was committed. */
-  readonly settle: (slot: string, hasSucceeded: boolean) => Promise<boolean>;
-  /** Called when another effect can start. */
+  /** Commits a claim. Resolves to the claimed job, or to null if no attempt may start. */
+  readonly claim: (job: Job) => Promise<Job | null>;
+  /** Tries to record the outcome of an attempt; `error` is null for a success. */
+  readonly settle: (job: Job, error: string | null) => Promise<void>;
+  /** Called when another effect may be able to start. */
   readonly onCapacity: () => void;
 }
-
-/** If an attempt's outcome was not committed, it is submitted again after this many milliseconds. */
-const resubmitMs = 100;
 
 /** See the module's description. */
 export class EffectRunner {
   readonly #options: EffectRunnerOptions;
-  /** The attempts whose outcome is not committed yet, by `slot`: the key of the effect's record in the schedule. */
-  readonly #inFlight = new Map<string, AbortController>();
-  /** The ids of the effects whose promise has not settled. */
-  readonly #running = new Set<string>();
-  /** The ids of the effects that succeeded after their timeout. They need no further attempt. */
-  readonly #late = new Set<string>();
+  readonly #inFlight = new Map<AbortController, Job>();
+  /** The slots of the jobs whose claim, attempt or outcome is in flight. */
+  readonly #busy = new Set<string>();
 
   constructor(options: EffectRunnerOptions) {
     this.#options = options;
   }
 
   /**
-   * Starts the effects that are due, up to `maxInFlight`. `leading` is aborted when this node's term ends. Returns the
-   * cluster time at which the next effect is due; Infinity if there is none, or no capacity for it.
+   * Starts the effects that are due, up to `maxInFlight`. Returns the cluster time at which the next effect is due;
+   * Infinity if there is none, or no capacity for it.
    */
-  start(system: SystemArea, nowMs: number, leading: AbortSignal): number {
-    const slots: string[] = [];
-    let nextMs = Infinity;
-    for (const [slot] of system.records(tables.effects)) {
-      if (this.#inFlight.size + slots.length >= thresholds.maxInFlight) break;
-      if (this.#inFlight.has(slot)) continue;
-      if (timeOf(slot) > nowMs) {
-        nextMs = timeOf(slot);
-        break;
-      }
-      slots.push(slot);
+  start(system: SystemArea, nowMs: number): number {
+    for (const [slot, record] of system.records(tables.effects)) {
+      if (this.#inFlight.size >= thresholds.maxInFlight) break;
+      if (this.#busy.has(slot)) continue;
+      if (timeOf(slot) > nowMs) return timeOf(slot);
+      const job = decodeJob(slot, record);
+      if (!isSuspect(job) || ![...this.#inFlight.values()].some(isSuspect)) void this.#run(job);
     }
-    for (const slot of slots) {
-      const job = jobAt(system, slot);
-      if (job !== null) void this.#run(slot, job, leading);
-    }
-    return nextMs;
+    return Infinity;
   }
 
   /** Aborts all attempts. Call it when this node is no longer the leader. */
-  abort(reason: unknown): void {
-    this.#late.clear();
-    for (const attempt of this.#inFlight.values()) attempt.abort(reason);
+  abort(): void {
+    const reason = new DOMException("this node is no longer the leader", "AbortError");
+    for (const attempt of this.#inFlight.keys()) attempt.abort(reason);
   }
 
-  async #run(slot: string, job: Job, leading: AbortSignal): Promise<void> {
-    const { program, clock, settle, onCapacity } = this.#options;
+  async #run(due: Job): Promise<void> {
     const attempt = new AbortController();
-    this.#inFlight.set(slot, attempt);
-    const failure = await this.#attempt(job, attempt);
-    if (failure !== null && !leading.aborted) {
-      program.emit("effectFailed", `The effect ${job.name} failed and will be retried: ${failure}`);
-    }
-    while (!leading.aborted && !await settle(slot, failure === null) && !leading.aborted) {
-      await new Promise<void>((resolve) => clock.after(resubmitMs, resolve).unref?.());
-    }
-    this.#inFlight.delete(slot);
-    onCapacity();
+    this.#inFlight.set(attempt, due);
+    const job = await this.#whileBusy(due, this.#options.claim(due));
+    if (job === null || attempt.signal.aborted) this.#release(attempt);
+    else await this.#whileBusy(job, this.#attempt(job, attempt));
   }
 
-  /** Resolves to null if the effect has succeeded, and otherwise to the reason. */
-  #attempt({ name, argument, id, failures }: Job, attempt: AbortController): Promise<string | null> {
-    const { program, clock } = this.#options;
-    const effect = program.effect(name);
-    if (effect === undefined) return Promise.resolve("the leader's program lacks it");
-    if (this.#late.delete(id)) return Promise.resolve(null);
-    if (this.#running.has(id)) return Promise.resolve("its last attempt ignores the signal, and is still running");
+  async #attempt(job: Job, attempt: AbortController): Promise<void> {
+    const { program, clock, settle } = this.#options;
     const { signal } = attempt;
-    const { promise, resolve } = Promise.withResolvers<string | null>();
     const timer = clock.after(program.effectTimeoutMs, () => {
       attempt.abort(new DOMException(`it has not finished within ${program.effectTimeoutMs} ms`, "TimeoutError"));
     });
-    signal.addEventListener("abort", () => {
-      timer.cancel();
-      resolve(messageOf(signal.reason));
-    });
-    const end = (failure: string | null): void => {
-      timer.cancel();
-      this.#running.delete(id);
-      if (failure === null && signal.reason?.name === "TimeoutError") this.#late.add(id);
-      resolve(failure);
-    };
-    this.#running.add(id);
-    const context = { id, attempt: failures + 1, signal };
-    new Promise((resolve) => resolve(effect.call(program.effects, withPrototypes(decodePlain(argument)), context)))
-      .then(() => end(null), (error) => end(messageOf(error)));
-    return promise;
+    const aborted = new Promise<string>((resolve) =>
+      signal.addEventListener("abort", () => resolve(signal.reason.message))
+    );
+    const outcome = this.#call(job, signal);
+    const error = await Promise.race([aborted, outcome]);
+    timer.cancel();
+    this.#release(attempt);
+    // An effect that learns of a failover may return without having done its work, so that is no success.
+    if (signal.reason?.name === "AbortError") return;
+    if (error !== null) program.emit("effectFailed", `The effect ${job.name} failed and will be retried: ${error}`);
+    await settle(job, error);
+    // Otherwise an effect that always outlasts its timeout would be repeated forever.
+    if (signal.aborted) void outcome.then((lateError) => lateError === null ? settle(job, null) : undefined);
+  }
+
+  /** Resolves to null if the effect has succeeded, and otherwise to the error. */
+  async #call({ name, argument, id, attempts }: Job, signal: AbortSignal): Promise<string | null> {
+    try {
+      const context = { id, attempt: attempts, signal };
+      await this.#options.program.effects[name]?.(withPrototypes(decodePlain(argument)), context);
+      return null;
+    } catch (error) {
+      return truncatedMessageOf(error, maxMessageLength) ?? "it threw a value that cannot be converted to a string";
+    }
+  }
+
+  async #whileBusy<Result>({ slot }: Job, work: Promise<Result>): Promise<Result> {
+    this.#busy.add(slot);
+    const result = await work;
+    this.#busy.delete(slot);
+    this.#options.onCapacity();
+    return result;
+  }
+
+  #release(attempt: AbortController): void {
+    this.#inFlight.delete(attempt);
+    this.#options.onCapacity();
   }
 }
 
-function messageOf(error: unknown): string {
-  return truncatedMessageOf(error, maxMessageLength) ?? "it threw a value that cannot be converted to a string";
+function isSuspect({ unfinished }: Job): boolean {
+  return unfinished >= suspectAttempts;
 }

@@ -1,34 +1,49 @@
 /**
- * The pending *jobs*: timers (scheduled commands) and effects (asynchronous functions that run on the leader). Each job
- * is a record in the system area (`system_area.ts`). The record's key is the job's *slot*. Slots sort by due time, and
- * then by the order in which the jobs were scheduled.
+ * The changes to the set of jobs (`job_record.ts`), which the leader makes in its speculative copy.
  *
  * - A command's changes to the schedule are committed together with its changes to the state. If the command throws,
  *   the schedule is unchanged.
- * - At most one job is pending for each `key` passed to `context.after`, and for each name in the `every` option.
- * - A scheduled command takes effect once, and not before its due time in cluster time. It cannot take effect twice,
- *   because one log entry both removes the job and carries the command's changes. If the command throws, the job is
- *   removed and the error is reported.
+ * - At most one job exists for each `key` passed to `context.after`, and for each name in the `every` option.
+ * - A timer takes effect once, and not before its due time in cluster time. It cannot take effect twice, because one log
+ *   entry both removes the job and carries the command's changes.
  * - An effect stays in the schedule until an entry records its success, or until it is cancelled or replaced. Its id is
  *   random, so that no id is reused after the cluster is restored from a backup.
+ * - A timer that throws is *parked* as failed, and so is a job whose attempts keep ending without an outcome.
  * - If the leader's program has no command or effect with a job's name, the job is postponed, never dropped.
- * - Recurring work is scheduled again even if it fails. If several periods were missed, the work runs only once. A
- *   restart keeps the due time unless the period has changed.
+ * - Recurring work is due at whole periods after its first run, however late a run was. If several periods were missed,
+ *   the work runs only once. A restart keeps the due time unless the period has changed.
  *
  * These guarantees do not extend across a restore from a backup: the jobs that were pending in the backup run again.
  *
  * @module
  */
+import { OptionsCheck } from "../../encoding/arguments.ts";
 import { describeNumber } from "../../encoding/fields.ts";
+import { truncate } from "../../encoding/truncate.ts";
 import type { Random } from "../../ports/clock.ts";
-import { bytesOfText, decodePlain, encodeArgument, encodeCopy, textOfBytes } from "../state/codec.ts";
+import { defineThresholds } from "../../ports/thresholds.ts";
+import { encodeArgument } from "../state/codec.ts";
 import { current, StateError } from "../state/copy.ts";
 import { keyProblem } from "../../service/idempotency.ts";
 import { sortable, timeOf } from "../../service/records.ts";
 import { encodedUndefined, maxResultBytes } from "../object_protocol.ts";
 import { maxDelayMs, type Program, type ReplicatedContext } from "../program.ts";
-import { type SystemArea, tables } from "../system_area.ts";
-import { OptionsCheck } from "../../encoding/arguments.ts";
+import { type SystemArea, type Table, tables } from "../system_area.ts";
+import {
+  decodeJob,
+  encodeJob,
+  isRetrying,
+  type Job,
+  jobAt,
+  migrationIndex,
+  retryingCounter,
+  serialCounter,
+} from "../job_record.ts";
+
+const thresholds = defineThresholds("schedule", {
+  /** Memory for failed jobs, in bytes. Beyond it, the oldest are dropped. */
+  maxFailedBytes: { normal: 32 * 1024 * 1024, tiny: 2048 },
+});
 
 /** Limits of the schedule: the number of jobs, their memory in bytes, and the size of one argument in bytes. */
 const maxJobs = 1_000_000;
@@ -41,37 +56,41 @@ const jobOverhead = 160;
 /** The pause after the first failure, and the longest pause, in milliseconds. The pause doubles with each failure. */
 const minBackoffMs = 1_000;
 const maxBackoffMs = 600_000;
+/** The longest pause of a migration that has thrown. It is short, so that a corrected program resumes it soon. */
+const migrationBackoffMs = 10_000;
 
 /**
- * Names of two counters in the system area. The first counts all jobs ever stored. The second counts the pending jobs
- * whose last attempt failed.
+ * A job is parked after this many unfinished attempts in a row. An effect gets more of them, because it takes longer,
+ * so that unrelated failovers interrupt it more often.
  */
-const serialCounter = "jobs";
-export const failingCounter = "failing";
+const maxUnfinished = { timer: 3, effect: 8 } as const;
 
-/** A scheduled command or effect. */
-export interface Job {
-  readonly name: string;
-  readonly argument: Uint8Array;
-  /** See `EffectContext.id`. */
-  readonly id: string;
-  /**
-   * A job with a `key`, or with a name in `every`, has an index record through which it can be found. That record holds
-   * the job's slot. This is the key of the index record; "" if the job has none.
-   */
-  readonly index: string;
-  readonly failures: number;
-  /** The period in milliseconds; 0 unless the job recurs. */
-  readonly periodMs: number;
+/** Maximum length of a stored error, in characters. */
+const maxErrorLength = 500;
+
+/** A job before its first attempt. It gets its slot, its origin and an effect's id when it is stored. */
+function newJob(name: string, argument: Uint8Array, index: string, periodMs = 0): Job {
+  return {
+    slot: "",
+    name,
+    argument,
+    id: "",
+    index,
+    failures: 0,
+    periodMs,
+    origin: "",
+    attempts: 0,
+    unfinished: 0,
+    error: "",
+  };
 }
 
-/** Returns the job that is stored under the key `slot`; null if there is none. */
-export function jobAt(system: SystemArea, slot: string | undefined): Job | null {
-  const value = slot === undefined ? undefined : system.get(slot);
-  if (value === undefined) return null;
-  const fields = decodePlain(bytesOfText(value)) as [string, Uint8Array, string, string, number, number];
-  const [name, argument, id, index, failures, periodMs] = fields;
-  return { name, argument, id, index, failures, periodMs };
+/** Returns the pause after a job's latest attempt, in milliseconds. */
+function backoffMs({ failures, unfinished, periodMs, index }: Job): number {
+  const doubled = (times: number): number => Math.min(minBackoffMs * 2 ** (times - 1), maxBackoffMs);
+  const limitMs = index === migrationIndex ? migrationBackoffMs : periodMs || Infinity;
+  // A short period does not limit the pause after an attempt that may have crashed its node.
+  return Math.max(Math.min(doubled(failures), limitMs), unfinished === 0 ? 0 : doubled(unfinished));
 }
 
 type Names = Pick<Program<object>, "has" | "effect" | "every">;
@@ -95,6 +114,8 @@ interface Request {
 
 /** Changes the schedule in the leader's speculative copy. */
 export class Schedule {
+  /** Whether the cluster version allows failed jobs, and the last four fields of a record. */
+  hasHistory = false;
   readonly #system: SystemArea;
   readonly #program: Names;
   readonly #random: Random;
@@ -135,7 +156,7 @@ export class Schedule {
       );
     }
     if (this.#system.get(index) === undefined) this.#assertCapacity(name);
-    const job = { name, argument: bytes, id: this.#newId(name), index, failures: 0, periodMs: 0 };
+    const job = newJob(name, bytes, index);
     this.#request({ index, job, delayMs: Math.max(0, delayMs) }, bytes.length + 3 * name.length);
   };
 
@@ -151,8 +172,8 @@ export class Schedule {
   /** Stores the requests of a command that has succeeded. Never throws. */
   commit(nowMs: number): void {
     for (const { index, job, delayMs } of this.#requests) {
-      if (index !== "") this.take(this.#system.get(index));
-      if (job !== null) this.put(job, nowMs + delayMs);
+      if (index !== "") this.#removeAt(index);
+      if (job !== null) this.#put(job, nowMs + delayMs);
     }
   }
 
@@ -163,42 +184,87 @@ export class Schedule {
     if (this.#requests.length > 0) this.#requests = [];
   }
 
-  /** Stores a job: in the table of effects if this program has an effect with the job's name, otherwise as a timer. */
-  put(job: Job, dueMs: number): void {
-    const system = this.#system;
-    const { name, argument, id, index, failures, periodMs } = job;
-    const serial = system.number(serialCounter) + 1;
-    const table = this.#program.effect(name) === undefined ? tables.timers : tables.effects;
-    const slot = table + sortable(Math.ceil(dueMs)) + sortable(serial);
-    system.setNumber(serialCounter, serial);
-    system.write(slot, textOfBytes(encodeCopy([name, argument, id, index, failures, periodMs])));
-    if (index !== "") system.write(index, slot);
-    if (failures > 0) system.setNumber(failingCounter, system.number(failingCounter) + 1);
+  /** Whether a job is still in its slot. The methods below that take a job require that. */
+  has({ slot }: Job): boolean {
+    return this.#system.get(slot) !== undefined;
   }
 
-  /** Removes a job and returns it; null if there is none. */
-  take(slot: string | undefined): Job | null {
-    const system = this.#system;
-    const job = jobAt(system, slot);
-    if (job === null || slot === undefined) return null;
-    system.write(slot, null);
-    if (job.index !== "") system.write(job.index, null);
-    if (job.failures > 0) system.setNumber(failingCounter, system.number(failingCounter) - 1);
-    return job;
+  /**
+   * Whether a job is in the table that this program puts it in. A deploy may turn a command into an effect, or back.
+   */
+  isInPlace(job: Job): boolean {
+    return job.slot.startsWith(this.#tableOf(job));
   }
 
-  /** If a job recurs, schedules its next run. {@link take} must have removed the job from `slot`. */
-  reschedule(job: Job, slot: string, nowMs: number): void {
-    const { name, periodMs } = job;
+  /**
+   * Counts an attempt before it begins, and moves the job to the time of its retry. Returns the new slot, or null if
+   * the job has had too many unfinished attempts.
+   */
+  claim(job: Job, nowMs: number): string | null {
+    if (job.unfinished >= maxUnfinished[job.id === "" ? "timer" : "effect"]) return null;
+    const { failures, attempts, unfinished } = job;
+    return this.#backOff({ ...job, failures: failures + 1, attempts: attempts + 1, unfinished: unfinished + 1 }, nowMs);
+  }
+
+  /** Records that an attempt has failed. Parks a timer, and schedules the next attempt of anything else. */
+  fail(job: Job, error: string, nowMs: number): void {
+    // An attempt that was not claimed is counted now.
+    const uncounted = job.unfinished === 0 && job.id === "" ? 1 : 0;
+    const ended = {
+      ...job,
+      failures: job.failures + uncounted,
+      attempts: job.attempts + uncounted,
+      unfinished: 0,
+      error,
+    };
+    if (job.slot.startsWith(tables.effects) || job.index === migrationIndex) this.#backOff(ended, nowMs);
+    else if (this.hasHistory) this.park(ended, error, nowMs);
+    else this.#remove(job);
+  }
+
+  /** Postpones a job that this program cannot run. That is not an attempt. */
+  postpone(job: Job, error: string, nowMs: number): void {
+    this.#backOff({ ...job, failures: job.failures + 1, error }, nowMs);
+  }
+
+  /** Makes a job due now. If it may have crashed a node, its next attempt is claimed. */
+  resume(job: Job, nowMs: number): void {
+    this.#move({ ...job, unfinished: Math.min(job.unfinished, 1) }, nowMs);
+  }
+
+  /** Keeps a job as failed, and drops the oldest failed jobs if there are too many. */
+  park(job: Job, error: string, nowMs: number): void {
+    const system = this.#system;
+    this.#move({ ...job, error }, nowMs, tables.failed);
+    const dropped: Job[] = [];
+    let excessBytes = system.bytes(tables.failed) - thresholds.maxFailedBytes;
+    for (const [slot, record] of system.records(tables.failed)) {
+      if (excessBytes <= 0) break;
+      const oldest = decodeJob(slot, record);
+      if (oldest.periodMs > 0 || oldest.index === migrationIndex) continue;
+      dropped.push(oldest);
+      excessBytes -= record.length;
+    }
+    for (const oldest of dropped) this.#remove(oldest);
+  }
+
+  /**
+   * Removes a job, unless its own command has done that. If the job recurs, schedules its first run after `afterMs`.
+   */
+  finish(job: Job, afterMs: number, error = ""): void {
+    if (this.has(job)) this.#remove(job);
+    const { name, argument, index, periodMs, origin } = job;
     if (periodMs === 0) return;
-    const nextMs = timeOf(slot) + periodMs;
-    this.put({ ...job, id: this.#newId(name), failures: 0 }, nextMs > nowMs ? nextMs : nowMs + periodMs);
+    const missed = Math.max(0, Math.floor((afterMs - timeOf(origin)) / periodMs));
+    // Before cluster version 8, a missed period starts a new phase.
+    const startMs = missed > 0 && !this.hasHistory ? afterMs : timeOf(origin) + missed * periodMs;
+    this.#put({ ...newJob(name, argument, index, periodMs), error }, startMs + periodMs);
   }
 
-  /** Schedules another attempt of a job that {@link take} has removed. */
-  retry(job: Job, nowMs: number): void {
-    const backoffMs = Math.min(minBackoffMs * 2 ** job.failures, maxBackoffMs, job.periodMs || Infinity);
-    this.put({ ...job, failures: job.failures + 1 }, nowMs + backoffMs * (1 - this.#random.next() / 4));
+  /** Schedules the next batch of a migration, or removes it. */
+  continueMigration(hasMore: boolean, nowMs: number): void {
+    this.#removeAt(migrationIndex);
+    if (hasMore) this.#put(newJob("migrate", encodedUndefined, migrationIndex), nowMs);
   }
 
   /** Adds and removes recurring jobs so that they match the `every` option. */
@@ -206,14 +272,67 @@ export class Schedule {
     const { every } = this.#program;
     for (const [, slot] of [...this.#system.records(tables.recurring)]) {
       const job = jobAt(this.#system, slot);
-      if (job !== null && every.get(job.name) !== job.periodMs) this.take(slot);
+      if (job !== null && every.get(job.name) !== job.periodMs) this.#remove(job);
     }
     for (const [name, periodMs] of every) {
       const index = recurringIndex(name);
-      if (this.#system.get(index) !== undefined) continue;
-      const job = { name, argument: encodedUndefined, id: this.#newId(name), index, failures: 0, periodMs };
-      this.put(job, nowMs + periodMs);
+      if (this.#system.get(index) === undefined) {
+        this.#put(newJob(name, encodedUndefined, index, periodMs), nowMs + periodMs);
+      }
     }
+  }
+
+  #tableOf({ name, index }: Job): Table {
+    return index === migrationIndex || this.#program.effect(name) === undefined ? tables.timers : tables.effects;
+  }
+
+  /** Effects get jitter, so that their retries do not reach the receiver together. Timers keep their order. */
+  #backOff(job: Job, nowMs: number): string {
+    return this.#move(job, nowMs + backoffMs(job) * (job.id === "" ? 1 : 1 - this.#random.next() / 4));
+  }
+
+  /** Replaces the record in `job.slot` with `job`, in a new slot. */
+  #move(job: Job, dueMs: number, table?: Table): string {
+    const stored = jobAt(this.#system, job.slot);
+    if (stored !== null) this.#remove(stored);
+    return this.#put(job, dueMs, table);
+  }
+
+  /** Stores a job, and returns its slot. */
+  #put(given: Job, dueMs: number, table = this.#tableOf(given)): string {
+    const [system, { hasHistory }] = [this.#system, this];
+    const serial = system.number(serialCounter) + 1;
+    const slot = table + sortable(Math.ceil(dueMs)) + sortable(serial);
+    const job: Job = {
+      ...given,
+      slot,
+      id: given.id || (table === tables.effects ? this.#newId() : ""),
+      origin: hasHistory && given.origin || slot,
+      unfinished: hasHistory ? given.unfinished : 0,
+      error: truncate(given.error, maxErrorLength),
+    };
+    system.setNumber(serialCounter, serial);
+    system.write(slot, encodeJob(job, hasHistory && (job.origin !== slot || job.error !== "")));
+    this.#link(job, slot, 1);
+    return slot;
+  }
+
+  #removeAt(index: string): void {
+    const job = jobAt(this.#system, this.#system.get(index));
+    if (job !== null) this.#remove(job);
+  }
+
+  #remove(job: Job): void {
+    this.#system.write(job.slot, null);
+    this.#link(job, null, -1);
+  }
+
+  /** Writes or deletes the records that refer to a job. */
+  #link(job: Job, slot: string | null, sign: 1 | -1): void {
+    const system = this.#system;
+    if (job.index !== "") system.write(job.index, slot);
+    if (job.origin !== job.slot) system.write(tables.moved + job.origin, slot);
+    if (isRetrying(job)) system.setNumber(retryingCounter, system.number(retryingCounter) + sign);
   }
 
   #request(request: Request, bytes: number): void {
@@ -239,20 +358,9 @@ export class Schedule {
     );
   }
 
-  /**
-   * Returns an id of 96 random bits for an effect, and "" for a command, which needs no id. If a later program turns
-   * the command into an effect, {@link putAsEffect} assigns the id.
-   */
-  #newId(name: string): string {
-    if (this.#program.effect(name) === undefined) return "";
+  /** Returns 96 random bits. */
+  #newId(): string {
     return sortable(Math.floor(this.#random.next() * 2 ** 48)) + sortable(Math.floor(this.#random.next() * 2 ** 48));
-  }
-
-  /**
-   * Stores a job as an effect. Used if the job was scheduled as a command, but this program defines it as an effect.
-   */
-  putAsEffect(job: Job, nowMs: number): void {
-    this.put({ ...job, id: job.id || this.#newId(job.name) }, nowMs);
   }
 }
 

@@ -203,6 +203,7 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
         figures: { ...this.#sessions.inner.figures?.(), ...this.#overruns.figures() },
       }),
       onStatus: () => this.#executor?.onStatus(),
+      whyNotReady: () => this.#sessions.inner.whyNotReady?.() ?? null,
     };
   }
 
@@ -440,6 +441,8 @@ export interface RequestHandler<Request> {
   figures(): Pick<ServiceStatus, "sessions" | "figures">;
   /** Called when the node's status has changed, for example because the leader has changed. */
   onStatus(): void;
+  /** See `ServedMachine.whyNotReady`. */
+  whyNotReady?(): string | null;
 }
 
 /** The parts of a {@link ServingNode} that differ between a service and a shard group. */
@@ -520,6 +523,7 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
       failureReply: (failure) => failureReply(failure, isCommand(failure.request)),
       authorizeOperator: (caller) =>
         handler === null ? { kind: "busy", reason: "the node is starting" } : handler.authorizeOperator(caller),
+      whyNotReady: () => handler?.whyNotReady?.() ?? null,
       clusterStatus: (signal) => node?.clusterStatus(signal) ?? null,
     });
     try {

@@ -15,7 +15,12 @@
  *
  * @module
  */
-import { deduplicationSince, sessionLimitsSince, speculativeEntriesSince } from "../../core/version.ts";
+import {
+  deduplicationSince,
+  jobHistorySince,
+  sessionLimitsSince,
+  speculativeEntriesSince,
+} from "../../core/version.ts";
 import { CborWriter, Pool } from "../../encoding/cbor_writer.ts";
 import type { SubmitOutcome } from "../../node/errors.ts";
 import type { ReplicatedStateMachine } from "../../embed/replicated_state_machine.ts";
@@ -209,6 +214,7 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
     }
     if (node.clusterVersion < speculativeEntriesSince) return this.#handleOldCluster();
     if (node.clusterVersion < deduplicationSince) this.#requestVersion(deduplicationSince);
+    else if (node.clusterVersion < jobHistorySince) this.#requestVersion(jobHistorySince);
     const speculative = this.#speculative;
     // If the term has changed, another node may have been the leader since the copy was created.
     if (speculative === null || speculative.term !== node.readableState.currentTerm) return this.#begin();

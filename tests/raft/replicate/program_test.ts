@@ -15,6 +15,7 @@ import { ObjectMachine } from "../../../raft/replicate/object_machine.ts";
 import { PlainState } from "../../../raft/replicate/state/state.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { AppCluster } from "./app_cluster.ts";
+import { currentVersion } from "../../../raft/core/version.ts";
 
 type Shop = Record<string, unknown>;
 type Program = ProgramOptions<Shop> & { readonly state: () => Shop; readonly commands: typeof commands };
@@ -43,7 +44,7 @@ class Shops extends AppCluster<Shop, typeof commands> {
    * Restarts nodes with a program. `release` selects the Balsa release, by the highest cluster version that it
    * supports.
    */
-  async deploy(program: Program, ids = this.ids, release = 7): Promise<void> {
+  async deploy(program: Program, ids = this.ids, release = currentVersion): Promise<void> {
     for (const id of ids) await this.stop(id);
     const onEvent = ({ event, message }: { event: string; message: string }): void =>
       void this.events.push(`${event}: ${message}`);
@@ -108,7 +109,10 @@ test("a field that was deleted before cluster version 7 stays deleted if `every`
     await shops.simulation.sleep(1000);
   }
   await shops.simulation.sleep(5000);
-  assertEquals([Object.keys(await shops.state()), shops.server("n1").status().clusterVersion], [["price"], 7]);
+  assertEquals([Object.keys(await shops.state()), shops.server("n1").status().clusterVersion], [
+    ["price"],
+    currentVersion,
+  ]);
 });
 
 test("a field that is deleted just before the switch to cluster version 7 stays deleted", async (shops) => {
@@ -177,6 +181,101 @@ for (
   });
 }
 
+test("a minority does not migrate, even if it leads", async (shops) => {
+  await shops.deploy(first);
+  await shops.server("n1").call.sell();
+  // Only n1 has the newest entry, so it must win the next election.
+  await shops.stop("n2");
+  await shops.server("n1").call.sell();
+  await shops.stop("n3");
+  await shops.deploy(second, ["n1"]);
+  await shops.deploy(first, ["n2"]);
+  assertEquals([await shops.server("n1").call.sell(), shops.leader()], [4, "n2"]);
+  assertEquals([shops.hasEvent("stateUpgrading"), shops.hasEvent("programBlocked")], [false, false]);
+  await shops.deploy(second, ["n2"]);
+  assertEquals(await shops.server("n1").call.sell(), 500);
+});
+
+/** Version 1 converts five prices, one in each batch. Version 2 adds them up. */
+function converting(version: 1 | 2, toCents: (price: number) => number): Program {
+  const convert = (state: Shop): "more" | undefined => {
+    const [dollars, cents] = [state.dollars, state.cents] as [number[], number[]];
+    cents.push(toCents(dollars.shift() ?? NaN));
+    return dollars.length > 0 ? "more" : undefined;
+  };
+  const add = (state: Shop): void => void (state.total = (state.cents as number[]).reduce((sum, one) => sum + one));
+  const state = (): Shop => ({ price: 1, dollars: [], cents: [] });
+  return { version, state, commands, migrations: version === 1 ? { 1: convert } : { 2: add, 1: convert } };
+}
+const unconverted: Program = { state: () => ({ price: 1, dollars: [1, 2, 3, 4, 5] }), commands };
+const converted = { dollars: [], cents: [100, 200, 300, 400, 500] };
+
+function faultyCents(price: number): number {
+  if (price === 3) throw new Error("no such price");
+  return 100 * price;
+}
+
+test("steps run in order, each to its end", async (shops) => {
+  await shops.deploy(unconverted);
+  await shops.state();
+  await shops.deploy(converting(2, (price) => 100 * price));
+  assertEquals(await shops.state(), { price: 1, ...converted, total: 1500 });
+});
+
+for (const version of [1, 2] as const) {
+  test(`a step that fails midway is visible, stops no calls, and resumes with version ${version}`, async (shops) => {
+    await shops.deploy(unconverted);
+    await shops.state();
+    await shops.deploy(converting(1, faultyCents));
+    await shops.until("the failure", () => shops.hasEvent("migration to version 1 failed"));
+    const app = shops.server("n1");
+    assertEquals([await app.call.sell(), (await shops.state()).cents], [2, [100, 200]]);
+    const { stateVersion, migratingTo, retrying } = app.status().figures;
+    assertEquals([stateVersion, migratingTo, retrying], [undefined, 1, 1]);
+    const [job] = await Array.fromAsync(app.jobs.list());
+    assertEquals([job?.kind, job?.error], ["migration", "no such price"]);
+    await assertRejects(() => app.jobs.cancel(job?.id ?? ""), StateError, "cannot be cancelled");
+    // Neither the old program nor one without the step may touch the half-converted state.
+    const blocked = [[unconverted, "has version 1"], [{ ...unconverted, version: 2 }, "is unfinished"]] as const;
+    for (const [program, reason] of blocked) {
+      await shops.deploy(program);
+      await assertRejects(() => shops.server("n1").call.sell(undefined, { timeoutMs: 3000 }), CallError, reason);
+    }
+    await shops.deploy(converting(version, (price) => 100 * price));
+    await shops.until("the end", () => shops.server("n1").status().figures.stateVersion === version, 15_000);
+    assertEquals(await shops.state(), { price: 2, ...converted, ...version === 2 && { total: 1500 } });
+    assertEquals(await Array.fromAsync(shops.server("n1").jobs.list()), []);
+  });
+}
+
+test("migrate covers the versions before the first step, and warns if it leaves work to timers", async (shops) => {
+  await shops.deploy(first);
+  await shops.state();
+  await shops.deploy({
+    ...first,
+    version: 3,
+    migrate(state, from, context) {
+      state.steps = [`from ${from}`];
+      context.after(60_000, "sell");
+    },
+    migrations: { 3: (state) => void (state.steps as string[]).push("to 3") },
+  });
+  assertEquals((await shops.state()).steps, ["from 0", "to 3"]);
+  assert(shops.hasEvent("migrationUnordered: migrate() went from version 0 to 2"));
+});
+
+test("a new field whose initial value is no constant causes a warning", async (shops) => {
+  await shops.deploy(first);
+  await shops.state();
+  let calls = 0;
+  for (const id of shops.ids.filter((id) => id !== shops.leader())) {
+    await shops.deploy({ commands, state: () => ({ ...first.state(), secret: ++calls, host: id, zero: 0 }) }, [id]);
+    assertEquals(await shops.state(id), { ...first.state(), host: id, zero: 0 });
+  }
+  await shops.until("the comparison", () => shops.hasEvent('"host" differs between the nodes'));
+  assertEquals([shops.hasEvent('"secret" differs between calls'), shops.hasEvent('"zero"')], [true, false]);
+});
+
 // The new program version needs cluster version 7. One member still runs an earlier Balsa release, so that member leads
 // and serves with the old program until it is upgraded.
 test("a version waits for the last member of an earlier release, which serves until then", async (shops) => {
@@ -212,6 +311,7 @@ Deno.test("program: invalid options are rejected", async () => {
   const cases: readonly (readonly [ProgramOptions<Shop>, string])[] = [
     [{ version: 1.5 }, "version is 1.5"],
     [{ migrate() {} }, "needs a `version`"],
+    [{ version: 1, migrations: { 2() {} } }, "from 1 to `version`, which is 1"],
     [{ effects: { sell() {} } }, "both a command and an effect"],
     [{ effects: { mail: 1 as never } }, "must be a function"],
     [{ every: { sweep: 1000 } }, "neither a command nor an effect"],

@@ -1,5 +1,5 @@
 /**
- * A rolling upgrade from the code of release 13b5482, in the simulator. `tests/releases/13b5482_replicate.js.gz` is a
+ * Rolling upgrades from the code of earlier releases, in the simulator. `tests/releases/13b5482_replicate.js.gz` is a
  * minified `deno bundle` of that release's `replicate` and `connect`.
  */
 import { assert, assertEquals, assertRejects } from "@std/assert";
@@ -7,6 +7,7 @@ import {
   CallError,
   CommandError,
   connect,
+  type EffectContext,
   type ReadonlyState,
   replicate,
   type Replicated,
@@ -19,9 +20,14 @@ import { AppCluster } from "./app_cluster.ts";
 
 type Release = { readonly replicate: typeof replicate; readonly connect: typeof connect };
 
-const packed = await Deno.readFile(new URL("../../releases/13b5482_replicate.js.gz", import.meta.url));
-const source = await new Response(new Blob([packed]).stream().pipeThrough(new DecompressionStream("gzip"))).bytes();
-const former: Release = await import(`data:text/javascript;base64,${source.toBase64()}`);
+async function load(bundle: string): Promise<Release> {
+  const packed = await Deno.readFile(new URL(`../../releases/${bundle}.js.gz`, import.meta.url));
+  const source = await new Response(new Blob([packed]).stream().pipeThrough(new DecompressionStream("gzip"))).bytes();
+  return await import(`data:text/javascript;base64,${source.toBase64()}`);
+}
+
+const former = await load("13b5482_replicate");
+const withJobs = await load("bc2362f2");
 const current: Release = { replicate, connect };
 
 interface Shop {
@@ -97,6 +103,74 @@ for (const seed of [1, 2]) {
       for (const reader of [oldClient, newClient, lateClient, ...cluster.servers.values()]) {
         assertEquals(await reader.read((shop) => shop), { sales: length + 1, migrations: 1 });
       }
+    });
+  });
+}
+
+for (const seed of [1, 2]) {
+  Deno.test(`a rolling upgrade from 0.2.0 loses no pending job, even with a rollback (seed ${seed})`, async () => {
+    using simulation = new Simulation({ seed });
+    const mailed = new Set<number>();
+    const program = {
+      state: () => ({ orders: 0, fired: [] as number[], ticks: 0 }),
+      commands: {
+        order(state: { orders: number }, _: undefined, { after }: ReplicatedContext): void {
+          after(1500, "fire", ++state.orders, { key: `order ${state.orders}` });
+          after(0, "mail", state.orders);
+          after(0, "fail");
+        },
+        fire: ({ fired }: { fired: number[] }, order: number) => fired.push(order),
+        tick: (state: { ticks: number }) => ++state.ticks,
+        fail(): never {
+          throw new Error("no ink");
+        },
+      },
+      effects: {
+        async mail(order: number, { attempt }: EffectContext): Promise<void> {
+          await simulation.sleep(200);
+          if (attempt <= order % 3) throw new Error("no route");
+          mailed.add(order);
+        },
+      },
+      every: { tick: 500 },
+    };
+    type Jobs = Replicated<ReturnType<typeof program.state>, typeof program.commands>;
+    await simulation.run(async () => {
+      const cluster = new SimulatedCluster<Jobs, { release: Release }, never, never>(simulation, {
+        start: ({ release = withJobs, ...options }) =>
+          release.replicate(
+            { ...options, ...program, maxRaftState: 4000, upgradeAfterMs: 8000, onEvent() {} } as never,
+          ) as Promise<Jobs>,
+        connect: () => undefined as never,
+      });
+      await cluster.startAll();
+      await using client = withJobs.connect<Jobs>(cluster.addresses, cluster.platform("old"));
+      const orderFor = async (durationMs: number): Promise<void> => {
+        for (const endMs = simulation.nowMs + durationMs; simulation.nowMs < endMs; await simulation.sleep(150)) {
+          await client.call.order();
+        }
+      };
+      for (const release of [current, withJobs, current]) {
+        for (const id of cluster.ids) {
+          await orderFor(600);
+          await cluster.stop(id);
+          await cluster.start(id, { release });
+        }
+      }
+      const { jobs, status } = cluster.server("n1");
+      assertEquals([status().clusterVersion, status().figures.failedJobs], [7, undefined]);
+      while (status().clusterVersion < 8) await orderFor(600);
+      await orderFor(600);
+      await simulation.sleep(15_000);
+      const { orders, fired, ticks } = await client.read((state) => state);
+      const all = Array.from({ length: orders }, (_, at) => at + 1);
+      for (const found of [fired, [...mailed]]) assertEquals(found.toSorted((one, other) => one - other), all);
+      const left = new Set((await Array.fromAsync(jobs.list())).map(({ name, state }) => `${name} ${state}`));
+      assertEquals([[...left], status().figures.retrying, ticks > 40], [
+        ["fail failed", "tick pending"],
+        undefined,
+        true,
+      ]);
     });
   });
 }

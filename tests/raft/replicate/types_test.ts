@@ -1,6 +1,15 @@
 /** Programs with `replicate()` that TypeScript must reject, and programs that it must accept. */
 import { assertEquals } from "@std/assert";
-import { replicate, type Replicated, type ReplicatedCommand, type ReplicateOptions } from "../../../raft/mod.ts";
+import {
+  type CheckedContext,
+  type EffectContext,
+  replicate,
+  type Replicated,
+  type ReplicatedCommand,
+  type ReplicatedContext,
+  type ReplicatedEffect,
+  type ReplicateOptions,
+} from "../../../raft/mod.ts";
 
 const node = { id: "n1", listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" }, dataDir: "data" } as const;
 
@@ -24,7 +33,63 @@ class User {
   }
 }
 
+type Context = CheckedContext<typeof commands, typeof effects>;
+const commands = {
+  add(_: Todos, todo: Todo, context: Context): void {
+    context.after(0, "add", todo, { key: "a" });
+    context.after(0, "mail", todo.text);
+    context.after(0, "sweep");
+    context.after(0, "sweep", undefined, { key: "b" });
+    // @ts-expect-error: the command's argument has the wrong type.
+    context.after(0, "add", todo.text);
+    // @ts-expect-error: the effect's argument has the wrong type.
+    context.after(0, "mail", todo);
+    // @ts-expect-error: the argument is missing.
+    context.after(0, "mail");
+    // @ts-expect-error: there is no such name.
+    context.after(0, "male", todo.text);
+  },
+  sweep: (state: Todos, _: undefined, context: Context) => context.after(state.count, "sweep"),
+  unchecked: (_: Todos, name: string, context: ReplicatedContext) => context.after(0, name, 1),
+};
+const effects = { mail: (text: string, { id }: EffectContext) => Promise.resolve(text + id) };
+
 const programs = {
+  declared: () => replicate({ ...node, state, commands, effects, every: { sweep: 1000 } }),
+
+  async scheduled() {
+    const app = await replicate({
+      ...node,
+      state,
+      effects: {
+        charge: (by: number, { id }) => app.call.count(by, { idempotencyKey: id }),
+        report: () => {},
+      },
+      commands: {
+        count: (state, by: number) => state.count += by,
+        later(state, name: string, context) {
+          context.after(0, "count", 1);
+          context.after(0, "charge", 1, { key: name });
+          // @ts-expect-error: there is no such name.
+          context.after(0, "cuont", 1);
+          // A name that is computed cannot be checked, and a helper may take any context.
+          context.after(0, name);
+          context.after(0, `step${state.count}`);
+          commands.unchecked(state, name, context);
+        },
+        clear: (state) => state.count = 0,
+      },
+      every: { clear: 1000, report: 1000 },
+    });
+    // @ts-expect-error: there is no such name.
+    await replicate({ ...node, state, commands: { clear: (state) => state.count = 0 }, every: { claer: 1000 } });
+    // @ts-expect-error: recurring work gets no argument.
+    await replicate({ ...node, state, commands, effects, every: { mail: 1000 } });
+    // @ts-expect-error: a step returns "more" or nothing.
+    await replicate({ ...node, state, commands: {}, version: 1, migrations: { 1: (state) => state.count > 0 } });
+    return await app.call.count(1) satisfies number;
+  },
+
   refused: () => [
     replicate({
       ...node,
@@ -86,6 +151,17 @@ const programs = {
     return await replicate(options);
   },
 
+  /** Options that were typed for release 0.2, with and without type arguments. */
+  released(options: ReplicateOptions<Todos, Record<"tick", ReplicatedCommand<Todos>>>, names: Record<string, number>) {
+    const mail: ReplicatedEffect = () => Promise.resolve(1);
+    return [
+      replicate(options),
+      replicate<Todos, Record<"tick", ReplicatedCommand<Todos>>>({ ...options, effects: { mail }, every: { mail: 1 } }),
+      replicate({ ...options, commands: { tick: (_state, _, context) => context.after(0, "any") }, every: names }),
+      replicate({ ...node, state, commands: {}, effects: undefined, every: undefined }),
+    ];
+  },
+
   async called() {
     const app = await replicate({
       ...node,
@@ -120,5 +196,5 @@ const programs = {
 
 Deno.test("replicate: the types reject async commands, classes in the state and writes in reads, and nothing else", () => {
   // The real test is that the programs above pass the type check.
-  assertEquals(Object.keys(programs).length, 4);
+  assertEquals(Object.keys(programs).length, 7);
 });

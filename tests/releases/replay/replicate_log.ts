@@ -12,6 +12,9 @@ import type { ObjectCommand, ObjectResult } from "../../../raft/replicate/object
 import type { SessionResult } from "../../../raft/service/protocol.ts";
 import type { LogCommand } from "../../../raft/service/server/changes_entry.ts";
 import { Replica, type Run } from "./replica.ts";
+import { jobAt } from "../../../raft/replicate/job_record.ts";
+import { tables } from "../../../raft/replicate/system_area.ts";
+import type { SpeculativeObject } from "../../../raft/replicate/speculative_object.ts";
 
 interface State {
   readonly visits: Map<string, number>;
@@ -113,6 +116,13 @@ function kindsOf(result: SessionResult<ObjectResult>): unknown {
   return result.kind === "results" ? result.results.map((one) => ({ kind: one?.kind })) : result;
 }
 
+/** Release 0.2 finds the earliest timer itself, and ignores `job`. */
+function fireEarliest({ system }: SpeculativeObject<State>): ObjectCommand {
+  const job = jobAt(system, system.due(tables.timers, Infinity, 1)[0]);
+  if (job === null) throw new Error("the recurring timer is missing");
+  return { kind: "fire", job };
+}
+
 /** Logs one term of a leader. The ids of its entries, which are also the serial numbers, start at `firstId`. */
 async function logChanges(run: Run, replica: ObjectReplica, session: number, firstId: number): Promise<void> {
   const { random, clusterVersion } = run;
@@ -121,7 +131,9 @@ async function logChanges(run: Run, replica: ObjectReplica, session: number, fir
   if (leader === undefined) throw new Error("the machine cannot execute speculatively");
   const nextCommand = (): ObjectCommand => {
     if (clusterVersion < 7) return call(run, []);
-    if (random.chance(0.2)) return { kind: random.pick(["fire", "fire", "forget"]) };
+    if (random.chance(0.2)) {
+      return random.pick([true, true, false]) ? fireEarliest(leader as SpeculativeObject<State>) : { kind: "forget" };
+    }
     return { ...call(run, ["schedule", "schedule"]), ...random.chance(0.2) && { key: `i${random.integer(200)}` } };
   };
   for (let id = firstId + 1; id < firstId + 100; id++) {

@@ -3,7 +3,14 @@
  * must fail.
  */
 import { assertEquals, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
-import { KvServer, NodeOptionsError, replicate, ReplicatedMap, type ReplicateOptions } from "../../../mod.ts";
+import {
+  type JobInfo,
+  KvServer,
+  NodeOptionsError,
+  replicate,
+  ReplicatedMap,
+  type ReplicateOptions,
+} from "../../../mod.ts";
 import { runProgram } from "../../../shell/program.ts";
 import { freePorts } from "../../support/free_ports.ts";
 import { until } from "../../support/until.ts";
@@ -73,6 +80,70 @@ Deno.test("balsa call runs a command, and balsa state prints the state or a part
   assertEquals(JSON.parse((await host.balsa("state"))[1]), { stock: 0, orders: [[1, { item: "pen" }]] });
   assertEquals(await host.balsa("state orders[1].item"), [0, '"pen"', ""]);
   await host.assertFails("state orders[2].item", 1, "The state has nothing at orders[2]");
+});
+
+Deno.test("balsa jobs lists pending and failed jobs, and cancels or retries one", async () => {
+  using host = new Host();
+  await using app = await replicate({
+    ...host.node,
+    onEvent() {},
+    state: () => ({ stock: 0 }),
+    commands: {
+      sell(state, _item: string) {
+        if (state.stock-- === 0) throw new Error("sold\nout\x1b");
+      },
+      add: (state) => ++state.stock,
+      plan(_state, _, context) {
+        context.after(0, "sell", "pen");
+        context.after(3_600_000, "add");
+      },
+    },
+  });
+  await app.call.plan();
+  await until("the failure", () => app.status().figures.failedJobs === 1);
+  const [, table] = await host.balsa("jobs", { BALSA_STATE: "running" });
+  assertMatch(table, /\n\w+ +timer +sell +failed +\S+Z +1 +"pen" +sold out\\x1b\n\w+ +timer +add +pending +\S+Z +0$/);
+  const listed = async (flags: string): Promise<JobInfo[]> => JSON.parse((await host.balsa(`jobs --json ${flags}`))[1]);
+  const [[failed, ...more], [pending]] = [await listed("--limit 1"), await listed("--state pending")];
+  assertEquals([failed?.error, more, pending?.name], ["sold\nout\x1b", [], "add"]);
+  assertEquals(await host.balsa(`jobs cancel ${pending?.id}`), [0, "", ""]);
+  await host.assertFails(`jobs cancel ${pending?.id}`, 1, "there is no such job");
+  await host.assertFails("jobs --state broken", 2, "pending, running, retrying, failed");
+  await host.assertFails("jobs --limit 0", 2, "1 or more");
+  await app.call.add();
+  assertEquals(await host.balsa(`jobs retry ${failed?.id}`), [0, "", ""]);
+  await until("the retry", () => app.read(({ stock }) => stock === 0));
+  assertEquals(await host.balsa("jobs"), [0, "", ""]);
+});
+
+Deno.test("a node whose migration fails is not ready, and its metrics count the jobs", async () => {
+  using host = new Host();
+  const http = `127.0.0.1:${freePorts(1)[0]}`;
+  const get = async (path: string): Promise<string> => {
+    const response = await fetch(`http://${http}/${path}`);
+    return `${response.status} ${await response.text()}`;
+  };
+  const program = {
+    ...host.node,
+    http,
+    onEvent() {},
+    state: () => ({}),
+    commands: { tick() {} },
+    every: { tick: 1e9 },
+  };
+  {
+    await using app = await replicate(program);
+    await app.call.tick();
+    assertMatch(await get("readyz"), /^200/);
+    assertMatch(await get("metrics"), /balsa_jobs\{kind="timer"\} 1\n[^]*balsa_jobs_overdue_seconds 0\n/);
+  }
+  const migrate = (): never => {
+    throw new Error("no such price");
+  };
+  await using app = await replicate({ ...program, version: 1, migrate });
+  await until("the failure", () => "programProblem" in app.status().figures);
+  assertMatch(await get("readyz"), /^503 .*no such price/);
+  assertStringIncludes(await get("metrics"), "balsa_ready 0\n");
 });
 
 Deno.test("balsa state needs a token with read access, and balsa call needs a token with write access", async () => {

@@ -159,6 +159,8 @@ Deno.test("status: a replicate() program has a column, and its problems are list
     stateVersion: 2,
     scheduled: 5,
     retrying: 1,
+    failed: 2,
+    migratingTo: 3,
     entries: 8000,
     maxEntries: 10_000,
     problem: "",
@@ -169,6 +171,7 @@ Deno.test("status: a replicate() program has a column, and its problems are list
   for (const part of ["program", "1, state 2", "n3: it cannot lead: it is old\\x1b.", "1 of 5 timers and effects"]) {
     assertStringIncludes(text, part);
   }
+  for (const part of ["2 jobs failed", "the migration to version 3 has not ended"]) assertStringIncludes(text, part);
   assertStringIncludes(text, "the state has 8000 of at most 10000 entries");
   const smaller = renderStatus([{ ...someLeader, program: { ...program, entries: 7999 } }], plain);
   assertEquals([smaller.includes("7999"), smaller.includes("at most")], [true, false]);

@@ -116,6 +116,10 @@ export class Caller {
     if (sighting === undefined) return;
     history.saw(what, sighting, min);
     this.#seen = Math.max(this.#seen, sighting.last);
+    if (limits !== patient) return;
+    for await (const { name } of this.#app.jobs.list(limits)) {
+      throw new Violation("connect", `nothing has scheduled ${name}`);
+    }
   }
 
   /** Iterates over `follow()` briefly, then ends the iteration in a randomly chosen way. */

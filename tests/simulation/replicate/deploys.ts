@@ -1,16 +1,18 @@
 /**
  * The scenario "deploys": a `replicate()` program with timers, effects and idempotency keys, under rolling deploys,
- * rollbacks, migrations that throw, kills and partitions. An *edition* is one revision of the program's code (see
- * `deploys_program.ts`). The program's only effect is a simulated mail, one for each order.
+ * rollbacks, migrations that throw, kills, pauses and partitions. An *edition* is one revision of the program's code
+ * (see `deploys_program.ts`). At the end comes a job that hangs, blocks or crashes its node (see `deploys_jobs.ts`).
  *
  * The scenario checks these properties:
  *
- * - Each migration takes effect once. Each command sees a state that has the format and the fields of its own edition.
+ * - Each step of a migration takes effect once and in order, and only after a majority has run its version. Each command
+ *   sees a state that has the format and the fields of its own edition, and so does a read once all nodes run it.
  * - A scheduled command takes effect once and not early, unless it was replaced or cancelled, or throws.
- * - An effect succeeds at least once, and never starts before the command that scheduled it is committed. All attempts
- *   of an effect have the same id, and a node never runs two of them at the same time.
- * - Within the retention time, an idempotency key has one result and one execution. Then the key is removed.
- * - Calls succeed as long as one member runs an edition that can work with the current state.
+ * - An effect succeeds at least once, and never starts before the command that scheduled it is committed, nor if it was
+ *   cancelled before its time. Its attempts have the same id and consecutive numbers. Each recurring run has its own id.
+ * - Within the retention time, an idempotency key has one result and one execution. Then the key is removed. The keys
+ *   stay within their memory limit.
+ * - Calls succeed as long as a majority runs an edition that can work with the current state, also beside a bad job.
  *
  * @module
  */
@@ -21,7 +23,7 @@ import {
   CommandError,
   type EffectContext,
   replicate,
-  type Replicated,
+  StateError,
 } from "../../../raft/replicate/replicate.ts";
 import type { ServiceOptions } from "../../../raft/service/server/server.ts";
 import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
@@ -31,9 +33,14 @@ import { Counters } from "../counters.ts";
 import { runScenario, type Scenario } from "../scenario.ts";
 import type { RunOptions, SeedReport } from "../seed_report.ts";
 import { type EndCheckName, Violation } from "../violation.ts";
+import { Attempts, BadJobs } from "./deploys_jobs.ts";
 import {
-  type Commands,
+  type App,
+  batchesPerStep,
+  formOf,
   lastEdition,
+  type Misdeed,
+  misdeeds,
   type Order,
   programOf,
   retentionMs,
@@ -41,7 +48,6 @@ import {
   versionOf,
 } from "./deploys_program.ts";
 
-type App = Replicated<State, Commands>;
 type NodeSettings = ServiceOptions & { readonly program: ReturnType<typeof programOf> };
 
 /** Timeout of the calls that must succeed, in milliseconds. */
@@ -66,11 +72,19 @@ class DeploysScenario implements Scenario {
   /** The id of each mail that has started, by position, and the positions of those that have succeeded. */
   readonly #mailIds = new Map<number, string>();
   readonly #mailed = new Set<number>();
+  /** The positions of the charges that have started. */
+  readonly #charged = new Set<number>();
+  readonly #attempts = new Attempts();
+  #badJobs: BadJobs | null = null;
+  /** The highest version of the program that each node has run. */
+  readonly #highest = new Map<string, number>();
+  readonly #maxKeyBytes: number | undefined;
 
   constructor(seed: number, { record = false }: RunOptions) {
     const network = { latency: { minMs: 1, maxMs: 6 } };
     this.simulation = new Simulation({ seed: `deploys ${seed}`, record, network });
     const random = this.#random = this.simulation.random.stream("scenario");
+    this.#maxKeyBytes = random.chance(0.4) ? 1_000 : undefined;
     const kind: ServerKind<App, NodeSettings, Connected<App>, ConnectOptions> = {
       // In the options of a simulated server, `version` selects the Balsa release. The program's own `version` is
       // therefore passed inside `program`.
@@ -98,8 +112,9 @@ class DeploysScenario implements Scenario {
     const [cluster, random] = [this.#cluster, this.#random];
     const isUpgrade = this.#isUpgrade = random.chance(0.25);
     // The nodes that bootstrap a new cluster may run different editions.
+    const release = isUpgrade ? 6 : random.pick([7, currentVersion, currentVersion]);
     const start = (id: string): Promise<void> =>
-      isUpgrade ? this.#start(id, 0, { release: 6 }) : this.#start(id, random.pick([0, 0, 1, 2]));
+      this.#start(id, isUpgrade ? 0 : random.pick([0, 0, 1, 2]), { release });
     await Promise.all(cluster.ids.map(start));
     await using client = cluster.client();
     const working = this.#work(client);
@@ -108,23 +123,28 @@ class DeploysScenario implements Scenario {
       for (const id of cluster.ids) {
         await this.simulation.sleep(random.between(0, 300));
         if (random.chance(0.3)) await this.#fault();
-        if (random.chance(0.7)) await this.#deploy(id, this.#edition, random.chance(0.15));
+        if (random.chance(0.7)) {
+          await this.#deploy(id, this.#edition, random.chance(0.25) ? random.integer(batchesPerStep) : null);
+        }
       }
     }
+    if (random.chance(0.4)) await this.#deployAtOnce();
     // Until a call has been answered, the cluster may have no state, and therefore nothing to migrate.
     if (this.answered > 0 && random.chance(0.3)) await this.#deployBrokenMigration();
-    // The newest edition is on one node at least, and the others may be outdated.
-    for (const id of cluster.ids) {
-      await this.#deploy(id, id === "n1" ? lastEdition : random.integer(lastEdition + 1), false);
-    }
+    // The newest edition is on a majority, and the third node may be outdated.
+    for (const id of cluster.ids) await this.#deploy(id, id === "n3" ? random.integer(lastEdition + 1) : lastEdition);
     // Pause the deploys, so that one leader stays long enough to retry effects and to remove idempotency keys.
     await this.simulation.sleep(3_000);
-    this.#isCalm = true;
-    await working;
     const last = { name: "last", delayMs: 0, key: null, ending: "return" } as const;
     await client.call.order(last, { timeoutMs: patientMs }).catch((error) => this.#fail("liveness", String(error)));
+    for (const id of cluster.ids.slice(2)) await this.#deploy(id, lastEdition);
+    const misdeed = random.pick(misdeeds);
+    await this.#misbehave(client, misdeed);
+    this.#isCalm = true;
+    await working;
     await this.#drain();
-    this.#check(await client.read((state) => state, { timeoutMs: patientMs }) as State);
+    this.#attempts.check();
+    this.#check(await client.read((state) => state, { timeoutMs: patientMs }) as State, misdeed);
   }
 
   #fail(check: EndCheckName, message: string): void {
@@ -139,19 +159,35 @@ class DeploysScenario implements Scenario {
   async #start(
     id: string,
     edition: number,
-    { release = currentVersion, isMigrationBroken = false } = {},
+    { release = currentVersion, brokenBatch = null as number | null } = {},
   ): Promise<void> {
-    const sending = new Set<string>();
-    const mail = async ([position, name]: [number, string], context: EffectContext): Promise<void> => {
-      if (sending.has(context.id)) this.#fail("mutual-exclusion", `${id} runs mail ${position} twice at a time`);
-      sending.add(context.id);
-      await this.#mail(await started, edition, position, name, context).finally(() => sending.delete(context.id));
-    };
+    const version = versionOf(edition);
+    this.#highest.set(id, Math.max(version, this.#highest.get(id) ?? 0));
+    const effect =
+      <Argument>(body: (argument: Argument, context: EffectContext, app: App) => unknown) =>
+      async (argument: Argument, context: EffectContext): Promise<unknown> => {
+        const app = await started;
+        this.#attempts.add(context, app.status().term, (violation) => this.simulation.scheduler.fail(violation));
+        return await body(argument, context, app);
+      };
     const program = programOf(edition, {
       unique: () => `error ${++this.#serial}`,
-      mail,
-      isMigrationBroken,
+      effects: {
+        mail: effect(([position, name]: [number, string], context, app) =>
+          this.#mail(app, edition, position, name, context)
+        ),
+        charge: effect((position: number) => this.#charged.add(position)),
+        report: effect(() => this.#send()),
+        badEffect: effect((misdeed: Misdeed) => this.#badJobs?.misbehave(misdeed, id)),
+      },
+      onBadTimer: (misdeed) => void this.#badJobs?.misbehave(misdeed, id),
+      onMigrate: () => {
+        const count = [...this.#highest.values()].filter((highest) => highest >= version).length;
+        if (count < this.names.length / 2) this.#fail("members", `only ${id} has run version ${version}, and migrates`);
+      },
+      brokenBatch,
       isUpgrade: this.#isUpgrade,
+      maxKeyBytes: this.#maxKeyBytes,
     });
     const started: Promise<App> = this.#cluster.start(id, { program, version: release });
     await started;
@@ -164,38 +200,82 @@ class DeploysScenario implements Scenario {
     this.#mailIds.set(position, id);
     // A stale read shows what the node has applied at this moment. Waiting for further entries could hide a mail that
     // started too early.
-    const [found, form] = await app.read(({ orders, form }) => [orders.get(position)?.name, form], {
+    const [found, form] = await app.read((state) => [state.orders.get(position)?.name, formOf(state)], {
       consistency: "stale",
     });
     if (found !== name) this.#fail("acknowledged-writes", `mail ${position} has started before its commit`);
     if (form !== versionOf(edition) && !signal.aborted) {
       this.#fail("acknowledged-writes", `edition ${edition} has started a mail on form ${form}`);
     }
-    await this.simulation.sleep(this.#isCalm ? 1 : this.#random.pick([1, 1, 30, 200, 1_800]));
-    if (!this.#isCalm && this.#random.chance(0.25)) throw new Error("no route");
+    await this.#send();
     this.#mailed.add(position);
   }
 
-  async #deploy(id: string, edition: number, isMigrationBroken: boolean): Promise<void> {
+  /** Calls an unreliable service, and ignores the effect's signal. */
+  async #send(): Promise<void> {
+    await this.simulation.sleep(this.#isCalm ? 1 : this.#random.pick([1, 1, 1, 30, 200, 1_800]));
+    if (!this.#isCalm && this.#random.chance(0.25)) throw new Error("no route");
+  }
+
+  async #deploy(id: string, edition: number, brokenBatch: number | null = null): Promise<void> {
     if (this.#random.chance(0.5)) await this.#cluster.stop(id);
     else this.#cluster.kill(id, this.#random.pick(["power", "process"] as const));
-    await this.#start(id, edition, { isMigrationBroken });
+    await this.#start(id, edition, { brokenBatch });
+  }
+
+  /** Stops all nodes, and starts them with the newest edition. Their first reads must wait for the migration. */
+  async #deployAtOnce(): Promise<void> {
+    await this.#cluster.stopAll();
+    await Promise.all(this.names.map((id) => this.#start(id, lastEdition)));
+    const apps = [...this.#cluster.servers.values()];
+    for (const form of await Promise.all(apps.map((app) => app.read(formOf, { timeoutMs: patientMs })))) {
+      if (form !== versionOf(lastEdition)) this.#fail("linearizability", `the newest edition has read form ${form}`);
+    }
   }
 
   /** Deploys a broken migration to all nodes, so that whichever node leads must run it. */
   async #deployBrokenMigration(): Promise<void> {
-    for (const id of this.#cluster.ids) await this.#deploy(id, lastEdition + 1, true);
+    for (const id of this.#cluster.ids) await this.#deploy(id, lastEdition + 1, 0);
     await this.simulation.sleep(1_500);
   }
 
-  /** Cuts off the leader for a while, or rolls it back to any earlier edition. */
+  /** Pauses or cuts off the leader for a while, or rolls it back to any earlier edition. */
   async #fault(): Promise<void> {
     const [{ simulation }, random] = [this, this.#random];
     const id = this.#cluster.leader() ?? "n1";
-    if (random.chance(0.5)) return await this.#deploy(id, random.integer(this.#edition + 1), false);
+    if (random.chance(0.4)) return await this.#deploy(id, random.integer(this.#edition + 1));
+    if (random.chance(0.5)) return await this.#pause(id, random.between(500, 2_000));
     simulation.network.partition([[id], this.names.filter((other) => other !== id)]);
     await simulation.sleep(random.between(0, 900));
     simulation.network.heal();
+  }
+
+  /** As on a suspended machine, the node's timers fire before its messages arrive. */
+  async #pause(id: string, durationMs: number): Promise<void> {
+    const { simulation } = this;
+    simulation.process(id).pause();
+    simulation.network.disconnect(id, "hold");
+    await simulation.sleep(durationMs);
+    simulation.process(id).resume();
+    simulation.clock.after(20, () => simulation.network.reconnect(id));
+  }
+
+  /** Runs a bad job. Resolves when it is gone, and all nodes are running again. */
+  async #misbehave(client: Connected<App>, misdeed: Misdeed): Promise<void> {
+    const { simulation } = this;
+    const recoveries: Promise<void>[] = [];
+    this.#badJobs = new BadJobs({
+      simulation,
+      client,
+      crash: (id) => {
+        this.counters.add("job crashed its node");
+        this.#cluster.kill(id);
+        recoveries.push(simulation.sleep(this.#random.between(50, 500)).then(() => this.#start(id, lastEdition)));
+      },
+      pause: (id, durationMs) => recoveries[recoveries.length] = this.#pause(id, durationMs),
+    });
+    await this.#badJobs.run(misdeed);
+    for (const recovery of recoveries) await recovery;
   }
 
   /** Cuts off a leader while its migration is in flight. */
@@ -238,9 +318,12 @@ class DeploysScenario implements Scenario {
     const answer = await call.order(order, { timeoutMs: 2_000, idempotencyKey: isKeyed ? name : null }).catch(
       (error) => {
         if (error instanceof CommandError) return error.message;
+        if (error instanceof StateError && isKeyed && this.#maxKeyBytes !== undefined) return null;
         throw error;
       },
     );
+    this.#checkKeys();
+    if (answer === null) return;
     this.answered++;
     const first = this.#answers.get(name) ?? answer;
     this.#answers.set(name, first);
@@ -249,10 +332,18 @@ class DeploysScenario implements Scenario {
     }
   }
 
-  /** Waits until the recurring timer has fired again, and no other timer, effect or idempotency key is left. */
+  /** A key takes more than 200 bytes, and the last one may exceed the limit. */
+  #checkKeys(): void {
+    if (this.#maxKeyBytes === undefined) return;
+    const keys = Number(this.#cluster.servers.get("n1")?.status().figures.idempotencyKeys ?? 0);
+    if (keys > this.#maxKeyBytes / 200 + 1) {
+      this.#fail("limits", `${keys} keys are stored in ${this.#maxKeyBytes} bytes`);
+    }
+  }
+
+  /** Waits until the recurring timer has fired again, and only recurring work and the timers that threw are left. */
   async #drain(): Promise<void> {
     const cluster = this.#cluster;
-    for (const id of cluster.ids.slice(1)) await this.#deploy(id, lastEdition, false);
     const app = cluster.server("n1");
     const lastTick = (): Promise<unknown> => app.read(({ ticks }) => ticks.at(-1), { timeoutMs: patientMs });
     const before = await lastTick();
@@ -260,19 +351,24 @@ class DeploysScenario implements Scenario {
       const hasTicked = await lastTick() !== before;
       const { commands: _commands, ...figures } = app.status().figures;
       const { timers, effects, retrying, idempotencyKeys, stateVersion } = figures;
-      const isIdle = timers === 1 && (effects ?? retrying ?? idempotencyKeys) === undefined;
-      if (hasTicked && isIdle && stateVersion === versionOf(lastEdition)) return;
+      const isIdle = timers === 1 && effects === 1 && (retrying ?? idempotencyKeys) === undefined;
+      if (hasTicked && isIdle && stateVersion === versionOf(lastEdition)) break;
       if (this.simulation.nowMs > endMs) throw new Violation("liveness", `no progress with ${JSON.stringify(figures)}`);
+    }
+    for await (const { name, error } of app.jobs.list({ state: "failed", timeoutMs: patientMs })) {
+      if (error !== "the timer fails") throw new Violation("liveness", `the harmless ${name} has failed: ${error}`);
     }
   }
 
-  #check({ orders, migrations, problems }: State): void {
+  #check({ orders, migrations, problems, badTimers }: State, misdeed: Misdeed): void {
     const wrong = [...problems];
-    if (migrations.some(([from, to], at) => from >= to || from !== (migrations[at - 1]?.[1] ?? from))) {
+    if (badTimers !== Number(misdeed === "timer crashes")) wrong.push(`the bad timer took effect ${badTimers} times`);
+    if (migrations.some(([from, to], at) => to !== from + 1 || from !== (migrations[at - 1]?.[1] ?? from))) {
       wrong.push(`the migrations were ${JSON.stringify(migrations)}`);
     }
     const lastMs = new Map<string, number>();
-    for (const [position, { name, atMs, expected, fired }] of orders) {
+    for (const [position, { name, atMs, expected, fired, isChargeCancelled }] of orders) {
+      if (isChargeCancelled && this.#charged.has(position)) wrong.push(`the cancelled charge ${position} has started`);
       if (fired !== expected) wrong.push(`timer ${position} took effect ${fired} times instead of ${expected}`);
       if (!this.#mailed.has(position)) wrong.push(`mail ${position} has never succeeded`);
       if (atMs - (lastMs.get(name) ?? 0) < retentionMs) wrong.push(`${name} took effect twice`);

@@ -3,74 +3,14 @@ import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/
 import {
   CallError,
   type EffectContext,
-  type ProgramOptions,
   type ReplicatedContext,
   StateError,
 } from "../../../../raft/replicate/replicate.ts";
 import { Schedule } from "../../../../raft/replicate/jobs/schedule.ts";
 import { SystemArea, tables } from "../../../../raft/replicate/system_area.ts";
-import { Simulation } from "../../../../raft/testing/mod.ts";
-import { AppCluster } from "../app_cluster.ts";
-
-interface Diary {
-  notes: string[];
-}
-
-const commands = {
-  note: (state: Diary, text = "tick") => state.notes.push(text),
-  fail(state: Diary): void {
-    state.notes.push("failed");
-    throw new Error("no ink");
-  },
-  /** Runs the function with this index in {@link scripts}. */
-  script: (_state: Diary, at: number, context: ReplicatedContext) => scripts[at]?.(context),
-};
-const scripts: ((context: ReplicatedContext) => void)[] = [];
-
-class Diaries extends AppCluster<Diary, typeof commands> {
-  readonly events: string[];
-
-  constructor(simulation: Simulation, program: ProgramOptions<Diary>) {
-    const events: string[] = [];
-    super(simulation, {
-      state: () => ({ notes: [] }),
-      commands,
-      maxRaftState: 2000,
-      onEvent: ({ event, message }) => void events.push(`${event}: ${message}`),
-      ...program,
-    });
-    this.events = events;
-  }
-
-  /** Runs `script` as a command. */
-  run(script: (context: ReplicatedContext) => void, id = "n1"): Promise<void> {
-    return this.server(id).call.script(scripts.push(script) - 1);
-  }
-
-  notes(id = "n1"): Promise<string[]> {
-    return this.server(id).read(({ notes }) => notes);
-  }
-
-  figure(name: string): unknown {
-    return this.server(this.leader() ?? "n1").status().figures[name];
-  }
-
-  event(text: string): Promise<void> {
-    return this.until(text, () => this.events.some((event) => event.includes(text)));
-  }
-
-  async restart(): Promise<void> {
-    for (const id of this.ids) this.kill(id, "power");
-    await this.startAll();
-  }
-}
-
-function test(name: string, program: ProgramOptions<Diary>, body: (cluster: Diaries) => Promise<void>): void {
-  Deno.test(`schedule: ${name}`, async () => {
-    using simulation = new Simulation({ seed: name });
-    await simulation.run(() => body(new Diaries(simulation, program)));
-  });
-}
+import { commands, type Diary, test } from "./diaries.ts";
+import { jobAt } from "../../../../raft/replicate/job_record.ts";
+import { setThresholds } from "../../../support/thresholds.ts";
 
 test("timers run in order and never early, and can be replaced or cancelled by key", {}, async (cluster) => {
   await cluster.startAll();
@@ -102,7 +42,9 @@ Deno.test("schedule: a timer that has run or was cancelled leaves no record of i
   schedule.cancel("cancelled");
   schedule.commit(0);
   assertEquals(system.count(tables.timerKeys), 1);
-  schedule.take(system.due(tables.timers, 0, 1)[0]);
+  const job = jobAt(system, system.due(tables.timers, 0, 1)[0]);
+  assert(job !== null);
+  schedule.finish(job, 0);
   assertEquals([system.count(tables.timers), system.count(tables.timerKeys)], [0, 0]);
 });
 
@@ -133,11 +75,61 @@ test("timers survive snapshots and restarts, and clients do not see them", {}, a
   assertEquals(await client.read(({ notes }) => notes), Array.from({ length: 39 }, (_, at) => String(at + 1)));
 });
 
-test("a timer that throws is removed and reported", {}, async (cluster) => {
+test("a timer that throws is kept as failed, until it is retried, cancelled or replaced", {}, async (cluster) => {
   await cluster.startAll();
-  await cluster.run(({ after }) => after(0, "fail"));
+  await cluster.run(({ after }) => ["a", "b", "c"].forEach((key) => after(0, "fail", { key }, { key })));
   await cluster.event("timerFailed: The scheduled command fail failed and changed nothing: no ink");
-  assertEquals([await cluster.notes(), cluster.figure("timers")], [[], undefined]);
+  await cluster.restart();
+  const [first, second] = await cluster.jobs();
+  assert(first !== undefined && second !== undefined);
+  assertEquals(
+    { ...first, id: "", timeMs: 0 },
+    {
+      ...{ id: "", kind: "timer", name: "fail", argument: { key: "a" }, key: "a" },
+      ...{ state: "failed", timeMs: 0, periodMs: null, attempts: 1, error: "no ink" },
+    } as const,
+  );
+  assertEquals([await cluster.notes(), cluster.figure("timers"), cluster.figure("failedJobs")], [[], undefined, 3]);
+  await using client = cluster.client();
+  assertEquals(await client.jobs.retry(first.id), true);
+  for (const [id, found] of [[second.id, true], [second.id, false], ["njobs", false], ["", false]] as const) {
+    assertEquals(await client.jobs.cancel(id), found, id);
+  }
+  await cluster.run(({ after }) => after(0, "note", "replaced", { key: "c" }));
+  await cluster.simulation.sleep(500);
+  assertEquals((await cluster.jobs()).map(({ id, state, attempts }) => [id, state, attempts]), [[
+    first.id,
+    "failed",
+    2,
+  ]]);
+  assertEquals(cluster.figure("retrying"), undefined);
+});
+
+test("the oldest failed jobs are dropped, and a list has pages", {}, async (cluster) => {
+  using _tiny = setThresholds({ "schedule.maxFailedBytes": 2048, "jobs.pageBytes": 300 });
+  await cluster.startAll();
+  await cluster.run(({ after }) =>
+    Array.from({ length: 40 }, (_, at) => [after(0, "fail", at), after(9000, "note", at)])
+  );
+  await cluster.simulation.sleep(1000);
+  const listed = async (state: "failed" | "pending") =>
+    (await Array.fromAsync(cluster.server("n1").jobs.list({ state }))).map(({ argument }) => argument);
+  const [failed, all] = [await listed("failed"), Array.from({ length: 40 }, (_, at) => at)];
+  assert(failed.length > 2 && failed.length < 20, `${failed}`);
+  assertEquals([failed, await listed("pending")], [all.slice(-failed.length), all]);
+});
+
+test("recurring work keeps its phase through retries, and each run has its own id", {}, async (cluster) => {
+  const runs: (EffectContext & { atMs: number })[] = [];
+  const report = (_: unknown, context: EffectContext): void => {
+    runs.push({ ...context, atMs: cluster.simulation.nowMs });
+    if (runs.length <= 2) throw new Error("no route");
+  };
+  await cluster.startAll({ effects: { report }, every: { report: 6000 } });
+  await cluster.until("three periods", () => runs.length === 5, 30_000);
+  const firsts = runs.filter(({ attempt }) => attempt === 1);
+  assertEquals(firsts.map(({ atMs }) => Math.round((atMs - (runs[0]?.atMs ?? 0)) / 500)), [0, 12, 24]);
+  assertEquals([new Set(firsts.map(({ id }) => id)).size, new Set(runs.map(({ id }) => id)).size], [3, 3]);
 });
 
 test("a timer is postponed while its command is unknown, and blocks no other timer", {}, async (cluster) => {
@@ -147,6 +139,7 @@ test("a timer is postponed while its command is unknown, and blocks no other tim
   await cluster.restart();
   await cluster.event("shout is postponed");
   assertEquals([await cluster.notes(), cluster.figure("retrying")], [["tick"], 1]);
+  assertEquals((await cluster.jobs()).map(({ state, attempts }) => [state, attempts]), [["retrying", 0]]);
   await cluster.stopAll();
   await cluster.startAll({ commands: newer });
   await cluster.until("the timer", async () => (await cluster.notes()).includes("HEY"));
@@ -182,7 +175,7 @@ test("recurring work keeps its due time across restarts, and runs only once for 
   await cluster.simulation.sleep(1500);
   assertEquals([await cluster.notes(), cluster.figure("timers")], [["tick"], 2]);
   await cluster.stopAll();
-  await cluster.simulation.sleep(60_000);
+  await cluster.simulation.sleep(58_000);
   await cluster.startAll();
   await cluster.simulation.sleep(3000);
   assertEquals(await cluster.notes(), ["tick", "tick"]);
@@ -222,9 +215,9 @@ test("an effect is aborted on a deposed leader, and repeated by the next", {}, a
   assertEquals(attempts[0]?.id, attempts[1]?.id);
 });
 
-test("effects that outlast their timeout block no others, and are not started twice", {}, async (cluster) => {
+test("effects that outlast their timeout block no others, and their late success counts", {}, async (cluster) => {
   const started: unknown[] = [];
-  const mail = (at: unknown) => cluster.simulation.sleep(started.push(at) <= 64 ? 5000 : 0);
+  const mail = (at: number) => cluster.simulation.sleep(started.push(at) && at < 64 ? 5000 : 0);
   await cluster.startAll({ effects: { mail }, effectTimeoutMs: 1000 });
   await cluster.run(({ after }) => Array.from({ length: 70 }, (_, at) => after(0, "mail", at)));
   await cluster.simulation.sleep(500);
@@ -233,7 +226,32 @@ test("effects that outlast their timeout block no others, and are not started tw
   await cluster.simulation.sleep(500);
   assertEquals(started.length, 70);
   await cluster.until("success", () => cluster.figure("effects") === undefined, 30_000);
-  assertEquals(started.length, 70);
+});
+
+test("an effect that hangs is retried, and only real runs count as attempts", {}, async (cluster) => {
+  const attempts: number[] = [];
+  const mail = (_: unknown, { attempt }: EffectContext) => attempts.push(attempt) < 3 ? new Promise(() => {}) : null;
+  await cluster.startAll({ effects: { mail }, effectTimeoutMs: 5000 });
+  await cluster.run(({ after }) => after(0, "mail"));
+  await cluster.simulation.sleep(4000);
+  const states = (await cluster.jobs()).map(({ state }) => state);
+  assertEquals([states, cluster.figure("retrying"), cluster.figure("overdueMs")], [["running"], undefined, undefined]);
+  await cluster.until("success", () => cluster.figure("effects") === undefined, 30_000);
+  assertEquals(attempts, [1, 2, 3]);
+});
+
+test("an effect that returns because its leader was deposed has not succeeded", {}, async (cluster) => {
+  let starts = 0;
+  const mail = (_: unknown, { signal }: EffectContext) =>
+    ++starts === 1 ? new Promise((resolve) => signal.addEventListener("abort", resolve)) : null;
+  await cluster.startAll({ effects: { mail } });
+  await cluster.run(({ after }) => after(0, "mail"));
+  await cluster.until("the start", () => starts === 1);
+  const leader = cluster.leader() ?? "";
+  cluster.simulation.network.partition([[leader], cluster.ids.filter((id) => id !== leader)]);
+  await cluster.until("the abort", () => cluster.server(leader).status().role !== "leader");
+  cluster.simulation.network.heal();
+  await cluster.until("the repetition", () => starts === 2);
 });
 
 test("the first timer raises the cluster version, or fails and names the outdated member", {}, async (cluster) => {

@@ -1,0 +1,35 @@
+/**
+ * What the members' statuses say about their programs during a deploy.
+ *
+ * @module
+ */
+import { systemAreaSince } from "../core/version.ts";
+import type { ClusterStatus, ServiceStatus } from "../service/status.ts";
+
+function runningVoters({ voters, members }: ClusterStatus): ServiceStatus[] {
+  return members.flatMap((member) => member.kind === "up" && voters.includes(member.id) ? [member.status] : [])
+    .filter(({ state }) => state === "running");
+}
+
+function versionOf({ figures }: ServiceStatus): number {
+  return Number(figures.programVersion ?? 0);
+}
+
+/** Whether a majority of the voters run `version` of the program, or a later one. */
+export function hasMajority(cluster: ClusterStatus, version: number): boolean {
+  return runningVoters(cluster).filter((voter) => versionOf(voter) >= version).length > cluster.voters.length / 2;
+}
+
+/**
+ * Returns the member id of another voter that can run commands on a state that requires the version `required`. It
+ * prefers a voter whose program has that version, so that no migration is needed, and then the voter that has applied
+ * the most entries.
+ */
+export function successorIn(cluster: ClusterStatus, required: number, clusterVersion: number): string | undefined {
+  const canServe = (version: number): boolean =>
+    version === required || (version > required && clusterVersion >= systemAreaSince && hasMajority(cluster, version));
+  return runningVoters(cluster)
+    .filter((voter) => voter.id !== cluster.self && voter.figures.programProblem === undefined)
+    .filter((voter) => canServe(versionOf(voter)))
+    .sort((one, other) => versionOf(one) - versionOf(other) || other.lastApplied - one.lastApplied)[0]?.memberId;
+}

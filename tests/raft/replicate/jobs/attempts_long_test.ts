@@ -1,0 +1,103 @@
+/** Jobs that crash, block or outlive their leader, and timers under load. */
+import { assert, assertEquals, assertMatch } from "@std/assert";
+import type { EffectContext, ReplicatedContext } from "../../../../raft/replicate/replicate.ts";
+import { commands, type Diaries, type Diary, test } from "./diaries.ts";
+
+/** Starts all nodes. `program` gets a function that kills its node, which is restarted after 100 ms. */
+function supervise(cluster: Diaries, program: (crash: () => void) => object): Promise<unknown> {
+  const start = (id: string): Promise<unknown> =>
+    cluster.start(id, {
+      program: program(() => {
+        cluster.kill(id);
+        cluster.simulation.clock.after(100, () => void start(id));
+      }),
+    });
+  return Promise.all(cluster.ids.map(start));
+}
+
+test("a timer that crashes its node is named and parked, and its neighbours run", {}, async (cluster) => {
+  const crashesMs: number[] = [];
+  await supervise(cluster, (crash) => ({
+    commands: { ...commands, bomb: () => (crashesMs.push(cluster.simulation.nowMs), crash()) },
+  }));
+  await cluster.run(({ after }) => [after(500, "note", "before"), after(500, "bomb"), after(500, "note", "after")]);
+  await cluster.simulation.sleep(30_000);
+  assertEquals([crashesMs.length, await cluster.notes()], [4, ["before", "after"]]);
+  assert((crashesMs[3] ?? 0) - (crashesMs[2] ?? 0) >= 1900, `no backoff: ${crashesMs}`);
+  const named = cluster.events.filter((event) => event.includes("bomb")).map((event) => event.split(":")[0]);
+  assertEquals(named, ["timersOverdue", "jobInterrupted", "jobInterrupted", "timerFailed"]);
+  await cluster.restart();
+  await cluster.simulation.sleep(5000);
+  const [job, ...others] = await cluster.jobs();
+  assertEquals([job?.name, job?.state, job?.attempts, others, crashesMs.length], ["bomb", "failed", 3, [], 4]);
+  assertMatch(job?.error ?? "", /3 attempts in a row did not finish/);
+});
+
+test("an effect that crashes its node is parked, but not a long effect beside it", {
+  effectTimeoutMs: 600_000,
+}, async (cluster) => {
+  const attempts: number[] = [];
+  await supervise(cluster, (crash) => ({
+    effects: {
+      bomb: (_: unknown, { attempt }: EffectContext) => (attempts.push(attempt), crash()),
+      export: () => cluster.simulation.sleep(150_000),
+    },
+  }));
+  await cluster.run(({ after }) => [after(0, "export"), after(500, "bomb")]);
+  await cluster.simulation.sleep(420_000);
+  assertEquals(attempts, [1, 2, 3, 4, 5, 6, 7, 8]);
+  assertEquals((await cluster.jobs()).map(({ name, state }) => [name, state]), [["bomb", "failed"]]);
+});
+
+test("a paused leader does not start an effect that the next leader has cancelled", {}, async (cluster) => {
+  let starts = 0;
+  await cluster.startAll({ effects: { charge: () => ++starts } });
+  await cluster.run(({ after }) => after(3000, "charge", 1, { key: "a" }));
+  const { simulation } = cluster;
+  const leader = cluster.leader() ?? "";
+  simulation.process(leader).pause();
+  simulation.network.disconnect(leader, "hold");
+  await simulation.sleep(1500);
+  await cluster.run(({ cancel }) => cancel("a"), cluster.ids.find((id) => id !== leader));
+  await simulation.sleep(3000);
+  simulation.process(leader).resume();
+  await simulation.sleep(1000);
+  simulation.network.reconnect(leader);
+  await simulation.sleep(1000);
+  assertEquals(starts, 0);
+});
+
+test("the success of an effect counts although it has blocked its leader until it was deposed", {}, async (cluster) => {
+  const { simulation } = cluster;
+  let starts = 0;
+  const render = (id: string) => async (): Promise<void> => {
+    if (++starts > 1) throw new Error("only the first attempt succeeds");
+    simulation.process(id).pause();
+    simulation.network.disconnect(id, "hold");
+    await simulation.sleep(1500);
+    simulation.process(id).resume();
+    simulation.network.reconnect(id);
+  };
+  await Promise.all(cluster.ids.map((id) => cluster.start(id, { effects: { render: render(id) } })));
+  await cluster.run(({ after }) => after(100, "render"));
+  await simulation.sleep(5000);
+  assertEquals(await cluster.jobs(), []);
+});
+
+test("timers keep pace with callers that schedule many of them", {}, async (cluster) => {
+  let [scheduled, isBusy, longestMs] = [0, true, 0];
+  const plan = (_: Diary, __: unknown, { after }: ReplicatedContext): void => {
+    for (let count = 0; count < 20; count++, scheduled++) after(0, "idle");
+  };
+  await cluster.startAll({ program: { commands: { ...commands, note: plan, idle() {} } as never, maxRaftState: 1e9 } });
+  const callers = Array.from({ length: 30 }, async () => {
+    while (isBusy) await cluster.server("n1").call.note();
+  });
+  for (; scheduled < 30_000; await cluster.simulation.sleep(5)) {
+    longestMs = Math.max(longestMs, Number(cluster.figure("overdueMs") ?? 0));
+  }
+  const backlog = Number(cluster.figure("timers") ?? 0);
+  isBusy = false;
+  await Promise.all(callers);
+  assert(backlog < 3000 && longestMs > 0 && longestMs < 200, `${backlog} timers, overdue for up to ${longestMs} ms`);
+});
