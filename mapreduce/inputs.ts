@@ -20,8 +20,8 @@
  *
  * @module
  */
+import { compressionOf, signatureBytes, zstdContentBytes } from "./compression.ts";
 import { argumentsCheck, JobError } from "./errors.ts";
-import { isGzip } from "./input_text.ts";
 import { maxMaps, openingBytes, tasksPerWorker, usualMapBytes } from "./limits.ts";
 
 /** Returns the path of the file that lists a map task's input files. */
@@ -64,7 +64,7 @@ export function syncDirectory(path: string): void {
 export interface InputFile {
   /** The file's path, exactly as the user specified it. The job's code receives the path in this form. */
   readonly path: string;
-  /** The uncompressed size in bytes. For gzip files this is modulo 4 GiB, because the format stores only 32 bits. */
+  /** The uncompressed size in bytes. It may be too low for a compressed file, which need not declare its whole size. */
   readonly textBytes: number;
 }
 
@@ -74,8 +74,10 @@ export function examineInput(path: string): InputFile {
     using file = Deno.openSync(path, { read: true });
     const { size, isFile } = file.statSync();
     if (!isFile) throw new JobError("it is not a file");
-    const bytes = new Uint8Array(4);
-    if (size < 18 || file.readSync(bytes) === null || !isGzip(bytes)) return { path, textBytes: size };
+    const bytes = new Uint8Array(signatureBytes);
+    const format = compressionOf(bytes.subarray(0, file.readSync(bytes) ?? 0));
+    if (format === "zstd") return { path, textBytes: Math.max(size, zstdContentBytes(bytes)) };
+    if (format === null || size < signatureBytes) return { path, textBytes: size };
     file.seekSync(-4, Deno.SeekMode.End);
     file.readSync(bytes);
     return { path, textBytes: Math.max(size, new DataView(bytes.buffer).getUint32(0, true)) };

@@ -13,15 +13,19 @@ import { pathToFileURL } from "node:url";
  * are sorted by name.
  */
 export function findInputs(patterns: readonly string[]): InputFile[] {
-  const found = new Set<string>();
+  // By real path, so that two spellings of a path, or a link and its target, are one input.
+  const found = new Map<string, string>();
   for (const pattern of patterns) {
     // If a file has exactly this name, use that file, even if the name contains glob characters.
     const matches = isFile(pattern) ? [pattern] : globSync(pattern);
     const paths = matches.filter(isFile).sort();
     if (paths.length === 0) throw noFile(pattern, matches);
-    for (const path of paths) found.add(path);
+    for (const path of paths) {
+      const realPath = Deno.realPathSync(path);
+      if (!found.has(realPath)) found.set(realPath, path);
+    }
   }
-  return [...found].map(examineInput);
+  return [...found.values()].map(examineInput);
 }
 
 function noFile(pattern: string, [match]: readonly string[]): JobError {

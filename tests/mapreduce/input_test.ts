@@ -1,16 +1,18 @@
 /** Tests input files in the encodings that editors and spreadsheets produce, and words in non-Latin scripts. */
-import { assertEquals, assertRejects } from "@std/assert";
-import { JobError, runSequential } from "../../mapreduce/mod.ts";
+import { assertEquals, assertRejects, assertThrows } from "@std/assert";
+import { examineInput, JobError, runSequential } from "../../mapreduce/mod.ts";
 import * as invertedIndex from "../../mapreduce/samples/inverted_index.ts";
 import * as topK from "../../mapreduce/samples/top_k.ts";
 import * as wordCount from "../../mapreduce/samples/word_count.ts";
 import { inputBlockBytes } from "../../mapreduce/limits.ts";
 import { readFileText } from "../../mapreduce/input_text.ts";
 import { jobFromModule } from "../../mapreduce/job.ts";
+import { findInputs } from "../../shell/mapreduce/job_files.ts";
 import { Buffer } from "node:buffer";
-import { gzipSync } from "node:zlib";
+import { basename, dirname } from "node:path";
+import { constants, gzipSync, zstdCompressSync } from "node:zlib";
 
-async function withFile(bytes: Uint8Array, body: (path: string) => Promise<void>): Promise<void> {
+async function withFile(bytes: Uint8Array, body: (path: string) => void | Promise<void>): Promise<void> {
   const path = await Deno.makeTempFile();
   try {
     await Deno.writeFile(path, bytes);
@@ -86,4 +88,44 @@ Deno.test("input: a gzip file yields all its members, and trailing bytes are ign
   for (const bytes of [damaged, first.subarray(0, 5), first.subarray(0, 9_000), first.subarray(0, -3)]) {
     await assertRejects(() => read(bytes), JobError, "it is a damaged gzip file");
   }
+});
+
+Deno.test("input: a zstd file yields all its frames, and a damaged one fails", async () => {
+  const words = Array.from({ length: 60_000 }, (_, at) => Math.imul(at, 2654435761).toString(36)).join(" ");
+  const run = "x".repeat(300_000);
+  const first = zstdCompressSync(words, { params: { [constants.ZSTD_c_checksumFlag]: 1 } });
+  const skippable = Uint8Array.fromHex("502a4d1802000000ffff");
+  const whole = Buffer.concat([skippable, first, zstdCompressSync(""), skippable, zstdCompressSync(run)]);
+  await withFile(whole, async (path) => assertEquals(await readFileText(path, () => {}) === words + run, true));
+  // One run-length block of 100,000 times "x", in a frame that declares this size.
+  await withFile(Uint8Array.fromHex("28b52ffda0a086010003350c78"), async (path) => {
+    assertEquals([examineInput(path).textBytes, (await readFileText(path, () => {})).length], [100_000, 100_000]);
+  });
+  const flipped = first.with(first.length - 1, (first.at(-1) ?? 0) ^ 1);
+  const trailing = Buffer.concat([first, Buffer.from("more text")]);
+  for (const bytes of [flipped, trailing, first.subarray(0, 9_000), first.subarray(0, -2), whole.subarray(0, -1)]) {
+    await withFile(bytes, async (path) => {
+      await assertRejects(() => readFileText(path, () => {}), JobError, "it is a damaged zstd file");
+    });
+  }
+});
+
+Deno.test("input: other compressed formats are refused by name, but text that begins alike is not", async () => {
+  const starts = { bzip2: "425a6839314159265359", xz: "fd377a585a000004", zip: "504b03041400", "7z": "377abcaf271c" };
+  for (const [name, hex] of Object.entries(starts)) {
+    await withFile(Uint8Array.fromHex(hex), async (path) => {
+      assertThrows(() => examineInput(path), JobError, `it is a ${name} file`);
+      await assertRejects(() => readFileText(path, () => {}), JobError, `it is a ${name} file`);
+    });
+  }
+  for (const text of ["BZh9 is a word", "PK", "7z"]) {
+    await withFile(Buffer.from(text), async (path) => assertEquals(await readFileText(path, () => {}), text));
+  }
+});
+
+Deno.test("input: two spellings of a path are one input, under the first spelling", async () => {
+  await withFile(Buffer.from("text"), (path) => {
+    const other = `${dirname(path)}/./${basename(path)}`;
+    assertEquals(findInputs([other, path]), [{ path: other, textBytes: 4 }]);
+  });
 });
