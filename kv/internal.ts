@@ -43,5 +43,6 @@ export {
 export { parseTransaction, transactionResultToJson } from "./client/transaction_json.ts";
 export { maxKeyBytes, maxKeyTtlMs, maxTtlMs, minTtlMs } from "./limits.ts";
 export { describeQuota } from "./server/quota.ts";
+export { type PastKeys, pastKeysIn } from "./past_keys.ts";
 export { backupGroup } from "./shards/config.ts";
 export { checkShardServer } from "./shards/server/server.ts";

@@ -39,6 +39,8 @@ export { slowLookupMs } from "./ports/resolver.ts";
 export { quote, truncate } from "./encoding/truncate.ts";
 export { isLoopback, parseAddress, portInUse } from "./ports/network.ts";
 export { clusterIdOfBackup } from "./admin/backup.ts";
+export { StorageError } from "./ports/file_system.ts";
+export type { LogPoint, ReplayLimit } from "./admin/replay.ts";
 export { programIn, type StoredProgram } from "./replicate/stored_program.ts";
 export { splitAddress } from "./ports/split_address.ts";
 export { readAddress, readPeers, readServers } from "./settings/addresses.ts";

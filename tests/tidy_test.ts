@@ -153,6 +153,7 @@ const mayImport: ImportRules = {
     "raft/core/version.ts",
     "raft/embed/open.ts",
     "raft/admin/backup.ts",
+    "raft/admin/replay.ts",
     "raft/admin/scheduled_backups.ts",
     "raft/monitoring/cached.ts",
     ...replicatedMachine,

@@ -182,6 +182,12 @@ export function clusterNameOf(group: GroupId): string {
   return `shard-group-${group}`;
 }
 
+/** Returns the group whose cluster has this name, or null if it is not a group's name. */
+export function groupOfCluster(clusterName: string): GroupId | null {
+  const group = Number(/\d+$/.exec(clusterName)?.[0]);
+  return clusterName === clusterNameOf(group) ? group : null;
+}
+
 /** Returns configuration 0. */
 export function firstConfiguration(shardCount: number, store = "", hashTags = false): ShardConfiguration {
   const shards = new Array<GroupId>(shardCount).fill(noGroup);

@@ -219,7 +219,8 @@ async function openOffline(
   };
 }
 
-async function metaOf(fileSystem: FileSystem, attempt: string): Promise<Meta> {
+/** Reads the meta file. `attempt` is the verb used in error messages. */
+export async function metaOf(fileSystem: FileSystem, attempt: string): Promise<Meta> {
   const { directory } = fileSystem;
   const names = await fileSystem.list().catch((error) => {
     throw new StorageError("io", `Cannot ${attempt} data directory ${directory}: ${messageOf(error)}`);

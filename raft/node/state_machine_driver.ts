@@ -4,8 +4,7 @@
  *
  * @module
  */
-import type { CommandEntry, ConfigurationEntry, Entry, LogIndex, SnapshotMeta } from "../core/types.ts";
-import { scopedIdsSince } from "../core/version.ts";
+import type { CommandEntry, Entry, LogIndex, SnapshotMeta } from "../core/types.ts";
 import type { Commands } from "./commands.ts";
 import { LogPace, Snapshotter, type SnapshotView } from "./snapshots.ts";
 import type { RaftNode } from "./node.ts";
@@ -20,6 +19,7 @@ import {
   type SnapshotHeader,
   type StateMachine,
 } from "./state_machine.ts";
+import { Timeline } from "./timeline.ts";
 import { digestOf } from "./value_digest.ts";
 
 /** The state machine and the components that its driver needs. */
@@ -40,10 +40,7 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
   readonly logQuota: LogQuota | undefined;
   readonly #options: DrivenMachine<Command, Result, Query, Answer>;
   readonly #snapshotter: Snapshotter;
-  /** The latest timestamp of any applied entry. */
-  #clusterTimeMs = 0;
-  /** The cluster version in the last applied configuration entry. */
-  #clusterVersion = 0;
+  readonly #timeline: Timeline;
   #appliedIndex: LogIndex = 0;
   /**
    * The running digest of everything applied, which replicas compare to detect divergence. It is null after restoring a
@@ -56,6 +53,7 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
   /** Drives a machine that is in its initial state. */
   constructor(options: DrivenMachine<Command, Result, Query, Answer>) {
     this.#options = options;
+    this.#timeline = new Timeline(options.machine);
     this.#digest = new ReplicaDigest(options.machine.digest === undefined);
     this.#snapshotter = new Snapshotter(options, this);
     this.logQuota = options.maxRaftStateBytes < 0 ? undefined : new LogPace(options, this.#snapshotter);
@@ -65,7 +63,7 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
    * Cluster time as of the last applied entry, in milliseconds since the Unix epoch. It is 0 until an entry is applied.
    */
   get clusterTimeMs(): number {
-    return this.#clusterTimeMs;
+    return this.#timeline.clusterTimeMs;
   }
 
   /**
@@ -96,18 +94,17 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
     const { commands, clock, machine } = this.#options;
     commands.begin();
     for (const entry of entries) {
-      if (entry.clusterTimeMs > this.#clusterTimeMs) this.#advanceTime(entry);
+      this.#timeline.enter(entry);
       this.#appliedIndex = entry.index;
       this.#digest?.entry(entry);
       if (entry.kind === "command") {
         commands.executed(entry.index, entry.term, this.#execute(entry));
       } else {
-        if (entry.kind === "configuration") this.#configure(entry);
         commands.taken(entry.index, entry.term);
       }
       if (entry.index % checkpointEntries === 0 || machine.compareAt === entry.index) this.#checkpoint(entry.index);
     }
-    clock.follow?.(this.#clusterTimeMs);
+    clock.follow?.(this.clusterTimeMs);
     this.#snapshotter.check();
   }
 
@@ -130,9 +127,7 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
     this.#options.machine.discard?.();
     await this.#options.machine.restore(machineChunks);
     this.#restoreDigest(header);
-    this.#clusterTimeMs = header.clusterTimeMs;
-    this.#clusterVersion = snapshot.configuration.version;
-    this.#options.machine.usesVersion?.(this.#clusterVersion);
+    this.#timeline.restored(header.clusterTimeMs, snapshot.configuration.version);
     this.#options.clock.follow?.(header.clusterTimeMs);
     this.#appliedIndex = index;
     this.#isRestoring = false;
@@ -160,7 +155,7 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
     const { machine, node } = this.#options;
     const snapshot = node().snapshotMetaAt(this.#appliedIndex);
     const header = encodeSnapshotHeader({
-      clusterTimeMs: this.#clusterTimeMs,
+      clusterTimeMs: this.clusterTimeMs,
       applied: snapshot.last,
       replicaDigest: this.#digest?.word ?? null,
       machineDigest: machine.digest === undefined ? null : machine.digest() >>> 0,
@@ -176,28 +171,12 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
     for (const read of reads) read();
   }
 
-  #advanceTime({ clusterTimeMs, elapsedMs = Infinity }: Entry): void {
-    // The bootstrap configuration entry has no timestamp, but every command has one. So the first timestamp in the log
-    // comes no later than the first command, which makes it the right moment to call `bootstrapped`.
-    const isFirst = this.#clusterTimeMs === 0;
-    const measuredMs = this.#clusterTimeMs + elapsedMs;
-    if (!isFirst && measuredMs < clusterTimeMs) this.#options.machine.timeStepped?.(measuredMs, clusterTimeMs);
-    this.#clusterTimeMs = clusterTimeMs;
-    if (isFirst && this.#clusterVersion >= scopedIdsSince) this.#options.machine.bootstrapped?.(clusterTimeMs);
-  }
-
-  #configure({ configuration, isRecovery, recoveredAtMs }: ConfigurationEntry): void {
-    this.#clusterVersion = configuration.version;
-    this.#options.machine.usesVersion?.(this.#clusterVersion);
-    if (isRecovery) this.#options.machine.recovered?.(this.#clusterTimeMs, recoveredAtMs);
-  }
-
   #execute(entry: CommandEntry): Result {
     const { index, term, data } = entry;
     try {
       const { commands, codec, machine } = this.#options;
       const command = commands.commandIn(index, term) ?? codec.decode(data);
-      const result = machine.apply(command, { index, term, clusterTimeMs: this.#clusterTimeMs });
+      const result = machine.apply(command, { index, term, clusterTimeMs: this.clusterTimeMs });
       this.#digest?.mix(machine.digestOfResult?.(result) ?? digestOf(result));
       return result;
     } catch (cause) {

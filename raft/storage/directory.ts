@@ -224,13 +224,21 @@ interface ReadDirectory {
   readonly state: DirectoryState;
 }
 
-/** Reads the snapshots, log and sync marker, and checks them against each other. Throws on damage. Modifies no file. */
-export async function readDirectory(fileSystem: FileSystem, meta: Meta): Promise<ReadDirectory> {
+/**
+ * Reads the snapshots, log and sync marker, and checks them against each other. Throws on damage. Modifies no file. With
+ * `keepsPast`, the log in the result also has the entries that the newest snapshot covers.
+ */
+export async function readDirectory(
+  fileSystem: FileSystem,
+  meta: Meta,
+  { keepsPast = false } = {},
+): Promise<ReadDirectory> {
   const names = await fileSystem.list();
   const note = await readSyncMarker(fileSystem, names, meta.memberId);
   const found = await openSnapshots(fileSystem, names, meta.memberId);
   try {
-    const log = await recoverLog(fileSystem, names, meta.memberId, note, found.intact[0]?.snapshot.last.index ?? 0);
+    const keptFrom = keepsPast ? 0 : found.intact[0]?.snapshot.last.index ?? 0;
+    const log = await recoverLog(fileSystem, names, meta.memberId, note, keptFrom);
     return { names, found, log, state: stateOf(fileSystem.directory, found, log) };
   } catch (error) {
     for (const file of found.intact) file.close();

@@ -120,11 +120,8 @@ export interface DirectoryReport {
  * at all.
  */
 export async function examineDirectory(fileSystem: FileSystem): Promise<DirectoryReport> {
-  const names = await listDirectory(fileSystem);
-  // A directory without a lock file was never opened, or is a copy. Do not lock such a directory, because locking would
-  // create the lock file.
-  using _lock = names.includes("lock") ? await lock(fileSystem) : null;
-  return await new Examination(fileSystem, names).run();
+  using _lock = await lockToRead(fileSystem);
+  return await new Examination(fileSystem, await listDirectory(fileSystem)).run();
 }
 
 async function listDirectory(fileSystem: FileSystem): Promise<string[]> {
@@ -135,7 +132,10 @@ async function listDirectory(fileSystem: FileSystem): Promise<string[]> {
   }
 }
 
-async function lock(fileSystem: FileSystem): Promise<Disposable> {
+/** Keeps a node from opening the directory while it is read. Creates no file. Throws if a node has it open. */
+export async function lockToRead(fileSystem: FileSystem): Promise<Disposable | null> {
+  // A directory without a lock file was never opened, or is a copy. Locking it would create the lock file.
+  if (!(await listDirectory(fileSystem)).includes("lock")) return null;
   try {
     return await fileSystem.lock();
   } catch (error) {

@@ -18,6 +18,7 @@ import { type Command, type Flags, jsonOption } from "../common/command.ts";
 import { CommandFailed, exitFailed, exitOk, exitUsage } from "../common/failure.ts";
 import type { Output } from "../common/output.ts";
 import { counted, type Palette, palette, renderBytes, renderTable } from "../common/render.ts";
+import { diskExportCommand } from "./disk_export.ts";
 
 /** The `disk` commands. */
 export const diskCommands: readonly Command<Output>[] = [
@@ -38,6 +39,7 @@ export const diskCommands: readonly Command<Output>[] = [
     options: [jsonOption],
     run: inspect,
   },
+  diskExportCommand,
   {
     name: "disk recover",
     arguments: "<directory:string>",

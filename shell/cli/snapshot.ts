@@ -47,7 +47,10 @@ const controllerOption: Option = [
   `Addresses of the controller's servers: HOST:PORT,HOST:PORT,…; ${localShards} by default`,
 ];
 
-const prefixOption: Option = ["--prefix <prefix:string>", "Only keys with this prefix"];
+/** The option that {@link printKeys} reads. */
+export const prefixOption: Option = ["--prefix <prefix:string>", "Only keys with this prefix"];
+
+const tokensNote = "The access tokens are those of the backup. If you have removed one since, remove it again.";
 
 /** The `snapshot` commands. */
 export const snapshotCommands: readonly Command<Output>[] = [
@@ -218,8 +221,8 @@ async function exportKeys(output: Output, flags: Flags, [file = ""]: readonly st
   });
 }
 
-/** Prints the keys of a backup that match `--prefix`. */
-async function printKeys(
+/** Prints the keys of a backup or a data directory that match `--prefix`. */
+export async function printKeys(
   output: Output,
   flags: Flags,
   file: string,
@@ -266,6 +269,7 @@ async function restore(output: Output, flags: Flags, [file = ""]: readonly strin
       describe(backup.info)
     }, and now belongs to node ${id} of a new cluster.\nNext: start ${id} on this directory as usual${next}.`,
   );
+  output.note(tokensNote);
 }
 
 /**
@@ -353,6 +357,7 @@ async function restoreShards(output: Output, flags: Flags, [file = ""]: readonly
   }).finally(() => notice.clear());
   const { size } = new Set(shards);
   output.result(`${size === 1 ? "1 group now holds" : `${size} groups now hold`} ${describeShards(backup)}`);
+  output.note(tokensNote);
 }
 
 /** Reads `NUMBER=HOST:PORT,HOST:PORT,…`. */

@@ -85,7 +85,7 @@ export const nodeMutants: readonly Mutant[] = [
   {
     name: "cluster-time-goes-back",
     origin: "time in a replicated machine must be a function of the log, and monotonic",
-    file: driver,
+    file: "raft/node/timeline.ts",
     find: "if (entry.clusterTimeMs > this.#clusterTimeMs) this.#advanceTime(entry);",
     replace: "if (entry.clusterTimeMs > 0) this.#advanceTime(entry);",
     // Also remove the session layer's own guard against time going back, which would hide the bug. That guard exists
@@ -102,8 +102,8 @@ export const nodeMutants: readonly Mutant[] = [
     name: "cluster-time-lost-on-restore",
     origin: "all state that affects results belongs in the snapshot",
     file: driver,
-    find: "    this.#clusterTimeMs = header.clusterTimeMs;\n",
-    replace: "",
+    find: "this.#timeline.restored(header.clusterTimeMs,",
+    replace: "this.#timeline.restored(this.clusterTimeMs,",
     also: [{ file: sessions, find: "        this.#clusterTimeMs = head.clusterTimeMs;\n", replace: "" }],
     whyItMatters: "a restored replica expires sessions at a different time than the others",
   },

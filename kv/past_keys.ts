@@ -1,0 +1,57 @@
+/**
+ * Reads the keys that a store had at an earlier point, from the data directory of a stopped node or group server.
+ *
+ * @module
+ */
+import { type LogPoint, replayDataDirectory, type ReplayLimit } from "../raft/admin/replay.ts";
+import { encodeSnapshotHeader } from "../raft/node/state_machine.ts";
+import { realClock } from "../raft/ports/clock.ts";
+import { RealFileSystem } from "../raft/ports/real_file_system.ts";
+import { Sessions } from "../raft/service/server/sessions.ts";
+import type { SnapshotOptions } from "./client/options.ts";
+import { entriesOf, KvMachine } from "./machine/machine.ts";
+import type { SnapshotEntry } from "./operations/answers.ts";
+import { exportedTtlMs } from "./operations/queries.ts";
+import { groupOfCluster } from "./shards/config.ts";
+import { ShardGroupMachine } from "./shards/machine/machine.ts";
+import { endOfPrefix } from "./values.ts";
+
+/** A past state of a store, and how far the directory reaches. */
+export interface PastKeys {
+  /** The entry after which the store had these keys; null if the directory does not reach back so far. */
+  readonly reached: LogPoint | null;
+  /** The oldest state that the directory can rebuild. */
+  readonly oldest: LogPoint;
+  /** The end of the directory's log. */
+  readonly newest: LogPoint;
+  /** Yields the keys. Of a sharded store, a directory has the shards that its group served at that point. */
+  readonly entries: (options: SnapshotOptions) => AsyncIterable<SnapshotEntry>;
+}
+
+/** Rebuilds, in memory, the state before `limit`. Throws if the directory is in use, damaged, or not a store's. */
+export async function pastKeysIn(directory: string, limit: ReplayLimit): Promise<PastKeys> {
+  const { machine, ...points } = await replayDataDirectory(new RealFileSystem(directory), limit, (clusterName) => {
+    const group = groupOfCluster(clusterName);
+    return group === null ? new Sessions(new KvMachine()) : new ShardGroupMachine(group);
+  });
+  const { last: applied, clusterTimeMs } = points.reached ?? points.oldest;
+  async function* entries(options: SnapshotOptions): AsyncGenerator<SnapshotEntry> {
+    if (machine instanceof ShardGroupMachine) {
+      const [{ prefix = "" }, nowMs] = [options, Math.max(realClock.wallMs(), clusterTimeMs)];
+      for (const { store: { state } } of machine.state.serving.values()) {
+        for (const [key, { value, version }] of state.store.view().range(prefix, endOfPrefix(prefix))) {
+          const ttlMs = exportedTtlMs(state, key, nowMs);
+          yield ttlMs === 0 ? { key, value, version } : { key, value, version, ttlMs };
+        }
+      }
+      return;
+    }
+    async function* chunks(): AsyncGenerator<Uint8Array> {
+      yield encodeSnapshotHeader({ clusterTimeMs, applied, replicaDigest: null, machineDigest: null });
+      yield* machine.snapshot().chunks();
+    }
+    const info = { clusterName: "", clusterId: "", last: applied, clusterTimeMs, bytes: 0 };
+    yield* entriesOf({ info, chunks }, options);
+  }
+  return { ...points, entries };
+}

@@ -1,0 +1,122 @@
+/** Tests `balsa disk export` on the files of real nodes. */
+import { assert, assertEquals, assertMatch } from "@std/assert";
+import { type Clerk, KvServer, ShardClerk, ShardController, ShardServer } from "../../../kv/mod.ts";
+import { replicate } from "../../../mod.ts";
+import { runProgram } from "../../../shell/program.ts";
+import { freeAddress } from "../../support/free_ports.ts";
+import { until } from "../../support/until.ts";
+import { RecordedOutput } from "../fakes.ts";
+
+async function exported(...words: string[]) {
+  const output = new RecordedOutput();
+  const exitCode = await runProgram(["disk", "export", ...words], output);
+  const entries = output.results.map((line) => JSON.parse(line));
+  return { exitCode, entries, keys: entries.map(({ key }) => key).sort(), notes: output.notes.join("\n") };
+}
+
+async function inDirectory(run: (directory: string) => Promise<void>): Promise<void> {
+  const directory = await Deno.makeTempDir({ prefix: "balsa-export-" });
+  await run(directory).finally(() => Deno.remove(directory, { recursive: true }));
+}
+
+function node(dataDir: string) {
+  const listen = freeAddress();
+  return { id: "n1", listen, peers: { n1: listen }, dataDir, onEvent() {} };
+}
+
+/** Returns a time that is after all earlier writes, and before all later ones. */
+async function timeBetween(): Promise<string> {
+  const timeMs = Date.now() + 5;
+  await until("the clock to advance", () => Date.now() > timeMs + 5);
+  return new Date(timeMs).toISOString();
+}
+
+async function filesOf(directory: string): Promise<unknown[]> {
+  const names = (await Array.fromAsync(Deno.readDir(directory))).map(({ name }) => name).sort();
+  return await Promise.all(names.map(async (name) => [name, await Deno.readFile(`${directory}/${name}`)]));
+}
+
+Deno.test("disk export: prints the keys before a time or an entry, and changes no file", () =>
+  inDirectory(async (directory) => {
+    const server = await KvServer.start(node(directory));
+    await using clerk = server.clerk();
+    await Promise.all([clerk.put("users/a", "1"), clerk.put("users/b", "2", { ttlMs: 600_000 }), clerk.put("x", "3")]);
+    const time = await timeBetween();
+    await clerk.delete("users/a");
+    const index = server.status().lastApplied;
+    await clerk.deletePrefix("users/");
+    assertMatch((await exported(directory)).notes, /held by process/);
+    await server[Symbol.asyncDispose]();
+
+    const files = await filesOf(directory);
+    const { entries, notes } = await exported(directory, "--before", time, "--prefix", "users/");
+    assertEquals(entries.map(({ key, value }) => [key, value]), [["users/a", "1"], ["users/b", "2"]]);
+    assert(entries[1].ttlMs > 0 && entries[1].ttlMs <= 600_000 && !("ttlMs" in entries[0]));
+    assertMatch(
+      notes,
+      /reaches from the cluster's start to entry \d+ \(20.*\)\. The keys are as of entry \d+ \(.*\)\.$/,
+    );
+    assertEquals((await exported(directory, "--before", `${index}`)).keys, ["users/a", "users/b", "x"]);
+    assertEquals((await exported(directory, "--before", `${index + 1}`)).keys, ["users/b", "x"]);
+    const latest = await exported(directory);
+    assertEquals(latest.keys, ["x"]);
+    assertMatch(latest.notes, /the end of its log/);
+    assertEquals(await filesOf(directory), files);
+  }));
+
+Deno.test("disk export: reaches back to the older snapshot, and refuses an earlier point", () =>
+  inDirectory(async (directory) => {
+    const server = await KvServer.start({ ...node(directory), maxRaftState: 4_000 });
+    await using clerk: Clerk = server.clerk();
+    const counts = new Map<number, number>();
+    for (let count = 1; count <= 120; count++) {
+      await clerk.put("count", String(count).padStart(100));
+      counts.set(server.status().lastApplied, count);
+    }
+    await server[Symbol.asyncDispose]();
+
+    const refused = await exported(directory, "--before", "5");
+    assertEquals([refused.exitCode, refused.entries], [1, []]);
+    const oldest = Number(/reaches from entry (\d+)/.exec(refused.notes)?.[1]);
+    const snapshots = (await filesOf(directory)).flatMap((file) => /^snapshot-(\d+)/.exec(`${file}`)?.[1] ?? []);
+    assertEquals([snapshots.length, Number(snapshots[0])], [2, oldest]);
+    assertEquals((await exported(directory, "--before", `${oldest}`)).exitCode, 1);
+    const newer = Number(snapshots[1]);
+    for (const index of [oldest, oldest + 1, newer - 1, newer].filter((index) => counts.has(index))) {
+      const { entries } = await exported(directory, "--before", `${index + 1}`);
+      assertEquals(Number(entries[0].value), counts.get(index));
+    }
+  }));
+
+Deno.test("disk export: prints the keys of a shard group", () =>
+  inDirectory(async (directory) => {
+    const [controlling, serving] = [node(`${directory}/controller`), node(`${directory}/group`)];
+    await using _controller = await KvServer.start({ ...controlling, clusterName: "shard-controller" });
+    const server = await ShardServer.start({ ...serving, group: 1, controllers: [controlling.listen] });
+    await using operator = new ShardController([controlling.listen]);
+    await operator.join({ 1: [serving.listen] });
+    await using clerk = new ShardClerk([controlling.listen]);
+    for (const key of ["a", "b", "c", "d"]) await clerk.put(key, key);
+    const time = await timeBetween();
+    await clerk.deletePrefix("c");
+    await server[Symbol.asyncDispose]();
+    assertEquals((await exported(serving.dataDir, "--before", time)).keys, ["a", "b", "c", "d"]);
+    assertEquals((await exported(serving.dataDir)).keys, ["a", "b", "d"]);
+  }));
+
+Deno.test("disk export: refuses a program's directory, and a point that could be misread", () =>
+  inDirectory(async (directory) => {
+    {
+      const commands = { add: (state: { sum: number }) => ++state.sum };
+      await using app = await replicate({ ...node(directory), state: () => ({ sum: 0 }), commands });
+      await app.call.add();
+    }
+    const { exitCode, notes } = await exported(directory);
+    assertEquals(exitCode, 1);
+    assertMatch(notes, /not that of a key\/value store/);
+    for (
+      const point of ["2026-01-31T14:05", "2026-01-31", "2026-02-30T14:05Z", "2026-13-01T14:05Z", "yesterday", "1.5"]
+    ) {
+      assertEquals((await exported(directory, "--before", point)).exitCode, 2, point);
+    }
+  }));
