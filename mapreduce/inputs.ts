@@ -23,6 +23,7 @@
 import { compressionOf, signatureBytes, zstdContentBytes } from "./compression.ts";
 import { argumentsCheck, JobError } from "./errors.ts";
 import { maxMaps, openingBytes, tasksPerWorker, usualMapBytes } from "./limits.ts";
+import { syncsDirectories } from "../raft/ports/operating_system.ts";
 
 /** Returns the path of the file that lists a map task's input files. */
 function inputsPath(workDirectory: string, map: number): string {
@@ -56,6 +57,7 @@ export function resultDirectory(workDirectory: string): string {
 
 /** Syncs a directory, so that its entries survive a power failure. */
 export function syncDirectory(path: string): void {
+  if (!syncsDirectories) return;
   using directory = Deno.openSync(path, { read: true });
   directory.syncSync();
 }

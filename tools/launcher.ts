@@ -29,13 +29,15 @@ function locate(command: string, ...args: readonly string[]): Found {
   // If this launcher was started by `npx --call`, that option is in the environment. Remove the option, because
   // `command` may be npx, which would apply the option again.
   const { npm_config_call: _, ...env } = process.env;
-  const { stdout, stderr, error } = spawnSync(command, [...args, ...probe], {
+  // On Windows, npm's commands are batch files, which need a shell. No word here needs quoting.
+  const shell = process.platform === "win32" && command !== process.execPath;
+  const words = [...args, ...probe];
+  const { stdout, stderr, error } = spawnSync(shell ? [command, ...words].join(" ") : command, shell ? [] : words, {
     env,
     encoding: "utf8",
     // The probe must not consume the standard input, which is meant for the `balsa` command.
     stdio: ["ignore", "pipe", "pipe"],
-    // On Windows, npm's commands are batch files.
-    shell: process.platform === "win32" && command !== process.execPath,
+    shell,
   });
   if (error !== undefined) return { reason: error.message };
   const [, version, path] = /^(\d+\.\d+\S*) (.+)$/m.exec(stdout) ?? [];

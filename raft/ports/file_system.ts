@@ -23,10 +23,8 @@ export interface StorageFile {
    */
   identity(): Promise<string>;
   /**
-   * Returns the identity based on the inode number. {@link identity} normally uses the file's creation time, and falls
-   * back to the inode number if that time is unavailable. An upgrade can make the creation time available after a node
-   * has already recorded the inode number. The node therefore accepts either identity. Otherwise it would mistake its
-   * own file for a copy.
+   * Returns the identity that a node may have recorded before an upgrade of Balsa or of the operating system. The node
+   * accepts either identity. Otherwise it would mistake its own file for a copy.
    */
   formerIdentity?(): Promise<string>;
   /** Releases the file. */

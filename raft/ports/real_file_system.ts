@@ -15,6 +15,7 @@
 import { spawn } from "node:child_process";
 import * as fs from "node:fs";
 import process from "node:process";
+import { identitiesOf, isHeld, syncsDirectories } from "./operating_system.ts";
 import { isDenoBefore } from "./real_network.ts";
 import {
   type DirectoryLock,
@@ -176,19 +177,14 @@ class RealFile implements StorageFile {
     this.#latency.record(performance.now() - started);
   }
 
-  /**
-   * Returns the file's creation time, which distinguishes the original file from a copy. Falls back to the inode number
-   * if the creation time is unknown. The time is in whole milliseconds, because runtimes disagree on the fraction.
-   */
   // deno-lint-ignore require-await
   async identity(): Promise<string> {
-    const { birthtimeNs, ino } = fs.fstatSync(this.#file, { bigint: true });
-    return birthtimeNs === 0n ? `inode ${ino}` : `made ${birthtimeNs / 1_000_000n}`;
+    return identitiesOf(fs.fstatSync(this.#file, { bigint: true })).current;
   }
 
   // deno-lint-ignore require-await
   async formerIdentity(): Promise<string> {
-    return `inode ${fs.fstatSync(this.#file, { bigint: true }).ino}`;
+    return identitiesOf(fs.fstatSync(this.#file, { bigint: true })).former;
   }
 
   /** Awaits a read or a write. */
@@ -380,9 +376,9 @@ const noSyncCodes: ReadonlySet<unknown> = new Set(["EINVAL", "ENOTSUP", "EOPNOTS
  */
 export class NoDirectorySyncError extends StorageError {}
 
-/** Fsyncs a directory. Does nothing on Windows, which has no such call but preserves the order of metadata changes. */
+/** Fsyncs a directory. Does nothing on Windows. */
 async function syncDirectory(path: string): Promise<void> {
-  if (process.platform === "win32") return;
+  if (!syncsDirectories) return;
   const directory = await promisify<number>((done) => fs.open(path, "r", done));
   try {
     await promisify<void>((done) => fs.fsync(directory, done));
@@ -416,13 +412,6 @@ function reasonOf(error: unknown): string {
 const macExclusive = 0x20 | 0x4;
 /** Flag of `open` on Windows (libuv's UV_FS_O_EXLOCK). It keeps other processes from opening the file. */
 const windowsExclusive = 0x1000_0000;
-/** Errors of `open` when another process has the lock. */
-const heldCodes: ReadonlySet<unknown> = new Set(["EAGAIN", "EWOULDBLOCK", "EBUSY"]);
-
-/** Whether an error of `open` means that another process has locked the file. */
-export function isHeld(error: unknown): boolean {
-  return error instanceof Error && "code" in error && heldCodes.has(error.code);
-}
 
 /**
  * Locks an existing file and replaces its content with `text`. Returns null if the file is already locked. The
@@ -441,7 +430,12 @@ export async function lockFile(path: string, text: string): Promise<DirectoryLoc
 }
 
 async function lockOnDeno(path: string, text: string): Promise<DirectoryLock | null> {
-  const file = await Deno.open(path, { read: true, write: true });
+  const file = await Deno.open(path, { read: true, write: true }).catch((error) => {
+    // On Windows, Node and Bun lock the file by opening it.
+    if (isHeld(error)) return null;
+    throw error;
+  });
+  if (file === null) return null;
   if (!await file.tryLock(true)) {
     file.close();
     return null;

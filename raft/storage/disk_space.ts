@@ -12,16 +12,14 @@
  * @module
  */
 import { type FileSystem, messageOf, type StorageFile } from "../ports/file_system.ts";
+import { isDiskFull } from "../ports/operating_system.ts";
 import { DiskFullError } from "./storage.ts";
-
-/** Matches ENOSPC and EDQUOT in the error messages of Deno, Node and Bun. */
-const diskFullPattern = /\bENOSPC\b|\bEDQUOT\b|\berror -?(?:28|122)\b/;
 
 /**
  * Returns the error to throw for a failed write: a {@link DiskFullError} if the disk is full, otherwise `error` itself.
  */
 export function writeFailure(directory: string, error: unknown): unknown {
-  if (!(error instanceof Error) || !diskFullPattern.test(error.message)) return error;
+  if (!isDiskFull(error)) return error;
   return new DiskFullError(
     `Cannot write to data directory ${directory}: ${
       messageOf(error)

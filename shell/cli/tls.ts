@@ -80,17 +80,18 @@ export async function makeCertificates({ directory, peers, days, signal }: Certi
     const newKey = ["-newkey", "ec", ...curve, "-nodes", "-keyout", `${name}.key`];
     const subject = ["-subj", isAuthority ? "/CN=balsa authority" : `/CN=${name}`];
     const signer = isAuthority ? ["-signkey", "ca.key"] : ["-CA", "ca.crt", "-CAkey", "ca.key", "-CAcreateserial"];
-    const files = ["-in", `${name}.csr`, "-extfile", "/dev/stdin", "-out", `${name}.crt`];
+    const files = ["-in", `${name}.csr`, "-extfile", `${name}.ext`, "-out", `${name}.crt`];
     const remove = (extension: string): Promise<void> => rm(`${directory}/${name}.${extension}`, { force: true });
     try {
-      await runOpenssl(directory, ["req", "-new", ...newKey, ...subject, "-out", `${name}.csr`], "", signal);
-      await runOpenssl(directory, ["x509", "-req", ...signer, "-days", `${days}`, ...files], extensions, signal);
+      await runOpenssl(directory, ["req", "-new", ...newKey, ...subject, "-out", `${name}.csr`], signal);
+      await Deno.writeTextFile(`${directory}/${name}.ext`, extensions);
+      await runOpenssl(directory, ["x509", "-req", ...signer, "-days", `${days}`, ...files], signal);
     } catch (error) {
       // Remove both files, because a key without its certificate, or the reverse, would make the next run fail.
       await Promise.all(["key", "crt"].map(remove));
       throw error;
     } finally {
-      await remove("csr");
+      await Promise.all(["csr", "ext"].map(remove));
     }
     made.push(name);
   };
@@ -126,7 +127,6 @@ function alternativeName(address: string): string {
 async function runOpenssl(
   directory: string,
   args: readonly string[],
-  input: string,
   signal?: AbortSignal,
 ): Promise<void> {
   signal?.throwIfAborted();
@@ -136,7 +136,7 @@ async function runOpenssl(
       args: [...args],
       cwd: directory,
       ...(signal && { signal }),
-      stdin: "piped",
+      stdin: "null",
       stdout: "null",
       stderr: "piped",
     })
@@ -144,14 +144,10 @@ async function runOpenssl(
   } catch (error) {
     if (!(error instanceof Deno.errors.NotFound)) throw error;
     throw new CommandFailed(
-      "Cannot make certificates: the program openssl is not installed (apt install openssl); run this on any machine that " +
-        "has it, and copy the files",
+      "Cannot make certificates: the program openssl is not installed, or not on the PATH; install it, or run " +
+        "this on a machine that has it, and copy the files",
     );
   }
-  const writer = process.stdin.getWriter();
-  await writer.write(new TextEncoder().encode(input)).then(() => writer.close()).catch(() => {
-    // openssl exited without reading its input. The exit code is checked below.
-  });
   const { success, stderr } = await process.output();
   if (success) return;
   throw new CommandFailed(

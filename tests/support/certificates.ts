@@ -55,9 +55,10 @@ export class TestCertificates {
     const signing = signer === name
       ? ["-signkey", `${name}.key`]
       : ["-CA", `${signer}.crt`, "-CAkey", `${signer}.key`, "-CAcreateserial"];
-    const file = extensions === "" ? [] : ["-extfile", "/dev/stdin"];
+    const file = extensions === "" ? [] : ["-extfile", `${name}.ext`];
+    await Deno.writeTextFile(this.path(`${name}.ext`), `${extensions}\n`);
     const request = ["x509", "-req", "-in", `${name}.csr`, ...signing, "-days", `${days}`, ...file];
-    await this.openssl([...request, "-out", `${name}.crt`], `${extensions}\n`);
+    await this.openssl([...request, "-out", `${name}.crt`]);
   }
 
   /** Runs `openssl` in the directory and returns its output. */

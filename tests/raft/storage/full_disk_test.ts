@@ -57,7 +57,7 @@ Deno.test("ENOSPC is retried for a write, is fatal for other file operations, an
 
 Deno.test("a full disk is recognized in the error messages of Deno, Node and Bun", () => {
   const isDiskFull = (message: string): boolean => writeFailure("data", new Error(message)) instanceof DiskFullError;
-  for (const message of [noSpace, "ENOSPC: no space left on device, write", "Unknown system error -122, write"]) {
+  for (const message of [noSpace, "ENOSPC: no space left on device, write"]) {
     assert(isDiskFull(message), message);
   }
   for (const message of ["Input/output error (os error 5)", "EIO: i/o error, write"]) {

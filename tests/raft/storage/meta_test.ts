@@ -151,9 +151,9 @@ async function copyDirectory(from: string, to: string): Promise<void> {
   await Deno.mkdir(to);
   for await (const { name } of Deno.readDir(from)) await Deno.copyFile(`${from}/${name}`, `${to}/${name}`);
   const madeAt = async (directory: string) => (await Deno.stat(`${directory}/meta`)).birthtime?.getTime();
-  // Storage recognizes a copy by the creation time of `meta`. A file system's clock may have a resolution of several
-  // milliseconds, so copy the file again until the two creation times differ.
-  while (await madeAt(to) !== undefined && await madeAt(to) === await madeAt(from)) {
+  // On Linux, storage recognizes a copy by the creation time of `meta`. A file system's clock may have a resolution of
+  // several milliseconds, so copy the file again until the two creation times differ.
+  while (Deno.build.os === "linux" && await madeAt(to) !== undefined && await madeAt(to) === await madeAt(from)) {
     await Deno.remove(`${to}/meta`);
     await Deno.copyFile(`${from}/meta`, `${to}/meta`);
   }

@@ -7,6 +7,7 @@ import { crc32 } from "node:zlib";
 import { type CborValue, encodeCbor } from "../../../raft/encoding/cbor.ts";
 import { realClock } from "../../../raft/ports/clock.ts";
 import { DenoNetwork } from "../../../raft/ports/real_network.ts";
+import { freeAddress } from "../../support/free_ports.ts";
 import { ManualClock } from "../../support/manual_clock.ts";
 import { encodeHelloReply } from "../../../raft/wire/hello.ts";
 import { decodeCall, encodeCall, readAnyBody } from "../../../raft/wire/rpc.ts";
@@ -148,8 +149,7 @@ Deno.test("rpc: a connect error distinguishes a dead address from the wrong clus
   assertEquals(wrong.kind, "refused");
   const right = await RpcClient.connect(network, address, { ...options, clusterName: "balsa" });
   right.close();
-  using taken = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-  const deadAddress = `127.0.0.2:${taken.addr.port}`;
+  const deadAddress = freeAddress();
   const dead = await assertRejects(
     () => RpcClient.connect(network, deadAddress, options),
     RpcConnectError,
