@@ -129,7 +129,9 @@ async function checkNpmPackage(test: Deno.TestContext, folder: Folder): Promise<
   await test.step("tsc finds the types with CommonJS resolution and an old target", async () => {
     await folder.write(
       "npm/old.ts",
-      `export * as kv from "@balsa/balsa/kv";\n${wrongCall("@balsa/balsa").replace("await", "")}`,
+      `export * as kv from "@balsa/balsa/kv";\nexport * as http from "@balsa/balsa/http";\n${
+        wrongCall("@balsa/balsa").replace("await", "")
+      }`,
     );
     const tsc = "deno run -A --no-config npm:typescript@^5.9.0/tsc --noEmit --strict --module commonjs --target es2020";
     const { text } = await folder.run(`${tsc} npm/old.ts`);

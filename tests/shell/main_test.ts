@@ -4,6 +4,7 @@ import { Flags } from "../../shell/common/command.ts";
 import { UsageError } from "../../shell/common/failure.ts";
 import { findServers } from "../../shell/common/target.ts";
 import { configFlags } from "../support/deno_config.ts";
+import { testNeeding } from "../support/requirements.ts";
 
 const root = new URL("../../", import.meta.url);
 
@@ -47,7 +48,7 @@ Deno.test("completions are generated for bash", async () => {
   assertStringIncludes(stdout, "complete -F _balsa");
 });
 
-Deno.test("completions for bash offer commands, options, and values for arguments and options", async () => {
+testNeeding("bash")("completions for bash offer commands, options, and values for arguments and options", async () => {
   const { stdout: script } = await balsa("completions", "bash");
   const [config = ""] = await configFlags("shell");
   const tried: readonly (readonly [line: string, expected: string])[] = [

@@ -6,8 +6,7 @@ import { createFile } from "../../../raft/ports/nonblocking_files.ts";
 import { RealFileSystem } from "../../../raft/ports/real_file_system.ts";
 import { ManualClock, settle } from "../../support/manual_clock.ts";
 import { until } from "../../support/until.ts";
-
-const ignore = Deno.build.os === "windows";
+import { testNeeding } from "../../support/requirements.ts";
 
 /** Creates a named pipe in a new directory. */
 async function namedPipe(name: string): Promise<{ directory: string; path: string } & AsyncDisposable> {
@@ -17,40 +16,43 @@ async function namedPipe(name: string): Promise<{ directory: string; path: strin
   return { directory, path, [Symbol.asyncDispose]: () => Deno.remove(directory, { recursive: true }) };
 }
 
-Deno.test("hung backups: the log keeps its threads, the stall is reported, and servers stop", { ignore }, async () => {
-  await using pipe = await namedPipe("saving-7f-n1");
-  const clock = new ManualClock();
-  const events: string[] = [];
-  const options = { id: "n1", listen: "127.0.0.1:1", dataDir: "", platform: new MemoryPlatform({ clock }) };
-  const service = {
-    status: () => ({ clusterId: "7f" }),
-    tell: (event: string, message: string) => events.push(`${event}: ${message}`),
-  } as unknown as ConstructorParameters<typeof BackupScheduler>[2];
-  // Start more schedulers than Deno has I/O threads. If each of them blocked a thread, the log could not be synced.
-  const schedulers = Array.from({ length: 40 }, () => new BackupScheduler(pipe, options, service));
-  try {
-    const log = await new RealFileSystem(pipe.directory).open("log", { create: true });
-    let syncs = 0;
-    const syncing = (async () => {
-      for (; syncs < 20; syncs++) await log.truncate(syncs).then(() => log.sync());
-    })();
-    await until("the log to be synced", () => syncs === 20, { timeoutMs: 20_000 });
-    await syncing.finally(() => log.close());
-    await clock.advance(600_000);
-    assertEquals(events.length, 1);
-    assertStringIncludes(events[0] ?? "", `backupFailed: The backup in ${pipe.directory} has made no progress`);
-    let closed = 0;
-    for (const scheduler of schedulers) void scheduler.close().then(() => closed++);
-    await clock.advance(5_000);
-    assertEquals(closed, schedulers.length);
-  } finally {
-    // Opening both ends of the pipe releases the hung call.
-    using _ends = Deno.openSync(pipe.path, { read: true, write: true });
-    await Promise.all(schedulers.map((scheduler) => scheduler.close()));
-  }
-});
+testNeeding("a POSIX system")(
+  "hung backups: the log keeps its threads, the stall is reported, and servers stop",
+  async () => {
+    await using pipe = await namedPipe("saving-7f-n1");
+    const clock = new ManualClock();
+    const events: string[] = [];
+    const options = { id: "n1", listen: "127.0.0.1:1", dataDir: "", platform: new MemoryPlatform({ clock }) };
+    const service = {
+      status: () => ({ clusterId: "7f" }),
+      tell: (event: string, message: string) => events.push(`${event}: ${message}`),
+    } as unknown as ConstructorParameters<typeof BackupScheduler>[2];
+    // Start more schedulers than Deno has I/O threads. If each of them blocked a thread, the log could not be synced.
+    const schedulers = Array.from({ length: 40 }, () => new BackupScheduler(pipe, options, service));
+    try {
+      const log = await new RealFileSystem(pipe.directory).open("log", { create: true });
+      let syncs = 0;
+      const syncing = (async () => {
+        for (; syncs < 20; syncs++) await log.truncate(syncs).then(() => log.sync());
+      })();
+      await until("the log to be synced", () => syncs === 20, { timeoutMs: 20_000 });
+      await syncing.finally(() => log.close());
+      await clock.advance(600_000);
+      assertEquals(events.length, 1);
+      assertStringIncludes(events[0] ?? "", `backupFailed: The backup in ${pipe.directory} has made no progress`);
+      let closed = 0;
+      for (const scheduler of schedulers) void scheduler.close().then(() => closed++);
+      await clock.advance(5_000);
+      assertEquals(closed, schedulers.length);
+    } finally {
+      // Opening both ends of the pipe releases the hung call.
+      using _ends = Deno.openSync(pipe.path, { read: true, write: true });
+      await Promise.all(schedulers.map((scheduler) => scheduler.close()));
+    }
+  },
+);
 
-Deno.test("hung backups: a write that hangs does not block the event loop", { ignore }, async () => {
+testNeeding("a POSIX system")("hung backups: a write that hangs does not block the event loop", async () => {
   await using pipe = await namedPipe("backup");
   const reader = new Deno.Command("sh", { args: ["-c", 'exec sleep 30 <"$0"', pipe.path] }).spawn();
   const file = await createFile(pipe.path);

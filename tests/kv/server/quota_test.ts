@@ -10,6 +10,7 @@ import { currentVersion } from "../../../raft/core/version.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { configFlags } from "../../support/deno_config.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
+import { testNeeding } from "../../support/requirements.ts";
 
 const mebibyte = 2 ** 20;
 const wide = { value: `€${"x".repeat(999)}`, encodedBytes: 1_147, memoryBytes: 2_145 };
@@ -32,7 +33,7 @@ Deno.test("quota: a container's memory limit applies, except on a simulated plat
   }
 });
 
-Deno.test("quota: `ulimit -d` applies if the process may read it", { ignore: Deno.build.os !== "linux" }, async () => {
+testNeeding("Linux")("quota: `ulimit -d` applies if the process may read it", async () => {
   const module = import.meta.resolve("../../../raft/ports/memory_limit.ts");
   const code = `import { processMemoryLimit } from "${module}"; console.log(String(processMemoryLimit()));`;
   const limitWith = async (permission: string): Promise<number> => {

@@ -5,6 +5,7 @@ import type { Network } from "../../../raft/ports/network.ts";
 import { networkWith } from "../../../raft/ports/tls_network.ts";
 import { WireListener } from "../../../raft/wire/listener.ts";
 import { TestCertificates } from "../../support/certificates.ts";
+import { testNeeding } from "../../support/requirements.ts";
 
 async function assertHints(network: Network, address = "127.0.0.1:0"): Promise<void> {
   const { clock } = realPlatform;
@@ -36,7 +37,7 @@ Deno.test("HTTP sent to a shared port is answered with a hint", async () => {
   }
 });
 
-Deno.test("plain HTTP sent to a port with TLS is answered with a hint", async () => {
+testNeeding("openssl")("plain HTTP sent to a port with TLS is answered with a hint", async () => {
   const certificates = await TestCertificates.make();
   await assertHints(networkWith(certificates.of("node"), realPlatform.network));
 });

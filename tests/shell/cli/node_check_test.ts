@@ -7,6 +7,7 @@ import { TestCertificates } from "../../support/certificates.ts";
 import { freePorts } from "../../support/free_ports.ts";
 import { balsa } from "../../support/machines.ts";
 import { RecordedOutput } from "../fakes.ts";
+import { testNeeding } from "../../support/requirements.ts";
 
 /**
  * Runs `node --check` with the given settings file. In the returned notes, the temporary directory is replaced with
@@ -71,7 +72,7 @@ Deno.test("node --check: accepts a node that is running, and rejects a different
   await Deno.remove(dataDir, { recursive: true });
 });
 
-Deno.test("node --check: reports a certificate that peers would reject", async () => {
+testNeeding("openssl")("node --check: reports a certificate that peers would reject", async () => {
   const directory = await Deno.makeTempDir();
   for (const name of ["one", "two"]) {
     const init = ["tls", "init", "--peers", `n1=127.0.0.1:${port}`, "--out", `${directory}/${name}`, "--days", "1"];
@@ -112,44 +113,50 @@ Deno.test("node --check: needs no more permissions than the node itself", async 
   await Deno.remove(directory, { recursive: true });
 });
 
-Deno.test("node --check: reports a port or a peer's address that is given twice", async () => {
-  const dataDir = await Deno.makeTempDir();
-  const listen = `127.0.0.1:${port}`;
-  const node = { id: "n1", listen, peers: { n1: listen }, dataDir };
-  const problemsOf = async (options: Partial<NodeOptions>) =>
-    (await checkNode({ ...node, ...options })).problems.join();
-  assertMatch(await problemsOf({ http: listen }), /^http,Cannot serve HTTP on .*: the node itself listens on /);
-  assertEquals(await problemsOf({ http: "127.0.0.1:0", listen: "127.0.0.1:0" }), "");
-  assertEquals(await problemsOf({ http: `127.0.0.2:${port}` }), "");
-  assertMatch(await problemsOf({ peers: { n1: listen, n2: listen } }), /^peers,n1 and n2 have the address /);
-  {
-    await using _server = await KvServer.start({ ...node, onEvent: () => {} });
-    assertMatch(await problemsOf({ http: listen }), /^http,Cannot serve HTTP/, "also while the node runs");
-  }
-  await Deno.remove(dataDir, { recursive: true });
-});
+testNeeding("a second loopback address")(
+  "node --check: reports a port or a peer's address that is given twice",
+  async () => {
+    const dataDir = await Deno.makeTempDir();
+    const listen = `127.0.0.1:${port}`;
+    const node = { id: "n1", listen, peers: { n1: listen }, dataDir };
+    const problemsOf = async (options: Partial<NodeOptions>) =>
+      (await checkNode({ ...node, ...options })).problems.join();
+    assertMatch(await problemsOf({ http: listen }), /^http,Cannot serve HTTP on .*: the node itself listens on /);
+    assertEquals(await problemsOf({ http: "127.0.0.1:0", listen: "127.0.0.1:0" }), "");
+    assertEquals(await problemsOf({ http: `127.0.0.2:${port}` }), "");
+    assertMatch(await problemsOf({ peers: { n1: listen, n2: listen } }), /^peers,n1 and n2 have the address /);
+    {
+      await using _server = await KvServer.start({ ...node, onEvent: () => {} });
+      assertMatch(await problemsOf({ http: listen }), /^http,Cannot serve HTTP/, "also while the node runs");
+    }
+    await Deno.remove(dataDir, { recursive: true });
+  },
+);
 
-Deno.test("node --check: with --join, reports a certificate that was issued to a client or to another node", async () => {
-  const certificates = await TestCertificates.make();
-  const extensions = "subjectAltName=IP:203.0.113.7";
-  await certificates.add({ name: "n2", extensions });
-  await certificates.add({ name: "server", extensions: "subjectAltName=IP:127.0.0.1\nextendedKeyUsage=serverAuth" });
-  const problemsOf = async (name: string, options: Partial<NodeOptions> = {}): Promise<string> => {
-    const node = { id: "n1", listen: `127.0.0.1:${port}`, join: ["127.0.0.1:1"], dataDir: certificates.path("data") };
-    return (await checkNode({ ...node, tls: certificates.of(name), ...options })).problems.join();
-  };
-  assertEquals(await problemsOf("node"), "");
-  assertStringIncludes(await problemsOf("client"), "its certificate is a client's");
-  assertStringIncludes(await problemsOf("server"), "its certificate is for another purpose");
-  assertStringIncludes(await problemsOf("n2"), "its certificate is for 203.0.113.7, not for this machine");
-  assertStringIncludes(await problemsOf("node", { advertise: "203.0.113.7:1" }), "not for 203.0.113.7");
-  // Behind NAT, a machine is reached at an address that is not its own. So a certificate for such an address is
-  // accepted if it is issued to the node's name, or if the node advertises that address.
-  assertEquals([await problemsOf("n2", { id: "n2" }), await problemsOf("n2", { advertise: "203.0.113.7:1" })], [
-    "",
-    "",
-  ]);
-});
+testNeeding("openssl")(
+  "node --check: with --join, reports a certificate that was issued to a client or to another node",
+  async () => {
+    const certificates = await TestCertificates.make();
+    const extensions = "subjectAltName=IP:203.0.113.7";
+    await certificates.add({ name: "n2", extensions });
+    await certificates.add({ name: "server", extensions: "subjectAltName=IP:127.0.0.1\nextendedKeyUsage=serverAuth" });
+    const problemsOf = async (name: string, options: Partial<NodeOptions> = {}): Promise<string> => {
+      const node = { id: "n1", listen: `127.0.0.1:${port}`, join: ["127.0.0.1:1"], dataDir: certificates.path("data") };
+      return (await checkNode({ ...node, tls: certificates.of(name), ...options })).problems.join();
+    };
+    assertEquals(await problemsOf("node"), "");
+    assertStringIncludes(await problemsOf("client"), "its certificate is a client's");
+    assertStringIncludes(await problemsOf("server"), "its certificate is for another purpose");
+    assertStringIncludes(await problemsOf("n2"), "its certificate is for 203.0.113.7, not for this machine");
+    assertStringIncludes(await problemsOf("node", { advertise: "203.0.113.7:1" }), "not for 203.0.113.7");
+    // Behind NAT, a machine is reached at an address that is not its own. So a certificate for such an address is
+    // accepted if it is issued to the node's name, or if the node advertises that address.
+    assertEquals([await problemsOf("n2", { id: "n2" }), await problemsOf("n2", { advertise: "203.0.113.7:1" })], [
+      "",
+      "",
+    ]);
+  },
+);
 
 Deno.test("--check: shard servers and MapReduce coordinators are checked too", async () => {
   const dataDir = await Deno.makeTempDir();

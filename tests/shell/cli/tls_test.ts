@@ -3,6 +3,7 @@ import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { TlsFiles } from "../../../raft/ports/tls_files.ts";
 import { runProgram } from "../../../shell/program.ts";
 import { RecordedOutput } from "../fakes.ts";
+import { testNeeding } from "../../support/requirements.ts";
 
 const noSettings = { variable: () => undefined, readFile: () => "" };
 
@@ -17,7 +18,7 @@ async function directory(): Promise<{ readonly path: string } & AsyncDisposable>
   return { path, [Symbol.asyncDispose]: () => Deno.remove(path, { recursive: true }) };
 }
 
-Deno.test("tls init: creates missing certificates, and never replaces existing ones", async () => {
+testNeeding("openssl")("tls init: creates missing certificates, and never replaces existing ones", async () => {
   await using place = await directory();
   const out = `${place.path}/tls`;
   const init = (peers: string) => balsa("tls", "init", "--out", out, "--peers", peers);
@@ -54,7 +55,7 @@ Deno.test("tls init: without openssl the error explains what to install", async 
   }
 });
 
-Deno.test("unusable TLS files are reported with a remedy before any connection is made", async () => {
+testNeeding("openssl")("unusable TLS files are reported with a remedy before any connection is made", async () => {
   await using place = await directory();
   const { path } = place;
   await balsa("tls", "init", "--out", path, "--peers", "n1=127.0.0.1:1");
@@ -104,17 +105,21 @@ Deno.test("unusable TLS files are reported with a remedy before any connection i
 
 const docs = new URL("../../../docs/", import.meta.url);
 
-Deno.test("docs/tls.md: the documented openssl commands create valid certificates", async () => {
-  await using place = await directory();
-  const guide = await Deno.readTextFile(new URL("tls.md", docs));
-  const commands = guide.split("```").find((block) => block.startsWith("sh\n# The authority")) ?? "";
-  const { code, stderr } = await new Deno.Command("sh", { args: ["-ec", commands.slice(3)], cwd: place.path }).output();
-  assertEquals(code, 0, new TextDecoder().decode(stderr));
-  for (const name of ["n1", "client"]) {
-    const [cert, key, ca] = [`${name}.crt`, `${name}.key`, "ca.crt"].map((file) => `${place.path}/${file}`);
-    assertEquals(new TlsFiles({ cert: cert ?? "", key: key ?? "", ca: ca ?? "" }).contents.authorities.length, 1);
-  }
-});
+testNeeding("openssl", "a POSIX system")(
+  "docs/tls.md: the documented openssl commands create valid certificates",
+  async () => {
+    await using place = await directory();
+    const guide = await Deno.readTextFile(new URL("tls.md", docs));
+    const commands = guide.split("```").find((block) => block.startsWith("sh\n# The authority")) ?? "";
+    const { code, stderr } = await new Deno.Command("sh", { args: ["-ec", commands.slice(3)], cwd: place.path })
+      .output();
+    assertEquals(code, 0, new TextDecoder().decode(stderr));
+    for (const name of ["n1", "client"]) {
+      const [cert, key, ca] = [`${name}.crt`, `${name}.key`, "ca.crt"].map((file) => `${place.path}/${file}`);
+      assertEquals(new TlsFiles({ cert: cert ?? "", key: key ?? "", ca: ca ?? "" }).contents.authorities.length, 1);
+    }
+  },
+);
 
 Deno.test("docs/deploy: the deployment files use only settings that exist", async () => {
   const conf = await Deno.readTextFile(new URL("deploy/balsa.conf", docs));
@@ -133,23 +138,26 @@ Deno.test("docs/deploy: the deployment files use only settings that exist", asyn
   assertStringIncludes(await errorFor(settings), 'there is no setting "no-such-flag"');
 });
 
-Deno.test("tls init: keys use a named curve even if openssl defaults to explicit parameters, as older LibreSSL does", async () => {
-  await using place = await directory();
-  const path = Deno.env.get("PATH") ?? "";
-  // This openssl wrapper requests explicit parameters whenever a curve is given. A later option can override the
-  // request.
-  const script = `#!/bin/bash
+testNeeding("openssl", "a POSIX system")(
+  "tls init: keys use a named curve even if openssl defaults to explicit parameters, as older LibreSSL does",
+  async () => {
+    await using place = await directory();
+    const path = Deno.env.get("PATH") ?? "";
+    // This openssl wrapper requests explicit parameters whenever a curve is given. A later option can override the
+    // request.
+    const script = `#!/bin/bash
     for word; do words+=("$word"); [[ $word == ec_paramgen_curve:* ]] && words+=(-pkeyopt ec_param_enc:explicit); done
     PATH='${path}' exec openssl "\${words[@]}"`;
-  await Deno.writeTextFile(`${place.path}/openssl`, script, { mode: 0o755 });
-  try {
-    Deno.env.set("PATH", `${place.path}:${path}`);
-    assertEquals((await balsa("tls", "init", "--out", place.path, "--peers", "n1=10.0.0.1:7001")).exitCode, 0);
-  } finally {
-    Deno.env.set("PATH", path);
-  }
-  new TlsFiles({ cert: `${place.path}/n1.crt`, key: `${place.path}/n1.key`, ca: `${place.path}/ca.crt` });
-});
+    await Deno.writeTextFile(`${place.path}/openssl`, script, { mode: 0o755 });
+    try {
+      Deno.env.set("PATH", `${place.path}:${path}`);
+      assertEquals((await balsa("tls", "init", "--out", place.path, "--peers", "n1=10.0.0.1:7001")).exitCode, 0);
+    } finally {
+      Deno.env.set("PATH", path);
+    }
+    new TlsFiles({ cert: `${place.path}/n1.crt`, key: `${place.path}/n1.key`, ca: `${place.path}/ca.crt` });
+  },
+);
 
 Deno.test("docs/deploy: systemd restarts without limit, and the Kubernetes image has a registry and a version", async () => {
   const read = (name: string) => Deno.readTextFile(new URL(`../../../docs/deploy/${name}`, import.meta.url));

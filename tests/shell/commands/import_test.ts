@@ -7,6 +7,7 @@ import { ImportTtls } from "../../../shell/commands/import_ttls.ts";
 import { realPlatform } from "../../../raft/embed/open.ts";
 import { LineRunner } from "../../../shell/repl/line_runner.ts";
 import { fakeContext } from "../fakes.ts";
+import { testNeeding } from "../../support/requirements.ts";
 
 interface Imported {
   readonly code: number;
@@ -179,15 +180,18 @@ const fakeRedisCli = String.raw`redis-cli() {
   esac
 }`;
 
-Deno.test("import: the guide's script for Redis copies strings exactly, and names the keys that it skips", async () => {
-  const guide = await Deno.readTextFile(new URL("../../../docs/backups.md", import.meta.url));
-  const script = guide.split(/^```.*$/m).find((part) => part.includes("redis-cli --scan"));
-  const { stdout, stderr } = await new Deno.Command("bash", {
-    args: ["-c", `${fakeRedisCli}\nbalsa() { cat; }\n${script}`],
-  }).output();
-  assertEquals((await imported(stdout)).keys, ["bytes=0xff00", `say "hi"=${"0".repeat(100)}\n`]);
-  assertEquals(new TextDecoder().decode(stderr), "Skipped hash\nSkipped expired\n");
-});
+testNeeding("bash")(
+  "import: the guide's script for Redis copies strings exactly, and names the keys that it skips",
+  async () => {
+    const guide = await Deno.readTextFile(new URL("../../../docs/backups.md", import.meta.url));
+    const script = guide.split(/^```.*$/m).find((part) => part.includes("redis-cli --scan"));
+    const { stdout, stderr } = await new Deno.Command("bash", {
+      args: ["-c", `${fakeRedisCli}\nbalsa() { cat; }\n${script}`],
+    }).output();
+    assertEquals((await imported(stdout)).keys, ["bytes=0xff00", `say "hi"=${"0".repeat(100)}\n`]);
+    assertEquals(new TextDecoder().decode(stderr), "Skipped hash\nSkipped expired\n");
+  },
+);
 
 Deno.test("import: the last value of a repeated key wins, even if the first is on the opening line of an array", async () => {
   assertEquals((await imported(`[${first},\n{"key":"a","value":"2"}]`)).keys, ["a=2"]);

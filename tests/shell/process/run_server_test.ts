@@ -6,6 +6,7 @@ import { choosePorts } from "../../../shell/process/local_cluster.ts";
 import { eachLine } from "../../../raft/encoding/text.ts";
 import { nodeCommandLine, untilInputEndsFlag } from "../../../shell/process/node_settings.ts";
 import { runServer, type StartServer } from "../../../shell/process/run_server.ts";
+import { testNeeding } from "../../support/requirements.ts";
 
 const settings = {
   id: "n1",
@@ -50,22 +51,25 @@ Deno.test("server: on a stop request the server is disposed of, which transfers 
 });
 
 for (const signal of ["SIGTERM", "SIGINT"] as const) {
-  Deno.test(`server: under a supervisor, with empty standard input, it runs until ${signal} and exits with 0`, async () => {
-    const dataDir = await Deno.makeTempDir({ prefix: "balsa-stop-" });
-    const address = `127.0.0.1:${choosePorts(0, 1)[0]}`;
-    const args = nodeCommandLine({ ...settings, listen: address, peers: { n1: address }, dataDir })
-      .filter((word) => word !== untilInputEndsFlag);
-    const child = new Deno.Command(Deno.execPath(), { args, stdin: "null", stdout: "piped", stderr: "null" }).spawn();
-    try {
-      let hasLed = false;
-      for await (const line of eachLine(child.stdout)) {
-        hasLed = line.endsWith("n1 leaderChanged: leads term 2");
-        if (hasLed) break;
+  testNeeding("a POSIX system")(
+    `server: under a supervisor, with empty standard input, it runs until ${signal} and exits with 0`,
+    async () => {
+      const dataDir = await Deno.makeTempDir({ prefix: "balsa-stop-" });
+      const address = `127.0.0.1:${choosePorts(0, 1)[0]}`;
+      const args = nodeCommandLine({ ...settings, listen: address, peers: { n1: address }, dataDir })
+        .filter((word) => word !== untilInputEndsFlag);
+      const child = new Deno.Command(Deno.execPath(), { args, stdin: "null", stdout: "piped", stderr: "null" }).spawn();
+      try {
+        let hasLed = false;
+        for await (const line of eachLine(child.stdout)) {
+          hasLed = line.endsWith("n1 leaderChanged: leads term 2");
+          if (hasLed) break;
+        }
+        if (hasLed) child.kill(signal);
+        assertEquals([(await child.status).code, hasLed], [0, true]);
+      } finally {
+        await Deno.remove(dataDir, { recursive: true });
       }
-      if (hasLed) child.kill(signal);
-      assertEquals([(await child.status).code, hasLed], [0, true]);
-    } finally {
-      await Deno.remove(dataDir, { recursive: true });
-    }
-  });
+    },
+  );
 }

@@ -14,6 +14,7 @@ import { dropToCbor, fetchToCbor } from "../../../../kv/shards/protocol.ts";
 import { MembersClient, MembersError, MemoryPlatform, realPlatform, TokensClient } from "../../../../raft/mod.ts";
 import { TlsNetwork } from "../../../../raft/ports/tls_network.ts";
 import { TestCertificates } from "../../../support/certificates.ts";
+import { testNeeding } from "../../../support/requirements.ts";
 
 const none = { read: false, write: false, admin: false, prefix: null };
 
@@ -139,32 +140,35 @@ Deno.test("shards: the admin right is required to change groups, members or toke
   await assertRejects(() => usual.list(), Error, "balsa shards token");
 });
 
-Deno.test("shards: over TLS, groups authorize each other by certificate, and clients cannot fetch shards", async () => {
-  const certificates = await TestCertificates.make();
-  const [tls, dataDir] = [certificates.of("client"), await Deno.makeTempDir({ prefix: "balsa-shards-access-" })];
-  {
-    const node = { id: "n1", listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" }, tls: certificates.of("node") };
-    await using server = await KvServer.start({ ...node, clusterName: "shard-controller", dataDir: `${dataDir}/0` });
-    const controllers = [server.address];
-    await using one = await ShardServer.start({ ...node, group: 1, controllers, dataDir: `${dataDir}/1` });
-    await using two = await ShardServer.start({ ...node, group: 2, controllers, dataDir: `${dataDir}/2` });
+testNeeding("openssl")(
+  "shards: over TLS, groups authorize each other by certificate, and clients cannot fetch shards",
+  async () => {
+    const certificates = await TestCertificates.make();
+    const [tls, dataDir] = [certificates.of("client"), await Deno.makeTempDir({ prefix: "balsa-shards-access-" })];
     {
-      await using controller = new ShardController(controllers, { tls, shardCount: 4 });
-      await controller.join({ 1: [one.address] });
+      const node = { id: "n1", listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" }, tls: certificates.of("node") };
+      await using server = await KvServer.start({ ...node, clusterName: "shard-controller", dataDir: `${dataDir}/0` });
+      const controllers = [server.address];
+      await using one = await ShardServer.start({ ...node, group: 1, controllers, dataDir: `${dataDir}/1` });
+      await using two = await ShardServer.start({ ...node, group: 2, controllers, dataDir: `${dataDir}/2` });
+      {
+        await using controller = new ShardController(controllers, { tls, shardCount: 4 });
+        await controller.join({ 1: [one.address] });
+      }
+      await using tokens = new ShardTokens(controllers, { tls });
+      const ops = await tokens.add({ ...none, name: "ops", admin: true });
+      await using controller = new ShardController(controllers, { tls, token: ops });
+      await controller.join({ 2: [two.address] });
+      await controller.settled(3, { timeoutMs: 10_000 });
+      const network = new TlsNetwork(realPlatform.network, tls);
+      await using connections = new ClosingConnections({ ...realPlatform, network, connectTimeoutMs: 1_000 });
+      const destination = { address: one.address, clusterName: "shard-group-1" };
+      const reply = await connections.ask(destination, fetchToCbor({ shard: 3, source, offset: 0, by: 2 }, 6), 1_000);
+      assertEquals(Array.isArray(reply) && reply[0], 10, "forbidden");
     }
-    await using tokens = new ShardTokens(controllers, { tls });
-    const ops = await tokens.add({ ...none, name: "ops", admin: true });
-    await using controller = new ShardController(controllers, { tls, token: ops });
-    await controller.join({ 2: [two.address] });
-    await controller.settled(3, { timeoutMs: 10_000 });
-    const network = new TlsNetwork(realPlatform.network, tls);
-    await using connections = new ClosingConnections({ ...realPlatform, network, connectTimeoutMs: 1_000 });
-    const destination = { address: one.address, clusterName: "shard-group-1" };
-    const reply = await connections.ask(destination, fetchToCbor({ shard: 3, source, offset: 0, by: 2 }, 6), 1_000);
-    assertEquals(Array.isArray(reply) && reply[0], 10, "forbidden");
-  }
-  await Deno.remove(dataDir, { recursive: true });
-});
+    await Deno.remove(dataDir, { recursive: true });
+  },
+);
 
 const source = { group: 1, frozenAt: 1, since: 1 };
 
