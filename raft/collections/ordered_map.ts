@@ -29,7 +29,7 @@ export interface OrderedMapView<Item> {
   range(from?: string, until?: string): IterableIterator<readonly [key: string, value: Item]>;
   /** Like {@link range}, but yields the entries in descending order. */
   rangeBack(from?: string, until?: string): IterableIterator<readonly [key: string, value: Item]>;
-  /** Returns the number of entries in {@link range}. Takes a few microseconds per thousand entries. */
+  /** Returns the number of entries in {@link range}. Takes O(log n) time. */
   count(from?: string, until?: string): number;
 }
 
@@ -55,8 +55,8 @@ type Owner = Record<never, never>;
 interface Leaf<Item> {
   readonly isLeaf: true;
   readonly owner: Owner;
-  readonly keys: string[];
-  readonly values: Item[];
+  keys: string[];
+  values: Item[];
 }
 
 /**
@@ -69,6 +69,8 @@ interface Branch<Item> {
   /** The keys that separate the children. There is one separator fewer than there are children. */
   readonly separators: string[];
   readonly children: Node<Item>[];
+  /** The number of keys below this node. */
+  size: number;
 }
 
 /** A leaf or a branch. */
@@ -78,7 +80,6 @@ type Node<Item> = Leaf<Item> | Branch<Item>;
 export class OrderedMap<Item> implements OrderedMapView<Item> {
   #owner: Owner = {};
   #root: Node<Item> = { isLeaf: true, owner: this.#owner, keys: [], values: [] };
-  #size = 0;
   /** The separator key between the two halves of the node that was split last. The parent reads the key from here. */
   #splitKey = "";
   /** The value that {@link set} replaced. */
@@ -94,7 +95,7 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
 
   /** Number of keys. */
   get size(): number {
-    return this.#size;
+    return sizeOf(this.#root);
   }
 
   /** Returns the value of a key, or undefined. */
@@ -109,11 +110,20 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
       node = child;
     }
     const at = lowerBound(node.keys, key);
-    if (node.keys[at] !== key) return undefined;
+    const found = node.keys[at];
+    if (found !== key) return undefined;
     this.#foundLeaf = isOwned ? node : null;
-    this.#foundKey = key;
+    this.#foundKey = found;
     this.#foundAt = at;
     return node.values[at];
+  }
+
+  /**
+   * Returns a string that equals `key`. If {@link get} has just found the key, it is the map's own copy, which costs no
+   * memory to keep.
+   */
+  shared(key: string): string {
+    return key === this.#foundKey ? this.#foundKey : key;
   }
 
   /**
@@ -141,10 +151,10 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
   /**
    * Returns the current entries with `from <= key < until`, for a single iteration. This can need less memory than a
    * view. A view keeps all its values alive, even values that the map has overwritten since. A single pass releases the
-   * entries as it yields them, so that they can be freed. Without bounds, the call takes O(1) time.
+   * entries as it yields them, so that they can be freed. The call takes O(log n) time.
    */
   singlePass(from = "", until?: string): SinglePass<Item> {
-    const size = from === "" && until === undefined ? this.#size : this.count(from, until);
+    const size = this.count(from, until);
     const entries = drain([this.copy().#root], from, until);
     return { size, [Symbol.iterator]: () => entries };
   }
@@ -153,7 +163,6 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
   copy(): OrderedMap<Item> {
     const copy = new OrderedMap<Item>();
     copy.#root = this.#root;
-    copy.#size = this.#size;
     this.#owner = {};
     this.#foundLeaf = null;
     return copy;
@@ -171,13 +180,10 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
     this.#previous = undefined;
     const root = this.#own(this.#root);
     this.#root = root;
-    const right = root.isLeaf ? this.#setInLeaf(root, key, value) : this.#setInBranch(root, key, value);
-    if (right !== null) {
-      this.#root = { isLeaf: false, owner: this.#owner, separators: [this.#splitKey], children: [root, right] };
-    }
+    const right = root.isLeaf ? this.#setInLeaf(root, key, value, true) : this.#setInBranch(root, key, value, true);
+    if (right !== null) this.#root = this.#newBranch([this.#splitKey], [root, right]);
     const previous = this.#previous;
     this.#previous = undefined; // Do not keep a large value alive.
-    if (previous === undefined) this.#size++;
     return previous;
   }
 
@@ -196,12 +202,12 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
     while (!node.isLeaf) {
       const child: Node<Item> | null = this.#childForDeletion(node, key);
       if (child === null) return undefined; // Impossible: a branch has one more child than separators.
+      node.size--;
       node = child;
     }
     const position = lowerBound(node.keys, key);
     node.keys.splice(position, 1);
     node.values.splice(position, 1);
-    this.#size--;
     return previous;
   }
 
@@ -243,13 +249,8 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
       const below = left.children.concat(right.children);
       const between = left.separators.concat(separator, right.separators);
       const cut = isMerge ? below.length : below.length >>> 1;
-      const first = {
-        isLeaf: false as const,
-        owner,
-        separators: between.slice(0, cut - 1),
-        children: below.slice(0, cut),
-      };
-      const second = { isLeaf: false as const, owner, separators: between.slice(cut), children: below.slice(cut) };
+      const first = this.#newBranch(between.slice(0, cut - 1), below.slice(0, cut));
+      const second = this.#newBranch(between.slice(cut), below.slice(cut));
       children.splice(at, 2, ...(isMerge ? [first] : [first, second]));
       separators.splice(at, 1, ...between.slice(cut - 1, cut));
     }
@@ -260,11 +261,19 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
     if (node.owner === this.#owner) return node;
     return node.isLeaf
       ? { isLeaf: true, owner: this.#owner, keys: node.keys.slice(), values: node.values.slice() }
-      : { isLeaf: false, owner: this.#owner, separators: node.separators.slice(), children: node.children.slice() };
+      : this.#newBranch(node.separators.slice(), node.children.slice());
   }
 
-  /** Sets a key in an owned leaf. Returns the new right sibling if the leaf was split. */
-  #setInLeaf(leaf: Leaf<Item>, key: string, value: Item): Leaf<Item> | null {
+  #newBranch(separators: string[], children: Node<Item>[]): Branch<Item> {
+    const size = children.reduce((sum, child) => sum + sizeOf(child), 0);
+    return { isLeaf: false, owner: this.#owner, separators, children, size };
+  }
+
+  /**
+   * Sets a key in an owned leaf. Returns the new right sibling if the leaf was split. `isLast` is whether the leaf is
+   * the rightmost one of the tree.
+   */
+  #setInLeaf(leaf: Leaf<Item>, key: string, value: Item, isLast: boolean): Leaf<Item> | null {
     const { keys, values } = leaf;
     const position = lowerBound(keys, key);
     if (keys[position] === key) {
@@ -275,32 +284,41 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
     insertAt(keys, position, key);
     insertAt(values, position, value);
     if (keys.length <= maxWidth) return null;
-    // Keys are often inserted in ascending order, as during a restore. So if the new key is the last one, split just
-    // before it. That leaves the left leaf full instead of half full.
-    const at = position === keys.length - 1 ? position : keys.length >>> 1;
-    const rightKeys = keys.splice(at);
-    this.#splitKey = rightKeys[0] ?? "";
-    return { isLeaf: true, owner: this.#owner, keys: rightKeys, values: values.splice(at) };
+    // Keys are often inserted in ascending order, as during a restore. So if the new key is the greatest of the map,
+    // split just before it, which leaves the left leaf full. In any other leaf, that would give each of a series of
+    // descending keys a leaf of its own.
+    const at = isLast && position === maxWidth ? position : keys.length >>> 1;
+    // Copy both halves, because an array that shrinks in place keeps its capacity.
+    leaf.keys = keys.slice(0, at);
+    leaf.values = values.slice(0, at);
+    this.#splitKey = keys[at] ?? "";
+    return { isLeaf: true, owner: this.#owner, keys: keys.slice(at), values: values.slice(at) };
   }
 
   /** Sets a key below an owned branch. Returns the new right sibling if the branch was split. */
-  #setInBranch(branch: Branch<Item>, key: string, value: Item): Branch<Item> | null {
+  #setInBranch(branch: Branch<Item>, key: string, value: Item, isLast: boolean): Branch<Item> | null {
     const { separators, children } = branch;
     const position = upperBound(separators, key);
     const shared = children[position];
     if (shared === undefined) return null; // Impossible: a branch has one more child than separators.
     const child = this.#own(shared);
     children[position] = child;
-    const right = child.isLeaf ? this.#setInLeaf(child, key, value) : this.#setInBranch(child, key, value);
+    const isLastChild = isLast && position === separators.length;
+    const right = child.isLeaf
+      ? this.#setInLeaf(child, key, value, isLastChild)
+      : this.#setInBranch(child, key, value, isLastChild);
+    if (this.#previous === undefined) branch.size++;
     if (right === null) return null;
     insertAt(separators, position, this.#splitKey);
     insertAt<Node<Item>>(children, position + 1, right);
     if (children.length <= maxWidth) return null;
-    const at = position + 2 === children.length ? children.length - 1 : children.length >>> 1;
+    const at = isLastChild ? children.length - 1 : children.length >>> 1;
     const rightChildren = children.splice(at);
     const rightSeparators = separators.splice(at);
     this.#splitKey = separators.pop() ?? "";
-    return { isLeaf: false, owner: this.#owner, separators: rightSeparators, children: rightChildren };
+    const sibling = this.#newBranch(rightSeparators, rightChildren);
+    branch.size -= sibling.size;
+    return sibling;
   }
 }
 
@@ -465,6 +483,7 @@ function* walkBack<Item>(
 
 /** Returns the number of keys with `from <= key < until`. */
 function countKeys<Item>(node: Node<Item>, from: string, until: string | undefined): number {
+  if (from === "" && until === undefined) return sizeOf(node);
   if (node.isLeaf) {
     const end = until === undefined ? node.keys.length : lowerBound(node.keys, until);
     return Math.max(0, end - lowerBound(node.keys, from));
@@ -478,6 +497,11 @@ function countKeys<Item>(node: Node<Item>, from: string, until: string | undefin
     if (child !== undefined) count += countKeys(child, at === first ? from : "", at === last ? until : undefined);
   }
   return count;
+}
+
+/** Returns the number of keys in or below a node. */
+function sizeOf<Item>(node: Node<Item>): number {
+  return node.isLeaf ? node.keys.length : node.size;
 }
 
 /** Returns the number of children of a branch, or of keys of a leaf. */

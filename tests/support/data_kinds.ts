@@ -71,6 +71,9 @@ export const dataKinds = {
   "bytes": put(new Uint8Array(20_000).fill(7)),
   "small bytes": put(new Uint8Array(65)),
   "tiny keys": put("1"),
+  // The first 64 keys fill a leaf of the store's tree, and each later one sorts directly after them.
+  "descending keys": (serial) => ({ kind: "put", key: serial < 64 ? `a${serial}` : `b${1e7 - serial}`, value: "1" }),
+  "two ascending series": (serial) => ({ kind: "put", key: `${serial % 2}/${1e6 + serial}`, value: "1" }),
   "keys of 15 characters": put("fifteen letters", "session/"),
   "appended lines": append(`€${text.slice(0, 400)}`, 300),
   "appended characters": append("ab", 1_000),

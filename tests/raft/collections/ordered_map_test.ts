@@ -121,3 +121,17 @@ Deno.test("OrderedMap: singlePass() yields the range as it was at the time of th
     assertEquals([pass.size, [...pass].join()], [expected.length, expected.join()]);
   }
 });
+
+Deno.test("OrderedMap: nodes are at least half full after insertions in any order", () => {
+  const count = 10_000;
+  const orders: Record<string, (at: number) => string> = {
+    "descending after a full leaf": (at) => at < 64 ? `a${at}` : `b${1e6 - at}`,
+    "ascending series": (at) => `${at % 7}/${1e6 + at}`,
+    "towards the middle": (at) => String(at % 2 === 0 ? 1e6 + at : 2e6 - at),
+  };
+  for (const [name, keyOf] of Object.entries(orders)) {
+    const map = new OrderedMap<number>();
+    for (let at = 0; at < count; at++) map.set(keyOf(at), at);
+    assertEquals([map.size, map.nodeCount() <= count / 30], [count, true], `${name}: ${map.nodeCount()} nodes`);
+  }
+});
