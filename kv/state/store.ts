@@ -28,6 +28,7 @@ import { finishMix, mixWord } from "../../raft/encoding/checksums.ts";
 import { type Definition, OneOf, type Shape } from "../../raft/encoding/shape.ts";
 import { type IntegerLimits, maxCounter, utf8Bytes } from "../../raft/encoding/fields.ts";
 import { defineThresholds } from "../../raft/ports/thresholds.ts";
+import { countWork } from "../../raft/ports/work.ts";
 
 // The outcome of an operation is a number, a value or a failure. It is sent to the client, and cached in the client's
 // session to deduplicate retries.
@@ -295,6 +296,14 @@ export class Store {
     return this.#replace(key, previous, kept, bytes, hash, extraBytes);
   }
 
+  /**
+   * Like {@link put}, with the value of another key, in constant time. The caller must then delete that key, because
+   * {@link append} assumes that no two keys share a buffer.
+   */
+  putEntry(key: string, { value, bytes, hash }: StoreEntry, extraBytes: number): NumericOutcome {
+    return this.#replace(key, this.#entries.get(key), value, bytes, hash, extraBytes);
+  }
+
   /** Replaces the value of a key if the key's version is `version`. Version 0 means that the key must be missing. */
   putIfVersion(key: string, value: Value, version: number): NumericOutcome {
     return this.checkVersion(key, version) ?? this.put(key, value);
@@ -348,6 +357,7 @@ export class Store {
   delete(key: string): NumericOutcome {
     const entry = this.#entries.delete(key);
     if (entry === undefined) return 0;
+    countWork();
     this.deletedVersion = Math.max(this.deletedVersion, entry.version);
     const { hash: keyHash, bytes: keyBytes } = measure(emptyHash, key);
     this.#countKey(key, keyBytes, -1);
@@ -466,8 +476,10 @@ export class Store {
     }
     const version = 1 + (previous?.version ?? (this.#keepsVersions ? this.deletedVersion : 0));
     const entry = { value, version, bytes, hash };
-    this.#set(key, previous, entry);
-    this.changes?.changed(key, entry);
+    countWork();
+    const sharedKey = this.#entries.shared(key);
+    this.#set(sharedKey, previous, entry);
+    this.changes?.changed(sharedKey, entry);
     return version;
   }
 

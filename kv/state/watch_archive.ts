@@ -1,5 +1,5 @@
 /**
- * The archive of the key changes that no longer fit into a node's watch history (the ring buffer in `watches.ts`).
+ * The archive of the key changes that no longer fit into a node's watch history (`watches.ts`).
  *
  * After a failover, a watch resumes at another node, from a position that is a few seconds old. At a high write rate,
  * the history does not reach that far back. But the watch needs only the changes of its own keys, and frequent writes
@@ -16,30 +16,9 @@
  *
  * @module
  */
-import type { StoreEntry } from "./store.ts";
-
-/** The keys of a watch: a single key, or all keys with a prefix. */
-export interface WatchSelection {
-  /** Whether `key` is a prefix. */
-  readonly isPrefix: boolean;
-  /** The key or the prefix; a prefix may be "". */
-  readonly key: string;
-}
-
-/** The position after the last change that was read. It is valid on every node. */
-export interface WatchPosition {
-  /** The sequence number of the command to resume from; the changes of all earlier commands have been read. */
-  readonly index: number;
-  /** The number of changes to skip in the command at `index`, including changes to keys that are not watched. */
-  readonly offset: number;
-}
-
-/** A change and its position. A read from that position starts with this change. */
-export interface ArchivedChange extends WatchPosition {
-  readonly key: string;
-  /** Undefined if the key was deleted. */
-  readonly entry: StoreEntry | undefined;
-}
+import { isBefore, type PlacedChange, type WatchPosition } from "./change_block.ts";
+import { firstWhere, KeyIndex, overlaps, type WatchSelection } from "./key_index.ts";
+import { countWork } from "../../raft/ports/work.ts";
 
 /**
  * A range of keys, from `key` through `lastKey`, whose changes were discarded. `index` is the index of the last
@@ -51,7 +30,7 @@ interface Gap {
   index: number;
 }
 
-type Item = ArchivedChange | Gap;
+type Item = PlacedChange | Gap;
 
 /** The duration of a generation, in milliseconds of cluster time. It is much longer than a failover. */
 export const generationMs = 60_000;
@@ -68,11 +47,6 @@ const minItemBytes = 1024;
  */
 const minShareBytes = 8 * 1024;
 
-/** Whether a watch selects a key. */
-export function selects({ isPrefix, key }: WatchSelection, other: string): boolean {
-  return isPrefix ? other.startsWith(key) : other === key;
-}
-
 /** The changes that a history has dropped. The archive covers at least the last minute. */
 export class WatchArchive {
   /** For the commands after this index, every change that the history dropped is either stored or covered by a gap. */
@@ -85,13 +59,21 @@ export class WatchArchive {
     this.#floor = floor;
   }
 
-  /** Adds the change that the history has just dropped. `maxBytes` is the capacity of a generation. */
-  add(change: ArchivedChange, clusterTimeMs: number, maxBytes: number): void {
+  /**
+   * Records that the history drops a change. Returns true if the key lies in a gap. Otherwise the caller must
+   * {@link add} the change.
+   */
+  discards(key: string, index: number, clusterTimeMs: number): boolean {
     if (clusterTimeMs >= this.#current.startMs + generationMs) {
       this.#floor = Math.max(this.#floor, this.#previous.lastIndex);
       this.#previous = this.#current;
       this.#current = new Generation(clusterTimeMs);
     }
+    return this.#current.discards(key, index);
+  }
+
+  /** Stores a change. `maxBytes` is the capacity of a generation. */
+  add(change: PlacedChange, maxBytes: number): void {
     this.#current.add(change, maxBytes);
   }
 
@@ -102,12 +84,10 @@ export class WatchArchive {
   }
 
   /** Returns the changes of the selected keys from a position on, in order. Returns null if some may be missing. */
-  read(selection: WatchSelection, from: WatchPosition): readonly ArchivedChange[] | null {
+  read(selection: WatchSelection, from: WatchPosition): readonly PlacedChange[] | null {
     const generations = [this.#previous, this.#current].filter(({ lastIndex }) => lastIndex >= from.index);
     if (from.index <= this.#floor || generations.some((one) => one.hasGap(selection, from.index))) return null;
-    return generations.flatMap(({ changes }) =>
-      changes.filter((change) => !isBefore(change, from) && selects(selection, change.key))
-    );
+    return generations.flatMap((one) => one.find(selection, from));
   }
 }
 
@@ -116,9 +96,12 @@ class Generation {
   /** The index of the last change that was added. */
   lastIndex = 0;
   /** The changes that were kept, in log order. None of their keys lies in a gap. */
-  changes: ArchivedChange[] = [];
+  #changes: PlacedChange[] = [];
+  #keys = new KeyIndex();
   /** Sorted by key, and disjoint. */
   #gaps: readonly Gap[] = [];
+  /** The gap that discarded the last change. Consecutive changes often have similar keys. */
+  #lastGap: Gap | undefined;
   /** The weight of all changes and gaps. */
   #bytes = 0;
 
@@ -126,47 +109,61 @@ class Generation {
     this.startMs = startMs;
   }
 
-  add(change: ArchivedChange, maxBytes: number): void {
-    this.lastIndex = change.index;
-    const gap = this.#gapFrom(change.key);
-    if (gap !== undefined && gap.key <= change.key) {
-      gap.index = change.index;
-      return;
+  discards(key: string, index: number): boolean {
+    this.lastIndex = index;
+    let gap = this.#lastGap;
+    if (gap === undefined || key < gap.key || key > gap.lastKey) {
+      gap = this.#gaps[this.#gapFrom(key)];
+      if (gap === undefined || key < gap.key) return false;
+      this.#lastGap = gap;
     }
-    this.changes.push(change);
+    gap.index = index;
+    return true;
+  }
+
+  add(change: PlacedChange, maxBytes: number): void {
+    this.#changes.push(change);
+    this.#keys.keys.push(change.key);
     this.#bytes += weightOf(change);
     if (this.#bytes <= maxBytes) return;
-    const items = shrink([...this.#gaps, ...this.changes].sort(byKey), maxBytes / 2);
+    countWork(this.#changes.length);
+    const items = shrink([...this.#gaps, ...this.#changes].sort(byKey), maxBytes / 2);
     const kept = new Set(items);
-    this.changes = this.changes.filter((one) => kept.has(one));
+    this.#changes = this.#changes.filter((one) => kept.has(one));
+    this.#keys = new KeyIndex(this.#changes.map(({ key }) => key));
     this.#gaps = items.filter((item) => "lastKey" in item);
+    this.#lastGap = undefined;
     this.#bytes = totalWeightOf(items);
   }
 
   rollBack(position: WatchPosition): void {
-    for (let last = this.changes.at(-1); last !== undefined && !isBefore(last, position); last = this.changes.at(-1)) {
-      this.changes.pop();
-      this.#bytes -= weightOf(last);
-    }
+    const length = this.#countBefore(position);
+    this.#bytes -= totalWeightOf(this.#changes.splice(length));
+    this.#keys.truncate(length);
+  }
+
+  /** Returns the stored changes of the selected keys from a position on, in order. */
+  find(selection: WatchSelection, from: WatchPosition): PlacedChange[] {
+    return this.#keys.find(selection, this.#countBefore(from)).flatMap((at) => this.#changes[at] ?? []);
   }
 
   /** Whether a change of a selected key, at `index` or later, may have been discarded. */
   hasGap(selection: WatchSelection, index: number): boolean {
-    const { key } = selection;
-    return this.#gaps.some((gap) =>
-      gap.index >= index && gap.lastKey >= key && (gap.key <= key || selects(selection, gap.key))
-    );
+    for (let at = this.#gapFrom(selection.key);; at++) {
+      const gap = this.#gaps[at];
+      if (gap === undefined || !overlaps(selection, gap.key, gap.lastKey)) return false;
+      if (gap.index >= index) return true;
+    }
   }
 
-  /** Returns the first gap that does not end before `key`. */
-  #gapFrom(key: string): Gap | undefined {
-    let [low, high] = [0, this.#gaps.length];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((this.#gaps[middle]?.lastKey ?? "") < key) low = middle + 1;
-      else high = middle;
-    }
-    return this.#gaps[low];
+  #countBefore(position: WatchPosition): number {
+    return firstWhere(this.#changes.length, (at) => !isBefore(this.#changes[at] ?? position, position));
+  }
+
+  /** Returns the position of the first gap that does not end before `key`. */
+  #gapFrom(key: string): number {
+    const gaps = this.#gaps;
+    return firstWhere(gaps.length, (at) => (gaps[at]?.lastKey ?? "") >= key);
   }
 }
 
@@ -198,7 +195,7 @@ function shrink(items: readonly Item[], maxBytes: number): readonly Item[] {
 }
 
 function weightOf(item: Item): number {
-  return Math.max(minItemBytes, item.key.length + ("lastKey" in item ? item.lastKey.length : item.entry?.bytes ?? 0));
+  return Math.max(minItemBytes, item.key.length + ("lastKey" in item ? item.lastKey.length : item.bytes));
 }
 
 function totalWeightOf(items: readonly Item[]): number {
@@ -207,8 +204,4 @@ function totalWeightOf(items: readonly Item[]): number {
 
 function byKey(left: Item, right: Item): number {
   return left.key < right.key ? -1 : left.key > right.key ? 1 : 0;
-}
-
-function isBefore(left: WatchPosition, right: WatchPosition): boolean {
-  return left.index < right.index || (left.index === right.index && left.offset < right.offset);
 }

@@ -5,13 +5,30 @@
  */
 import { maxWaitingWatches } from "../limits.ts";
 import type { WatchHistory, WatchListener, WatchPosition, WatchReading, WatchSelection } from "./watches.ts";
+import { type Linked, LinkedList } from "../../raft/collections/linked_list.ts";
+import { PrefixTree } from "../../raft/collections/prefix_tree.ts";
 import type { Clock, Timer } from "../../raft/ports/clock.ts";
+import { defineThresholds } from "../../raft/ports/thresholds.ts";
+import { countWork } from "../../raft/ports/work.ts";
+
+const thresholds = defineThresholds("kvWatchRegistry", {
+  /** The mean time between two progress reports, in milliseconds. Each report makes a client send a new request. */
+  reportMs: { normal: 1, tiny: 1 },
+  /** Maximum number of answers in one turn of the event loop. A change in an answer counts as `changeCost` answers. */
+  answersPerTurn: { normal: 1_024, tiny: 1 },
+});
+
+/** Progress reports are sent in groups of this size. */
+const reportsAtOnce = 32;
+
+const changeCost = 1 / 4;
 
 /**
- * Maximum number of progress reports (see {@link WatchRegistry}) per millisecond. The rate is limited because each
- * report makes a client send a new request.
+ * If watches arrive faster than `calmWatchesPerMs`, and more than `burstWatches` do, their timeouts are spread out.
+ * Otherwise they would time out together and return together for ever.
  */
-const reportsPerMs = 10;
+const calmWatchesPerMs = 4;
+const burstWatches = 128;
 
 /** A watch that waits for changes. */
 export interface WaitingWatch {
@@ -27,6 +44,8 @@ export interface WaitingWatch {
   readonly answer: (answer: WatchReading) => void;
   /** Returns whether the client still waits for the answer. */
   readonly isWanted: () => boolean;
+  /** See `Waiter.onCancel`. */
+  readonly onCancel?: ((cancel: () => void) => void) | undefined;
 }
 
 interface WatchRegistryOptions {
@@ -36,39 +55,59 @@ interface WatchRegistryOptions {
   readonly maxWaiting?: number;
 }
 
-interface Waiter {
+interface Waiter extends Linked<Waiter> {
   readonly watch: WaitingWatch;
   readonly timer: Timer;
   /** The client has seen all changes before this position. */
   from: WatchPosition;
+  /** The waiter's group in the tree; null while the waiter is affected, and after it was removed. */
+  group: Group | null;
+}
+
+/** The waiters that watch the same string, as a key or as a prefix. At least one of the sets is not empty. */
+interface Group {
+  readonly text: string;
+  readonly ofKey: Set<Waiter>;
+  readonly ofPrefix: Set<Waiter>;
 }
 
 /**
  * Holds watches on a server until one of their keys changes, they time out, or the server stops.
  *
- * A change costs nothing for watches of other keys. The registry finds the affected watches by map lookups: one for the
- * changed key, and one for each distinct length of the watched prefixes. For example, if "a/" and "b/" are watched, a
- * change of "a/x" looks up the key "a/x" and the prefix "a/". All changes from one turn of the event loop are sent
- * together. A waiting watch costs a timer and a few hundred bytes, so the number of watches is limited.
+ * A change costs nothing for watches of other keys: the registry finds the affected watches by walking a prefix tree
+ * along the changed key. All changes from one turn of the event loop are sent together. A waiting watch costs a timer
+ * and about a kilobyte, so the number of watches is limited.
  *
  * If only unwatched keys change, the registry sends a *progress report* from time to time: an answer that has the
  * current position, but no changes. This keeps the client's position recent. If this node dies, the client can resume
- * at another node, whose history still includes that position.
+ * at another node, whose history still includes that position. The watches that have waited longest get their reports
+ * first. With thousands of watches, these are about to time out anyway, so writes cause no additional requests.
  */
 export class WatchRegistry implements WatchListener {
   readonly #history: WatchHistory;
   readonly #clock: Clock;
   readonly #maxWaiting: number;
-  readonly #waiters = new Set<Waiter>();
-  /** The waiters, indexed by watched key and by watched prefix. No set is empty. */
-  readonly #byKey = new Map<string, Set<Waiter>>();
-  readonly #byPrefix = new Map<string, Set<Waiter>>();
-  /** The number of distinct watched prefixes of each length. */
-  readonly #prefixLengths = new Map<number, number>();
-  /** Watches whose keys have changed in this turn of the event loop. */
-  #affected = new Set<Waiter>();
-  /** The earliest time of the next progress reports, in monotonic milliseconds. */
+  /** All waiters, oldest first. */
+  readonly #waiters = new LinkedList<Waiter>();
+  #size = 0;
+  /** The waiters that are not affected, by watched key or prefix. */
+  readonly #groups = new PrefixTree<Group>();
+  /** The waiters whose keys have changed, and that have not been answered yet. */
+  readonly #affected = new Set<Waiter>();
+  #isAnswerScheduled = false;
+  /** The waiters whose position is at most this index are due for a progress report. */
+  #reportUpTo = 0;
+  #isReportScheduled = false;
+  /** The timers that continue the answers and the reports. */
+  #answerTimer: Timer | null = null;
+  #reportTimer: Timer | null = null;
+  /** The earliest time of the next progress reports and of the next search for abandoned watches, in monotonic ms. */
   #nextReportsMs = -Infinity;
+  #nextSweepMs = -Infinity;
+  /** When the watches so far would have arrived at `calmWatchesPerMs`, in monotonic milliseconds. */
+  #calmAtMs = -Infinity;
+  /** By how much the last timeout was shortened, from 0 to 1. Steps of the golden ratio spread any number evenly. */
+  #spread = 0;
 
   constructor(options: WatchRegistryOptions) {
     this.#history = options.history;
@@ -78,48 +117,44 @@ export class WatchRegistry implements WatchListener {
 
   /** Number of waiting watches. */
   get size(): number {
-    return this.#waiters.size;
+    return this.#size;
   }
 
   /** Adds a watch. Its client must have seen all changes so far. Returns false if there are too many watches. */
   wait(watch: WaitingWatch): boolean {
-    if (this.#waiters.size >= this.#maxWaiting) this.#removeAbandoned();
-    if (this.#waiters.size >= this.#maxWaiting) return false;
-    const timer = this.#clock.after(watch.waitMs, () => this.#timeOut(waiter));
-    const waiter: Waiter = { watch, timer, from: watch.from };
+    if (this.#size >= this.#maxWaiting) this.#removeAbandoned();
+    if (this.#size >= this.#maxWaiting) return false;
+    const timer = this.#clock.after(this.#timeoutOf(watch), () => this.#answer(waiter));
+    const waiter: Waiter = { watch, timer, from: watch.from, group: null, previous: null, next: null };
     this.#waiters.add(waiter);
-    const { isPrefix, key } = watch.selection;
-    const groups = isPrefix ? this.#byPrefix : this.#byKey;
-    const group = groups.get(key);
-    if (group !== undefined) group.add(waiter);
-    else {
-      groups.set(key, new Set([waiter]));
-      if (isPrefix) this.#prefixLengths.set(key.length, (this.#prefixLengths.get(key.length) ?? 0) + 1);
-    }
+    this.#size++;
+    this.#enter(waiter);
     this.#history.listener = this;
+    watch.onCancel?.(() => this.#remove(waiter));
     return true;
   }
 
   /** See {@link WatchListener}. */
   changed(key: string, index: number): void {
-    this.#affect(this.#byKey.get(key), index);
-    for (const length of this.#prefixLengths.keys()) {
-      if (length <= key.length) this.#affect(this.#byPrefix.get(key.slice(0, length)), index);
+    const groups = this.#groups.along(key);
+    if (groups === null) return;
+    for (const { text, ofKey, ofPrefix } of groups) {
+      for (const waiter of ofPrefix) this.#affectAt(waiter, index);
+      if (text.length === key.length) { for (const waiter of ofKey) this.#affectAt(waiter, index); }
     }
   }
 
   /** See {@link WatchListener}. */
   restarted(): void {
-    for (const waiter of this.#waiters) this.#add(waiter);
+    for (const waiter of this.#waiters) this.#affect(waiter);
   }
 
   /** See {@link WatchListener}. */
-  reportProgress(): boolean {
-    const nowMs = this.#clock.monotonicMs();
-    if (nowMs < this.#nextReportsMs) return false;
-    this.#nextReportsMs = nowMs + (this.#waiters.size - 1) / reportsPerMs;
-    queueMicrotask(() => this.#answerAll());
-    return true;
+  reportProgress(): void {
+    this.#reportUpTo = this.#history.index;
+    if (this.#isReportScheduled) return;
+    this.#isReportScheduled = true;
+    queueMicrotask(() => this.#report());
   }
 
   /**
@@ -128,74 +163,118 @@ export class WatchRegistry implements WatchListener {
    * change.
    */
   close(): void {
-    this.#answerAll();
+    for (const waiter of [...this.#waiters]) this.#answer(waiter);
   }
 
-  #answerAll(): void {
-    for (const waiter of [...this.#waiters]) this.#timeOut(waiter);
+  #timeoutOf({ waitMs }: WaitingWatch): number {
+    const nowMs = this.#clock.monotonicMs();
+    this.#calmAtMs = Math.min(Math.max(this.#calmAtMs, nowMs) + 1 / calmWatchesPerMs, nowMs + burstWatches);
+    if ((this.#calmAtMs - nowMs) * calmWatchesPerMs <= burstWatches) return waitMs;
+    this.#spread = (this.#spread + 0.618) % 1;
+    return waitMs * (1 - this.#spread / 2);
   }
 
-  #affect(group: Set<Waiter> | undefined, index: number): void {
-    if (group === undefined) return;
-    for (const waiter of group) {
-      if (this.#affected.has(waiter) || index < waiter.from.index) continue;
-      // All changes between `waiter.from` and `index` were to other keys. Skip them, because a read from the old
-      // position could fail if the history has dropped them.
-      waiter.from = { index, offset: 0 };
-      this.#add(waiter);
+  #report(): void {
+    this.#reportTimer = null;
+    const nowMs = this.#clock.monotonicMs();
+    if (nowMs >= this.#nextReportsMs) {
+      const oldest = Iterator.from(this.#waiters).take(reportsAtOnce).toArray();
+      // A watch from the future needs no report, but must not block those behind it.
+      const due = oldest.filter(({ from }) => from.index <= this.#reportUpTo || from.index > this.#history.index + 1);
+      this.#nextReportsMs = nowMs + (due.length - 1) * thresholds.reportMs;
+      for (const waiter of due) this.#answer(waiter);
+      if (due.length < reportsAtOnce) this.#reportUpTo = 0;
     }
+    this.#isReportScheduled = this.#reportUpTo > 0 && this.#size > 0;
+    if (!this.#isReportScheduled) return;
+    this.#reportTimer = this.#clock.after(Math.ceil(this.#nextReportsMs - nowMs), () => this.#report());
   }
 
-  #add(waiter: Waiter): void {
-    if (this.#affected.size === 0) queueMicrotask(() => this.#answerAffected());
+  #affectAt(waiter: Waiter, index: number): void {
+    countWork();
+    if (index < waiter.from.index) return;
+    // All changes between `waiter.from` and `index` were to other keys. Skip them, because a read from the old position
+    // could fail if the history has dropped them.
+    waiter.from = { index, offset: 0 };
+    this.#affect(waiter);
+  }
+
+  #affect(waiter: Waiter): void {
+    this.#leave(waiter);
     this.#affected.add(waiter);
+    if (this.#isAnswerScheduled) return;
+    this.#isAnswerScheduled = true;
+    queueMicrotask(() => this.#answerAffected());
   }
 
   #answerAffected(): void {
-    const affected = this.#affected;
-    this.#affected = new Set();
-    for (const waiter of affected) {
-      if (!this.#waiters.has(waiter)) continue;
+    this.#answerTimer = null;
+    let cost = 0;
+    for (const waiter of this.#affected) {
+      if (cost >= thresholds.answersPerTurn) {
+        this.#answerTimer = this.#clock.after(0, () => this.#answerAffected());
+        return;
+      }
       const { watch, from } = waiter;
       const reading = this.#history.read(watch.selection, from, watch.maxBytes);
+      cost += 1 + (reading.kind === "changes" ? changeCost * reading.changes.length : 0);
       // If the history was cleared, there may be no change for this watch.
-      if (reading.kind === "changes" && reading.changes.length === 0) continue;
-      this.#remove(waiter);
-      watch.answer(reading);
+      if (reading.kind === "changes" && reading.changes.length === 0) {
+        this.#affected.delete(waiter);
+        this.#enter(waiter);
+      } else if (this.#remove(waiter)) watch.answer(reading);
     }
+    this.#isAnswerScheduled = false;
   }
 
-  #timeOut(waiter: Waiter): void {
+  /** Answers a waiter with its changes, or with the current position if it has none. */
+  #answer(waiter: Waiter): void {
     const { watch, from } = waiter;
-    this.#remove(waiter);
-    if (this.#affected.delete(waiter)) {
-      return watch.answer(this.#history.read(watch.selection, from, watch.maxBytes));
-    }
+    const isAffected = this.#affected.has(waiter);
+    if (!this.#remove(waiter)) return;
+    if (isAffected) return watch.answer(this.#history.read(watch.selection, from, watch.maxBytes));
     const index = Math.max(from.index, this.#history.index + 1);
     watch.answer({ kind: "changes", changes: [], index, offset: 0, isAll: true });
   }
 
+  /** A search visits all waiters, so the next one waits a millisecond for every hundred. */
   #removeAbandoned(): void {
-    for (const waiter of [...this.#waiters]) {
+    const nowMs = this.#clock.monotonicMs();
+    if (nowMs < this.#nextSweepMs) return;
+    this.#nextSweepMs = nowMs + Math.floor(this.#size / 100);
+    countWork(this.#size);
+    for (const waiter of this.#waiters) {
       if (!waiter.watch.isWanted()) this.#remove(waiter);
     }
   }
 
-  #remove(waiter: Waiter): void {
+  #enter(waiter: Waiter): void {
+    const { isPrefix, key: text } = waiter.watch.selection;
+    const group = waiter.group = this.#groups.getOrAdd(text, () => ({ text, ofKey: new Set(), ofPrefix: new Set() }));
+    (isPrefix ? group.ofPrefix : group.ofKey).add(waiter);
+  }
+
+  #leave(waiter: Waiter): void {
+    const { group } = waiter;
+    if (group === null) return;
+    waiter.group = null;
+    (waiter.watch.selection.isPrefix ? group.ofPrefix : group.ofKey).delete(waiter);
+    if (group.ofKey.size + group.ofPrefix.size === 0) this.#groups.delete(group.text);
+  }
+
+  /** Returns false if the waiter was removed before. */
+  #remove(waiter: Waiter): boolean {
+    if (waiter.group === null && !this.#affected.delete(waiter)) return false;
+    countWork();
+    this.#leave(waiter);
     waiter.timer.cancel();
-    this.#waiters.delete(waiter);
-    const { isPrefix, key } = waiter.watch.selection;
-    const groups = isPrefix ? this.#byPrefix : this.#byKey;
-    const group = groups.get(key);
-    group?.delete(waiter);
-    if (group?.size === 0) {
-      groups.delete(key);
-      if (isPrefix) {
-        const left = (this.#prefixLengths.get(key.length) ?? 1) - 1;
-        if (left > 0) this.#prefixLengths.set(key.length, left);
-        else this.#prefixLengths.delete(key.length);
-      }
-    }
-    if (this.#waiters.size === 0) this.#history.listener = null;
+    this.#waiters.remove(waiter);
+    if (--this.#size > 0) return true;
+    this.#history.listener = null;
+    this.#answerTimer?.cancel();
+    this.#reportTimer?.cancel();
+    this.#answerTimer = this.#reportTimer = null;
+    this.#isAnswerScheduled = this.#isReportScheduled = false;
+    return true;
   }
 }

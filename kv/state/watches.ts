@@ -8,33 +8,35 @@
  * the answer is "compacted".
  *
  * A transaction reports at most one change per key, even if it writes the key several times. Every write adds a change,
- * whether or not its key is watched, so recording must be cheap. A change takes one slot in a ring buffer, and refers
- * to a key and an entry that already exist. Keeping old values still costs memory and garbage collection time. A node
- * keeps the old values even if it serves no watch, because it must be able to take over the watches of a failed node.
- * Until a watch first reads the history, however, the node keeps only a few large values (see `unreadLargeBytes`).
+ * because a node that serves no watch must be able to take over the watches of a failed node. So recording must be
+ * cheap (`change_block.ts`), and until a watch first reads the history, the node keeps only a few large values (see
+ * `unreadLargeBytes`). A read skips the changes of other keys without visiting them (`key_index.ts`).
  *
  * @module
  */
 import { maxAnswerChanges } from "../limits.ts";
+import { ChangeBlock, type PlacedChange, type WatchPosition } from "./change_block.ts";
+import { firstWhere, type WatchSelection } from "./key_index.ts";
 import { stringMemory } from "./memory.ts";
 import type { StoreChanges, StoreEntry } from "./store.ts";
-import { selects, WatchArchive, type WatchPosition, type WatchSelection } from "./watch_archive.ts";
+import { WatchArchive } from "./watch_archive.ts";
 import type { Value } from "../values.ts";
 import { utf8Bytes } from "../../raft/encoding/fields.ts";
 import { defineThresholds } from "../../raft/ports/thresholds.ts";
+import { countWork } from "../../raft/ports/work.ts";
 
 export type { WatchPosition, WatchSelection };
 
 /** These thresholds are not replicated, so they may differ between nodes. */
 const thresholds = defineThresholds("kvWatches", {
-  /** Maximum number of changes that a node keeps; the ring buffer rounds this number up to a power of two. */
+  /** Maximum number of changes that a node keeps. */
   historyChanges: { normal: 65_536, tiny: 4 },
   /** Maximum bytes of changes that a node keeps, including their full values. */
   historyBytes: { normal: 32 * 1024 * 1024, tiny: 512 },
   /** Maximum bytes of one generation of the archive. */
   archiveBytes: { normal: 4 * 1024 * 1024, tiny: 32 * 1024 },
-  /** The initial capacity of the ring buffer. */
-  firstCapacity: { normal: 256, tiny: 1 },
+  /** Maximum number of changes in a block. A read visits each block after its position. */
+  blockChanges: { normal: 1024, tiny: 1 },
   /** Maximum number of changes in one answer. */
   answerChanges: { normal: maxAnswerChanges, tiny: 1 },
 });
@@ -50,6 +52,11 @@ const largeChangeBytes = 256 * 1024;
 
 /** Maximum bytes of large changes in a history that has never been read. */
 const unreadLargeBytes = 2 * 1024 * 1024;
+
+/**
+ * A block holds at most this fraction of the history's bytes, since it frees some of them only with its last change.
+ */
+const blockShare = 1 / 8;
 
 /** The history of a shard gets at least this fraction of the full size, however many shards the group serves. */
 const minHistoryShare = 1 / 32;
@@ -85,13 +92,13 @@ export interface WatchListener {
   changed(key: string, index: number): void;
   /** Called when the history was cleared. Watches that are waiting may have missed changes. */
   restarted(): void;
-  /** Called when waiting watches should get the current position. Returns false if it should be called again later. */
-  reportProgress(): boolean;
+  /** Called when the watches that are waiting now should get the current position. */
+  reportProgress(): void;
 }
 
 /** Settings of a {@link WatchHistory}. */
 export interface WatchHistoryOptions {
-  /** Maximum number of changes in the history; a power of two. */
+  /** Maximum number of changes in the history. */
   readonly maxEvents?: number;
   /** Maximum bytes of changes in the history. */
   readonly maxHistoryBytes?: number;
@@ -106,7 +113,7 @@ export interface WatchHistoryOptions {
 /** The overhead in bytes that is counted for each change, in addition to its key and value. */
 const changeOverheadBytes = 64;
 
-/** A ring buffer of the latest changes. */
+/** The latest changes. */
 export class WatchHistory implements StoreChanges {
   /** Notified after each command; null while no watch waits. */
   listener: WatchListener | null = null;
@@ -124,31 +131,30 @@ export class WatchHistory implements StoreChanges {
   #share = 1;
   #archive = new WatchArchive(0);
   /**
-   * The capacity of the ring buffer, a power of two. Changes are numbered consecutively, and change number `n` is
-   * stored in slot `n % capacity`.
+   * For a query that is both selection and position, how far a long search has found no change. A server reads the
+   * history again for each long poll after it has confirmed that it is up to date, for thousands of polls in one turn.
    */
-  #capacity: number;
-  #indexes: Float64Array;
-  #keys: string[];
-  #entries: (StoreEntry | undefined)[];
+  readonly #searched = new WeakMap<WatchPosition, WatchPosition>();
+  /** Oldest first. No block is empty. */
+  #blocks: ChangeBlock[] = [];
+  /** A dropped block whose buffers have not been reused yet. */
+  #dropped: ChangeBlock | null = null;
   /**
-   * `#first` is the number of the oldest change, and `#next` is the number that the next change will get. They differ
-   * by at most `#capacity`.
+   * Changes are numbered consecutively. `#first` is the number of the oldest change, and `#next` is the number that the
+   * next change will get.
    */
   #first = 0;
   #next = 0;
-  /** Total bytes of the changes in the ring buffer, at most `#share * #maxBytes`. */
+  /** Total bytes of the changes in the blocks, at most `#share * #maxBytes`. */
   #bytes = 0;
-  /** Total bytes of the large changes in the ring buffer, and the limit on that total. */
+  /** Total bytes of the large changes in the blocks, and the limit on that total. */
   #largeBytes = 0;
   #maxLargeBytes = unreadLargeBytes;
   /**
-   * The buffer has all changes of the commands after this index. Changes of the commands up to and including this index
-   * may be missing.
+   * The blocks have all changes of the commands after this index. Changes of the commands up to and including this
+   * index may be missing.
    */
   #floor = 0;
-  /** The change number at which the command `#floor` starts. Valid only if one of its changes was dropped. */
-  #floorMark = 0;
   /** Sequence number of the current or last command. */
   #index = 0;
   /** The change number at which the command `#index` starts. */
@@ -165,11 +171,6 @@ export class WatchHistory implements StoreChanges {
     this.#maxArchiveBytes = options.maxArchiveBytes ??
       Math.min(thresholds.archiveBytes, (options.fitBytes ?? Infinity) / 64);
     this.#shardCount = options.shardCount;
-    this.#capacity = 1;
-    while (this.#capacity < Math.min(thresholds.firstCapacity, this.#maxEvents)) this.#capacity *= 2;
-    this.#indexes = new Float64Array(this.#capacity);
-    this.#keys = new Array(this.#capacity).fill("");
-    this.#entries = new Array(this.#capacity).fill(undefined);
   }
 
   /** Sequence number of the last command, or 0 if no command has been executed. */
@@ -179,7 +180,9 @@ export class WatchHistory implements StoreChanges {
 
   /** Clears the history, which then covers only the commands after `index`. */
   restart(index: number): void {
-    while (this.#first < this.#next) this.#clear(this.#first++ & (this.#capacity - 1));
+    this.#blocks = [];
+    this.#first = this.#next;
+    this.#bytes = this.#largeBytes = 0;
     this.#index = this.#floor = index;
     this.#archive = new WatchArchive(index);
     this.#mark = this.#next;
@@ -199,27 +202,37 @@ export class WatchHistory implements StoreChanges {
   end(): void {
     const { listener } = this;
     if (listener === null) return;
-    for (let at = Math.max(this.#mark, this.#first); at < this.#next; at++) {
-      listener.changed(this.#keys[at & (this.#capacity - 1)] ?? "", this.#index);
+    let left = this.#next - Math.max(this.#mark, this.#first);
+    for (let at = this.#blocks.length - 1; left > 0; at--) {
+      const block = this.#blocks[at] as ChangeBlock;
+      for (let slot = block.length - 1; slot >= block.first && left > 0; slot--, left--) {
+        listener.changed(block.keyAt(slot), this.#index);
+      }
     }
     const isDue = this.#unreportedChanges >= progressShare * this.#maxEvents ||
       this.#unreportedBytes >= progressShare * this.#share * this.#maxBytes;
-    if (isDue && listener.reportProgress()) this.#unreportedChanges = this.#unreportedBytes = 0;
+    if (!isDue) return;
+    this.#unreportedChanges = this.#unreportedBytes = 0;
+    listener.reportProgress();
   }
 
   /** See {@link StoreChanges}. */
   changed(key: string, entry: StoreEntry | undefined): void {
-    if (this.#next - this.#first === this.#capacity) this.#growOrDrop();
-    const slot = this.#next++ & (this.#capacity - 1);
-    this.#indexes[slot] = this.#index;
-    this.#keys[slot] = key;
-    this.#entries[slot] = entry;
+    const maxBytes = this.#share * this.#maxBytes;
+    let block = this.#blocks.at(-1);
+    if (block === undefined || block.length >= thresholds.blockChanges || block.addedBytes > blockShare * maxBytes) {
+      block?.seal();
+      this.#blocks.push(block = new ChangeBlock(this.#dropped));
+      this.#dropped = null;
+    }
     const bytes = changeBytes(key, entry);
-    this.#bytes += bytes;
-    if (bytes >= largeChangeBytes) this.#largeBytes += bytes;
+    block.push(this.#index, this.#next++ - this.#mark, key, entry, bytes);
+    this.#countBytes(bytes, 1);
     this.#unreportedChanges++;
     this.#unreportedBytes += bytes;
-    while (this.#bytes > this.#share * this.#maxBytes || this.#largeBytes > this.#maxLargeBytes) this.#drop();
+    while (
+      this.#next - this.#first > this.#maxEvents || this.#bytes > maxBytes || this.#largeBytes > this.#maxLargeBytes
+    ) this.#drop();
   }
 
   /** See {@link StoreChanges}. */
@@ -229,9 +242,11 @@ export class WatchHistory implements StoreChanges {
 
   /** See {@link StoreChanges}. */
   rollBack(count: number): void {
-    while (this.#next > count && this.#next > this.#first) {
-      const slot = --this.#next & (this.#capacity - 1);
-      this.#clear(slot);
+    for (; this.#next > Math.max(count, this.#first); this.#next--) {
+      const block = this.#blocks.at(-1) as ChangeBlock;
+      this.#countBytes(block.sizeAt(block.length - 1), -1);
+      block.pop();
+      if (block.length === block.first) this.#blocks.pop();
     }
     if (this.#next === count) return;
     this.#archive.rollBack({ index: this.#index, offset: count - this.#mark });
@@ -242,93 +257,72 @@ export class WatchHistory implements StoreChanges {
    * Reads up to `maxBytes` of changes, starting at a position. Returns at least one change if there is any, whatever
    * its size.
    */
-  read(selection: WatchSelection, from: WatchPosition, maxBytes: number): WatchReading {
+  read(selection: WatchSelection, start: WatchPosition, maxBytes: number): WatchReading {
     this.#maxLargeBytes = Infinity;
-    if (from.index > 1 && from.index <= this.foreignUpTo) {
+    if (start.index > 1 && start.index <= this.foreignUpTo) {
       return { kind: "compacted", firstIndex: Math.max(this.#floor, this.foreignUpTo) + 1 };
     }
+    const from = this.#searched.get(start) ?? start;
     const archived = from.index > this.#floor ? [] : this.#archive.read(selection, from);
     if (archived === null) return { kind: "compacted", firstIndex: this.#floor + 1 };
     const changes: KeyChange[] = [];
-    let bytes = 0;
-    /** Adds a change to the answer. Returns false if the answer is full. */
-    const add = (index: number, key: string, entry: StoreEntry | undefined): boolean => {
-      bytes += utf8Bytes(key) + (entry?.bytes ?? 0) + changeOverheadBytes;
-      if (changes.length === thresholds.answerChanges || (bytes > maxBytes && changes.length > 0)) return false;
-      changes.push({ index, key, version: entry?.version ?? 0, value: entry?.value ?? "" });
-      return true;
+    let answerBytes = 0;
+    /** Adds a change to the answer. If the answer is full, returns the answer instead. */
+    const add = ({ index, offset, key, version, value, bytes }: PlacedChange): WatchReading | null => {
+      answerBytes += utf8Bytes(key) + bytes + changeOverheadBytes;
+      if (changes.length === thresholds.answerChanges || (answerBytes > maxBytes && changes.length > 0)) {
+        return { kind: "changes", changes, index, offset, isAll: false };
+      }
+      changes.push({ index, key, version, value });
+      return null;
     };
-    for (const { index, offset, key, entry } of archived) {
-      if (!add(index, key, entry)) return { kind: "changes", changes, index, offset, isAll: false };
+    for (const change of archived) {
+      const full = add(change);
+      if (full !== null) return full;
     }
-    const start = from.index < this.#floor ? this.#first : this.#markOf(from.index) + from.offset;
-    for (let at = Math.max(start, this.#first); at < this.#next; at++) {
-      const slot = at & (this.#capacity - 1);
-      const key = this.#keys[slot] ?? "";
-      if (!selects(selection, key)) continue;
-      const index = this.#indexes[slot] ?? 0;
-      if (!add(index, key, this.#entries[slot])) {
-        return { kind: "changes", changes, index, offset: at - this.#markOf(index), isAll: false };
+    const blocks = this.#blocks;
+    const first = firstWhere(blocks.length, (at) => blocks[at]?.isBefore(blocks[at].length - 1, from) === false);
+    for (const block of blocks.slice(first)) {
+      for (const slot of block.find(selection, from)) {
+        const full = add(block.changeAt(slot));
+        if (full !== null) return full;
       }
     }
-    return { kind: "changes", changes, index: Math.max(from.index, this.#index + 1), offset: 0, isAll: true };
-  }
-
-  /**
-   * Returns the number of the first change made by the command `index` or a later one. `index` must be at least
-   * `#floor`.
-   */
-  #markOf(index: number): number {
-    if (index === this.#floor) return this.#floorMark;
-    let low = this.#first;
-    let high = this.#next;
-    while (low < high) {
-      const middle = low + Math.floor((high - low) / 2);
-      if ((this.#indexes[middle & (this.#capacity - 1)] ?? 0) < index) low = middle + 1;
-      else high = middle;
+    countWork();
+    const end = {
+      kind: "changes",
+      changes,
+      index: Math.max(from.index, this.#index + 1),
+      offset: 0,
+      isAll: true,
+    } as const;
+    if (changes.length === 0 && Object.is(selection, start) && first < blocks.length - 1) {
+      this.#searched.set(start, end);
     }
-    return low;
+    return end;
   }
 
   /** Moves the oldest change to the archive. */
   #drop(): void {
-    const isFromCurrentCommand = this.#first >= this.#mark;
-    const at = this.#first++;
-    const slot = at & (this.#capacity - 1);
+    const block = this.#blocks[0] as ChangeBlock;
+    const slot = block.first;
+    const key = block.keyAt(slot);
     // A command may make more changes than the history holds. `end` notifies watches only of the changes that are still
-    // in the buffer, so notify the watches of this key now.
-    if (isFromCurrentCommand) this.listener?.changed(this.#keys[slot] ?? "", this.#index);
-    const index = this.#indexes[slot] ?? 0;
-    if (index !== this.#floor) this.#floorMark = at;
-    this.#floor = index;
-    const change = { index, offset: at - this.#floorMark, key: this.#keys[slot] ?? "", entry: this.#entries[slot] };
-    this.#archive.add(change, this.#clusterTimeMs, this.#share * this.#maxArchiveBytes);
-    this.#clear(slot);
-  }
-
-  /** Empties a slot that holds a change. */
-  #clear(slot: number): void {
-    const bytes = changeBytes(this.#keys[slot] ?? "", this.#entries[slot]);
-    this.#bytes -= bytes;
-    if (bytes >= largeChangeBytes) this.#largeBytes -= bytes;
-    this.#keys[slot] = "";
-    this.#entries[slot] = undefined;
-  }
-
-  #growOrDrop(): void {
-    if (this.#capacity >= this.#maxEvents) return this.#drop();
-    const [indexes, keys, entries] = [this.#indexes, this.#keys, this.#entries];
-    const mask = this.#capacity - 1;
-    this.#capacity *= 2;
-    this.#indexes = new Float64Array(this.#capacity);
-    this.#keys = new Array(this.#capacity).fill("");
-    this.#entries = new Array(this.#capacity).fill(undefined);
-    for (let at = this.#first; at < this.#next; at++) {
-      const slot = at & (this.#capacity - 1);
-      this.#indexes[slot] = indexes[at & mask] ?? 0;
-      this.#keys[slot] = keys[at & mask] ?? "";
-      this.#entries[slot] = entries[at & mask];
+    // in the blocks, so notify the watches of this key now.
+    if (this.#first >= this.#mark) this.listener?.changed(key, this.#index);
+    this.#first++;
+    this.#floor = block.indexAt(slot);
+    if (!this.#archive.discards(key, this.#floor, this.#clusterTimeMs)) {
+      this.#archive.add(block.changeAt(slot), this.#share * this.#maxArchiveBytes);
     }
+    this.#countBytes(block.sizeAt(slot), -1);
+    block.shift();
+    if (block.first === block.length) this.#dropped = this.#blocks.shift() ?? null;
+  }
+
+  #countBytes(bytes: number, sign: 1 | -1): void {
+    this.#bytes += sign * bytes;
+    if (bytes >= largeChangeBytes) this.#largeBytes += sign * bytes;
   }
 }
 

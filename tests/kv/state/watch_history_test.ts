@@ -8,7 +8,10 @@ import {
 import type { Operation } from "../../../kv/operations/mod.ts";
 import type { KeyWrite } from "../../../kv/operations/transaction.ts";
 import { KvMachine } from "../../../kv/machine/machine.ts";
+import { measure } from "../../../kv/values.ts";
+import { SeededRandom } from "../../../raft/testing/mod.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
+import { setThresholds } from "../../support/thresholds.ts";
 import { restored, snapshotOf } from "../snapshots.ts";
 
 const everything = { isPrefix: true, key: "" };
@@ -190,4 +193,32 @@ Deno.test("WatchHistory: a node keeps a full-size history even if it has served 
   assertEquals(kept.map((options) => 1_001 - oldestOf(options)), [335, 335, 83, 10, 99]);
   // Large values are the exception: until a watch has read the history, the node keeps only a few of them.
   assertEquals([false, true].map((isWatched) => 1_001 - oldestOf({}, 1_000_000, isWatched)), [2, 33]);
+});
+
+Deno.test("WatchHistory: reads stay exact while blocks are joined, indexed, undone, dropped and reused", () => {
+  using _thresholds = setThresholds({ "kvWatches.blockChanges": 16 });
+  const random = new SeededRandom("blocks");
+  const history = new WatchHistory({ maxEvents: 100 });
+  const truth: KeyChange[] = [];
+  const record = (index: number): KeyChange[] =>
+    Array.from({ length: random.integer(5) }, () => {
+      const key = `${random.integer(6)}/${random.integer(6)}`;
+      const value = random.pick(["", `v${index}`, `é${index}`, "x".repeat(250 + index % 10), new Uint8Array([index])]);
+      history.changed(key, { value, version: index, ...measure(0, value) });
+      return { index, key, version: index, value };
+    });
+  for (let index = 1; index <= 400; index++) {
+    history.begin(index);
+    const { count } = history;
+    record(index);
+    history.rollBack(count);
+    truth.push(...record(index));
+    history.end();
+    for (let read = 0; read < 8; read++) {
+      const [isPrefix, first] = [random.chance(0.5), Math.max(1, index - random.integer(80))];
+      const selection = { isPrefix, key: `${random.integer(6)}/${isPrefix ? "" : random.integer(6)}` };
+      const expected = truth.filter((one) => one.index >= first && one.key.startsWith(selection.key));
+      assertEquals(changesOf(history.read(selection, { index: first, offset: 0 }, 1e6)), expected);
+    }
+  }
 });

@@ -1,4 +1,4 @@
-import { assertEquals } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { type WaitingWatch, WatchRegistry } from "../../../kv/state/watch_registry.ts";
 import { WatchHistory, type WatchReading, type WatchSelection } from "../../../kv/state/watches.ts";
 import type { KvAnswer } from "../../../kv/operations/answers.ts";
@@ -84,19 +84,42 @@ Deno.test("WatchRegistry: while other keys change, a watch gets a progress repor
   assertEquals(answerTo("quiet"), " then 17");
 });
 
-Deno.test("WatchRegistry: the more watches wait, the less often they get a progress report", async () => {
-  const { registry, clock, wait, change } = registryWith(1001, 4);
-  const waitingAfterChange = async (): Promise<number> => {
-    while (registry.size < 1001) wait("quiet", key("quiet"));
+Deno.test("WatchRegistry: progress reports go to one watch per millisecond, oldest first, however fast keys change", async () => {
+  const { registry, clock, wait, change, answerTo } = registryWith(100, 4);
+  for (let at = 0; at < 100; at++) wait(`w${at}`, key("quiet"));
+  for (let at = 0; at < 30; at++) {
     change("other");
-    await settle();
-    return registry.size;
-  };
-  assertEquals(await waitingAfterChange(), 0);
-  await clock.advance(99);
-  assertEquals(await waitingAfterChange(), 1001);
+    await clock.advance(1);
+  }
+  assertEquals([registry.size, answerTo("w31"), answerTo("w32")], [68, " then 2", "waits"]);
+  await clock.advance(70);
+  assertEquals([registry.size, answerTo("w99"), clock.pendingTimers], [0, " then 31", 0]);
+});
+
+Deno.test("WatchRegistry: thousands of watches neither time out together nor are answered in one turn", async () => {
+  const { registry, clock, wait, change } = registryWith(4_000);
+  for (let at = 0; at < 4_000; at++) wait("", key("a"));
+  for (let passedMs = 0; passedMs < 700; passedMs += 50) {
+    const before = registry.size;
+    await clock.advance(50);
+    assert(before - registry.size < 500, `${before - registry.size} timed out after ${passedMs} ms`);
+  }
+  const before = registry.size;
+  change("a");
+  await settle();
+  assertEquals(before - registry.size, 820);
   await clock.advance(1);
-  assertEquals(await waitingAfterChange(), 0);
+  assertEquals([registry.size, clock.pendingTimers], [0, 0]);
+});
+
+Deno.test("WatchRegistry: a cancelled watch gets no answer", async () => {
+  const { registry, clock, wait, change, answerTo } = registryWith();
+  const cancels: (() => void)[] = [];
+  for (const name of ["a", "b"]) wait(name, key(name), { onCancel: (cancel) => void cancels.push(cancel) });
+  change("a");
+  for (const cancel of [...cancels, ...cancels]) cancel();
+  await settle();
+  assertEquals([answerTo("a"), answerTo("b"), registry.size, clock.pendingTimers], ["waits", "waits", 0, 0]);
 });
 
 Deno.test("WatchRegistry: limits the number of watches, not counting watches of disconnected clients", async () => {

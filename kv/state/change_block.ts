@@ -1,0 +1,153 @@
+/**
+ * The storage of the watch history: consecutive changes, kept without an object per change.
+ *
+ * The history outlives the young generation of the heap, so the garbage collector would copy, mark and sweep each
+ * overwritten entry and value. A block therefore keeps numbers instead of entries, and once it is full, it moves its
+ * short values out of the heap. The next block reuses the buffers of the block that was dropped last.
+ *
+ * @module
+ */
+import { Buffer } from "node:buffer";
+import type { Value } from "../values.ts";
+import { firstWhere, KeyIndex, type WatchSelection } from "./key_index.ts";
+import type { StoreEntry } from "./store.ts";
+
+/** The position after the last change that was read. It is valid on every node. */
+export interface WatchPosition {
+  /** The sequence number of the command to resume from; the changes of all earlier commands have been read. */
+  readonly index: number;
+  /** The number of changes to skip in the command at `index`, including changes to keys that are not watched. */
+  readonly offset: number;
+}
+
+/** A change and its position. A read from that position starts with this change. */
+export interface PlacedChange extends WatchPosition, Pick<StoreEntry, "value" | "version" | "bytes"> {
+  readonly key: string;
+}
+
+/** Whether a position comes before another. */
+export function isBefore(left: WatchPosition, right: WatchPosition): boolean {
+  return left.index < right.index || (left.index === right.index && left.offset < right.offset);
+}
+
+/** Values up to this length are joined. A longer one costs more to copy than to collect. */
+const maxJoinedLength = 256;
+
+/** The places of a change's numbers. `size` is what the change counts for in the history's limit. */
+const [indexField, offsetField, versionField, bytesField, sizeField, fieldCount] = [0, 1, 2, 3, 4, 5];
+
+const encoder = new TextEncoder();
+
+/** Consecutive changes, addressed by their slot. */
+export class ChangeBlock {
+  /** The slot of the oldest change that has not been dropped. */
+  first = 0;
+  /** The total size of all changes that were added. */
+  addedBytes = 0;
+  readonly #keys = new KeyIndex();
+  #numbers: Float64Array;
+  /** A number stands for a value that starts at that position of `#joined`. */
+  readonly #values: (Value | number)[] = [];
+  #joined: Buffer;
+  #isSealed = false;
+
+  /** Takes over the buffers of `dropped`, which must not be used again. */
+  constructor(dropped: ChangeBlock | null) {
+    this.#numbers = dropped === null ? new Float64Array(fieldCount) : dropped.#numbers;
+    this.#joined = dropped === null ? Buffer.alloc(0) : dropped.#joined;
+  }
+
+  /** The number of slots, including those of dropped changes. */
+  get length(): number {
+    return this.#values.length;
+  }
+
+  /** Appends a change. `entry` is undefined if the key was deleted. */
+  push(index: number, offset: number, key: string, entry: StoreEntry | undefined, size: number): void {
+    this.#keys.keys.push(key);
+    const at = fieldCount * this.length;
+    if (at === this.#numbers.length) {
+      const grown = new Float64Array(2 * at);
+      grown.set(this.#numbers);
+      this.#numbers = grown;
+    }
+    const numbers = this.#numbers;
+    numbers[at + indexField] = index;
+    numbers[at + offsetField] = offset;
+    numbers[at + versionField] = entry?.version ?? 0;
+    numbers[at + bytesField] = entry?.bytes ?? 0;
+    numbers[at + sizeField] = size;
+    this.#values.push(entry?.value ?? "");
+    this.addedBytes += size;
+  }
+
+  /** Removes the newest change. */
+  pop(): void {
+    this.#values.pop();
+    this.#keys.truncate(this.length);
+  }
+
+  /** Drops the oldest change. Its key, and its value if that is joined, are freed with the block. */
+  shift(): void {
+    this.#values[this.first++] = "";
+  }
+
+  /** Joins the short ASCII values. */
+  seal(): void {
+    // A block is sealed again if a transaction was undone just after it had filled up.
+    if (this.#isSealed) return;
+    this.#isSealed = true;
+    const parts: string[] = [];
+    let length = 0;
+    for (let slot = this.first; slot < this.length; slot++) {
+      const value = this.#values[slot];
+      if (typeof value !== "string" || value.length > maxJoinedLength) continue;
+      if (value.length !== this.#number(slot, bytesField)) continue;
+      parts.push(value);
+      this.#values[slot] = length;
+      length += value.length;
+    }
+    if (length > this.#joined.length) this.#joined = Buffer.allocUnsafeSlow(length + (length >>> 4));
+    encoder.encodeInto(parts.join(""), this.#joined);
+  }
+
+  keyAt(slot: number): string {
+    return this.#keys.keys[slot] ?? "";
+  }
+
+  indexAt(slot: number): number {
+    return this.#number(slot, indexField);
+  }
+
+  sizeAt(slot: number): number {
+    return this.#number(slot, sizeField);
+  }
+
+  changeAt(slot: number): PlacedChange {
+    const [stored = "", bytes] = [this.#values[slot], this.#number(slot, bytesField)];
+    return {
+      index: this.indexAt(slot),
+      offset: this.#number(slot, offsetField),
+      key: this.keyAt(slot),
+      version: this.#number(slot, versionField),
+      value: typeof stored === "number" ? this.#joined.toString("latin1", stored, stored + bytes) : stored,
+      bytes,
+    };
+  }
+
+  /** Whether the change in a slot comes before a position. */
+  isBefore(slot: number, { index, offset }: WatchPosition): boolean {
+    const own = this.indexAt(slot);
+    return own < index || (own === index && this.#number(slot, offsetField) < offset);
+  }
+
+  /** Returns the slots of the selected keys' changes from a position on, in order. */
+  find(selection: WatchSelection, from: WatchPosition): readonly number[] {
+    const start = this.isBefore(0, from) ? firstWhere(this.length, (slot) => !this.isBefore(slot, from)) : 0;
+    return this.#keys.find(selection, Math.max(start, this.first));
+  }
+
+  #number(slot: number, field: number): number {
+    return this.#numbers[fieldCount * slot + field] ?? 0;
+  }
+}
