@@ -44,6 +44,7 @@
  * | putWithTtl | `[26, key, value, ttlMs]`; `ttlMs` is 1 ms to 3,650 days; since cluster version 7 | the key's new version |
  * | putIfVersionWithTtl | `[27, key, value, version, ttlMs]`; since cluster version 7 | the key's new version |
  * | expireKeys | `[28, limit]`; only the leader may propose it | the number of deleted keys |
+ * | pollLock | `[29, name, leaseMs]`; the leader logs it for the `acquireLock` of a client of release 0.1; since cluster version 8 | as `acquireLock` |
  * | idempotent | `[33, owner, id, fingerprint, retentionMs, usesReserve, isAttempt, [command]]`; see below; since cluster version 8 | the command's result, or `[12, record]` |
  * | expireIdempotencyKeys | `[34, limit]`; only the leader may propose it; since cluster version 8 | the number of removed idempotency keys |
  * | txn | `[35, [comparison, …], [step, …], [step, …], hasFallback]`; with `hasFallback`, an older cluster refuses it instead of raising its version; since cluster version 8 | `[10, succeeded, [result of a step, …]]` |
@@ -149,6 +150,7 @@ import {
   unwrapped,
 } from "./operations/mod.ts";
 import { isQuery, type KvQuery, queries } from "./operations/queries.ts";
+import { lockQueuesSince, pollingTurnsSince } from "./version.ts";
 import type { Protocol } from "../raft/service/served_machine.ts";
 import type { ServiceStatus } from "../raft/service/status.ts";
 import type { Token } from "../raft/service/tokens.ts";
@@ -164,6 +166,11 @@ export const kvProtocol: Protocol<Operation, Outcome, KvQuery, KvAnswer> = {
   // If it were part of a batch, the client would have to resend the rest of the batch to get the remaining results.
   isLong: (operation) => unwrapped(operation).kind === "deletePrefix" || returnsValue(operation),
   isUrgent: isRenewal,
+  isLongQuery: ({ kind }) => kind === "sizes" || kind === "leases",
+  commandFor: (operation, clientVersion, clusterVersion) =>
+    operation.kind === "acquireLock" && clientVersion < lockQueuesSince && clusterVersion >= pollingTurnsSince
+      ? { ...operation, kind: "pollLock" }
+      : operation,
   scopeOf,
   denialOf,
   sinceOf: (operation) => operations.sinceOf(operation),

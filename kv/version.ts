@@ -43,3 +43,12 @@ export const separateTtlsSince = 8;
  * Clients of this version understand the hint that leads them to that group.
  */
 export const gradualMovesSince = 8;
+
+/** A key's TTL keeps running while cluster time jumps, as it does after downtime; see `kv/state/expiries.ts`. */
+export const ttlsCountDowntimeSince = 8;
+
+/** The memory of locks, waiters and leases is limited; see `kv/state/memory.ts`. */
+export const coordinationQuotaSince = 8;
+
+/** Clients that poll for a lock get a turn in its queue; see `kv/state/locks.ts`. */
+export const pollingTurnsSince = 8;

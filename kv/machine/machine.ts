@@ -12,6 +12,7 @@ import { ExpiryTable } from "../state/expiries.ts";
 import { IdempotencyTable } from "../state/idempotency.ts";
 import { LeaseTable, type LeaseTableOptions } from "../state/leases.ts";
 import { LockTable, type LockTableOptions } from "../state/locks.ts";
+import type { ClusterSettings } from "../state/memory.ts";
 import { type Outcome, Store, type StoreOptions } from "../state/store.ts";
 import { WatchRegistry } from "../state/watch_registry.ts";
 import { WatchHistory, type WatchHistoryOptions } from "../state/watches.ts";
@@ -20,6 +21,10 @@ import { execute, type Operation } from "../operations/mod.ts";
 import { boundsOf } from "../operations/pages.ts";
 import { answerOf, type KvQuery, type ReadableState } from "../operations/queries.ts";
 import { kvProtocol } from "../protocol.ts";
+import { ttlsCountDowntimeSince } from "../version.ts";
+import { activityOf, type KvActivity } from "./activity.ts";
+import { KvPreflight } from "./preflight.ts";
+import { addedCountOf, ExpiryBudget, expiryOperationsOf, nextExpiryMsOf } from "./expiry.ts";
 import { withTtls } from "./leased_keys.ts";
 import { entriesIn, excerptSlices, ForeignStateError, SnapshotReader, snapshotSlices } from "./snapshot.ts";
 import { WaitingGrants } from "./waiting_grants.ts";
@@ -42,6 +47,8 @@ export type KvMachineOptions = StoreOptions & LockTableOptions & LeaseTableOptio
   readonly keepsStateInRestore?: boolean;
 };
 
+type MachineSettings = KvMachineOptions & { readonly cluster: ClusterSettings };
+
 const thresholds = defineThresholds("kvScrub", {
   /**
    * The number of keys to check for memory corruption at each checkpoint. A checkpoint occurs every 256 log entries,
@@ -55,22 +62,6 @@ const thresholds = defineThresholds("kvScrub", {
   bytes: { normal: 64 * 1024, tiny: 16 },
 });
 
-/** Maximum number of expired locks that the leader grants to their next waiters at a time. */
-const maxGrantsAtOnce = 1_000;
-
-const expiryThresholds = defineThresholds("kvExpiry", {
-  /** Maximum number of keys that a leader expires at a time. Other writes wait a few milliseconds for such a batch. */
-  keys: { normal: 500, tiny: 1 },
-});
-
-/**
- * How many more keys a leader may expire in the batch of commands that it is preparing. In a sharded store, all shards
- * of a replica group share one budget.
- */
-export class ExpiryBudget {
-  keys: number = expiryThresholds.keys;
-}
-
 /** The replicated state of a store. */
 export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvAnswer> {
   /** See {@link kvProtocol}. */
@@ -82,13 +73,18 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
   readonly history: WatchHistory;
   /** The queries that are waiting for changes or for locks. */
   readonly waiting: WaitingGrants;
+  /** See {@link ServedMachine}. */
+  readonly preflight: KvPreflight;
   /**
    * Called after each command and each restore. The argument is a lower bound on the next expiry time; see
    * {@link nextExpiryMs}.
    */
   onLeases: ((expiryMs: number) => void) | null = null;
-  readonly #options: KvMachineOptions;
+  readonly #options: MachineSettings;
   readonly #state: State;
+  readonly #watches: WatchRegistry;
+  /** Unused in a shard, whose group supplies the {@link ClusterSettings}. */
+  #clusterVersion = 0;
   /** The statistics from just before {@link discard}. They are reported until the restore has finished. */
   #discardedFigures: ReturnType<KvMachine["figures"]> | null = null;
   #restoredBytes = 0;
@@ -96,12 +92,18 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
 
   /** Creates an empty store. */
   constructor(options: KvMachineOptions = {}) {
-    this.#options = options;
+    const own: ClusterSettings = {
+      clusterVersion: () => this.#clusterVersion,
+      quotaBytes: () => this.#state.store.quotaBytes,
+    };
+    this.#options = { cluster: own, ...options };
     this.history = new WatchHistory(options);
-    this.#state = new State(this.history, options);
+    this.#state = new State(this.history, this.#options);
     this.#connectStore();
     const { clock = realClock } = options;
-    this.waiting = new WaitingGrants(this.#state, clock, new WaitingWatches(this.history, clock));
+    this.#watches = new WatchRegistry({ history: this.history, clock });
+    this.waiting = new WaitingGrants(this.#state, clock, new WaitingWatches(this.history, this.#watches));
+    this.preflight = new KvPreflight(this.#state);
   }
 
   /** Replaces the clock. The local clock may be wrong, so a running node uses its `ClusterClock` instead. */
@@ -142,15 +144,27 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
   }
 
   /**
-   * Postpones the expiry of locks, leases and keys, because cluster time has jumped by `byMs`. Keys of `Deno.openKv`
-   * are exempt, because they expire at a wall-clock time.
+   * Postpones the expiry of locks and leases, because cluster time has jumped by `byMs`. Keys with a TTL and
+   * keys of `Deno.openKv` expire at a wall-clock time; see `kv/state/expiries.ts`.
    */
   postpone(byMs: number): void {
     const state = this.#state;
     state.clusterTimeMs += byMs;
     state.locks.postpone(byMs);
     state.leases.postpone(byMs);
-    state.expiries.postpone(byMs);
+    if (state.clusterVersion < ttlsCountDowntimeSince) state.expiries.postpone(byMs);
+  }
+
+  /** See {@link ServedMachine}. Without this, an idle shard would report remaining times as of its last command. */
+  timeAdvanced(clusterTimeMs: number): void {
+    if (this.#state.clusterVersion < ttlsCountDowntimeSince) return;
+    this.#state.clusterTimeMs = clusterTimeMs;
+    this.#state.noteApplied();
+  }
+
+  /** See {@link ServedMachine}. */
+  usesVersion(clusterVersion: number): void {
+    this.#clusterVersion = clusterVersion;
   }
 
   /**
@@ -226,6 +240,11 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
     };
   }
 
+  /** See {@link ServedMachine}. */
+  activity(): KvActivity {
+    return activityOf(this.#state, this.#watches.size);
+  }
+
   /**
    * Returns a snapshot of the current state, without expired locks. The duration of this call does not depend on the
    * number of keys, because the slices are encoded lazily.
@@ -256,9 +275,9 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
    */
   excerpt(query: KvQuery): Iterable<Uint8Array> | null {
     if (query.kind !== "range") return null;
-    const { store, leases, expiries, table, nowMs } = this.#state;
+    const { store, leases, expiries, table, ttlNowMs } = this.#state;
     const [from, until] = boundsOf(query);
-    const slices = excerptSlices(store.singlePass(from, until), leases.freeze(), expiries.freeze(), nowMs);
+    const slices = excerptSlices(store.singlePass(from, until), leases.freeze(), expiries.freeze(), ttlNowMs);
     return table.size === 0 || from !== "" || until !== undefined ? slices : concatenated(slices, tableSlices(table));
   }
 
@@ -301,36 +320,17 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
    * expires.
    */
   nextExpiryMs(nowMs: number): number {
-    const { expiries, idempotency } = this.#state;
-    return Math.min(this.#nextLeaseExpiryMs(nowMs), expiries.nextExpiryMs(nowMs), idempotency.nextSweepMs);
+    return nextExpiryMsOf(this.#state, nowMs);
   }
 
-  /** Like {@link nextExpiryMs}, but only for what `expireLeases` handles: leases, locks and keys of `Deno.openKv`. */
-  #nextLeaseExpiryMs(nowMs: number): number {
-    const { leases, locks, table, clusterTimeMs } = this.#state;
-    return Math.min(leases.nextExpiryMs(nowMs), locks.nextExpiryMs(nowMs, clusterTimeMs), table.nextExpiryMs);
+  /** See {@link addedCountOf}. */
+  get addedCount(): number {
+    return addedCountOf(this.#state);
   }
 
-  /**
-   * Returns the operations for the leader to propose once {@link nextExpiryMs} is reached. Reduces `budget` by the
-   * number of keys that these operations expire. A lock without waiters needs no operation of its own: it is free once
-   * any command advances cluster time past its expiry. `expireLeases` serves as that command, because every cluster
-   * version supports it.
-   */
+  /** Returns the operations for the leader to propose once {@link nextExpiryMs} is reached; see `expiry.ts`. */
   expiryOperations(nowMs: number, budget: ExpiryBudget = new ExpiryBudget()): Operation[] {
-    const { expiries } = this.#state;
-    const limit = expiries.expired(nowMs, budget.keys).length;
-    budget.keys -= limit;
-    const operations: Operation[] = limit === 0 ? [] : [{ kind: "expireKeys", limit }];
-    if (this.#state.idempotency.nextSweepMs <= nowMs) {
-      operations.push({ kind: "expireIdempotencyKeys", limit: expiryThresholds.keys });
-    }
-    if (expiries.nextExpiryMs(nowMs) <= nowMs && this.#nextLeaseExpiryMs(nowMs) > nowMs) return operations;
-    operations.push({ kind: "expireLeases" });
-    for (const name of this.#state.locks.grantable(nowMs)) {
-      if (operations.push({ kind: "grantLock", name }) > maxGrantsAtOnce) break;
-    }
-    return operations;
+    return expiryOperationsOf(this.#state, nowMs, budget);
   }
 
   /** Connects a new store to the history, and to the tables whose memory also counts towards the quota. */
@@ -371,12 +371,20 @@ class State implements ReadableState {
    */
   #appliedAtMs = 0;
 
-  constructor(history: WatchHistory, options: KvMachineOptions) {
+  readonly #cluster: ClusterSettings;
+
+  constructor(history: WatchHistory, options: MachineSettings) {
     this.history = history;
+    this.#cluster = options.cluster;
     this.clock = options.clock;
     this.store = new Store(options);
     this.locks = new LockTable(options);
     this.leases = new LeaseTable(options);
+  }
+
+  /** The cluster version under which commands run. */
+  get clusterVersion(): number {
+    return this.#cluster.clusterVersion();
   }
 
   noteApplied(): void {
@@ -388,6 +396,11 @@ class State implements ReadableState {
     const measuredMs = this.clusterTimeMs + Math.floor(this.clock.monotonicMs() - this.#appliedAtMs);
     return Math.max(this.clusterTimeMs, Math.min(measuredMs, this.clock.wallMs()));
   }
+
+  get ttlNowMs(): number {
+    if (this.clusterVersion < ttlsCountDowntimeSince) return this.nowMs;
+    return Math.max(this.clusterTimeMs, this.clock?.wallMs() ?? 0);
+  }
 }
 
 /** Holds watches until they have changes to report. */
@@ -395,9 +408,9 @@ class WaitingWatches implements Waiting<KvQuery, KvAnswer> {
   readonly #history: WatchHistory;
   readonly #registry: WatchRegistry;
 
-  constructor(history: WatchHistory, clock: Clock) {
+  constructor(history: WatchHistory, registry: WatchRegistry) {
     this.#history = history;
-    this.#registry = new WatchRegistry({ history, clock });
+    this.#registry = registry;
   }
 
   look(query: KvQuery): KvAnswer | null {
@@ -454,20 +467,21 @@ export async function contentsOf({ info, chunks }: Backup): Promise<BackupConten
  * Streams the keys and values of a backup in key order, without keeping them in memory. Only keys that start with
  * `prefix` are included. Afterwards, calls `onOpenKvEntry` for each key that was written through `Deno.openKv`. Throws
  * if the backup belongs to a different state machine. With `ttls`, the backup is read twice, and expiring keys have
- * `ttlMs`.
+ * `ttlMs`: what remains at the wall-clock time `nowMs`, at least 1. The default is the time of the backup.
  */
 export async function* entriesOf(
   { chunks }: Backup,
-  { prefix = "", ttls = false, onOpenKvEntry }: {
+  { prefix = "", ttls = false, nowMs = 0, onOpenKvEntry }: {
     readonly prefix?: string;
     readonly ttls?: boolean;
+    readonly nowMs?: number;
     readonly onOpenKvEntry?: (entry: OpenKvEntry) => void;
   } = {},
 ): AsyncGenerator<SnapshotEntry> {
   const slices = async function* (): AsyncGenerator<Uint8Array> {
     yield* innerSlices((await openSnapshot(chunks())).chunks);
   };
-  const entries = entriesIn(slices(), onOpenKvEntry, ttls);
+  const entries = entriesIn(slices(), onOpenKvEntry, ttls, nowMs);
   for await (const entry of ttls ? withTtls(entries, slices()) : entries) {
     if (entry.key.startsWith(prefix)) yield entry;
   }

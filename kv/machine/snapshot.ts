@@ -274,12 +274,14 @@ export class ForeignStateError extends ShapeError {
  * Streams the entries of a snapshot in key order, without building a store. Afterwards, calls `onOpenKvEntry` for each
  * entry of the `Deno.openKv` table. Throws a {@link ForeignStateError} for a snapshot of a different state machine.
  * With `hasTtls`, keys that expire get a `ttlMs`. In a full snapshot, however, keys with a lease get no `ttlMs`,
- * because the leases come only after the entries. `leased_keys.ts` adds the TTLs of those keys.
+ * because the leases come only after the entries. `leased_keys.ts` adds the TTLs of those keys. A full snapshot's
+ * TTLs count from `nowMs`, or from the snapshot's time if that is later.
  */
 export async function* entriesIn(
   chunks: AsyncIterable<Uint8Array>,
   onOpenKvEntry: (entry: OpenKvEntry) => void = () => {},
   hasTtls = false,
+  nowMs = 0,
 ): AsyncGenerator<SnapshotEntry> {
   let entries: SnapshotEntry[] = [];
   /** In a partial snapshot: the TTLs of the keys in the next entry frame. */
@@ -300,7 +302,9 @@ export async function* entriesIn(
       for (let at = 0; at + 1 < items.length; at += 2) ttlsMs.set(String(items[at]), Number(items[at + 1]));
     }
     if (kind === expiriesFrame && hasTtls) {
-      remainingMs = expiriesFrom(fields).map((atMs) => atMs === 0 ? 0 : remainingMsOf(atMs, Number(timeMs)));
+      remainingMs = expiriesFrom(fields).map((atMs) =>
+        atMs === 0 ? 0 : remainingMsOf(atMs, Math.max(nowMs, Number(timeMs)))
+      );
     }
     if (kind !== entriesFrame) return;
     const items = arrayFrom(fields, "a snapshot frame");

@@ -210,7 +210,7 @@ export const rename: OperationDefinition<Rename> = {
     if (entry === undefined) return { kind: "noKey" };
     if (it.to === it.key) return entry.version;
     const lifetime = lifetimeOf(state, it.key);
-    const outcome = store.put(it.to, entry.value, bytesToSet(state, it.to, lifetime));
+    const outcome = store.putEntry(it.to, entry, bytesToSet(state, it.to, lifetime));
     if (typeof outcome !== "number") return outcome;
     store.delete(it.key);
     setLifetime(state, it.key, permanent);

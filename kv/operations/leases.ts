@@ -12,6 +12,9 @@ const ttlMs: IntegerLimits = { name: "ttlMs", least: minTtlMs, most: maxTtlMs };
 
 const unknownLease: NumericOutcome = { kind: "failed", reason: "unknownLease" };
 
+/** Maximum number of expired locks and waiters that `expireLeases` removes. Results do not depend on it. */
+export const sweptLocksPerCommand = 500;
+
 /** Grants a lease. Returns its id. */
 interface GrantLease {
   readonly kind: "grantLease";
@@ -92,6 +95,7 @@ export const expireLeases: OperationDefinition<ExpireLeases> = {
   verb: "expire leases",
   fields: () => ({ kind: "expireLeases" }),
   apply(state, _it, { clusterTimeMs }) {
+    state.locks.sweep(clusterTimeMs, sweptLocksPerCommand);
     const keys = state.leases.expire(clusterTimeMs);
     for (const key of keys) state.store.delete(key);
     return keys.length + state.table.deleteExpired(clusterTimeMs);

@@ -4,7 +4,7 @@
  * @module
  */
 import { maxLeaseMs, minLeaseMs } from "../limits.ts";
-import { lockQueuesSince } from "../version.ts";
+import { lockQueuesSince, pollingTurnsSince } from "../version.ts";
 import { lockName, type OperationDefinition, ticket, token } from "./operation.ts";
 import type { IntegerLimits } from "../../raft/encoding/fields.ts";
 
@@ -33,6 +33,29 @@ export const acquireLock: OperationDefinition<AcquireLock> = {
     leaseMs: io.integer(it.leaseMs, leaseMs),
   }),
   apply: ({ locks }, it, { sequence, clusterTimeMs }) => locks.acquire(it.name, it.leaseMs, sequence, clusterTimeMs),
+};
+
+/**
+ * Like {@link AcquireLock}, for a client that knows no lock queues. The leader logs it in place of such a client's
+ * `acquireLock`; see invariant 7 in `kv/state/locks.ts`.
+ */
+interface PollLock extends Omit<AcquireLock, "kind"> {
+  readonly kind: "pollLock";
+}
+
+/** See {@link PollLock}. */
+export const pollLock: OperationDefinition<PollLock> = {
+  ...acquireLock,
+  kind: "pollLock",
+  code: 29,
+  since: pollingTurnsSince,
+  leaderOnly: true,
+  fields: (io, it) => ({
+    kind: "pollLock",
+    name: io.text(it.name, lockName),
+    leaseMs: io.integer(it.leaseMs, leaseMs),
+  }),
+  apply: ({ locks }, it, { sequence, clusterTimeMs }) => locks.poll(it.name, it.leaseMs, sequence, clusterTimeMs),
 };
 
 /** Renews a lock's lease. Returns 0. */

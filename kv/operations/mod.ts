@@ -12,7 +12,16 @@ import { connectWrite } from "./connect.ts";
 import { expireIdempotencyKeys, type Idempotent, idempotentOf } from "./idempotent.ts";
 import { append, deleteKey, deletePrefix, increment, put, putIfVersion, putWithLease, rename } from "./keys.ts";
 import { expireLeases, grantLease, keepLeaseAlive, revokeLease } from "./leases.ts";
-import { acquireLock, dequeueLock, enqueueLock, grantLock, releaseLock, renewLock, renewLockWaiter } from "./locks.ts";
+import {
+  acquireLock,
+  dequeueLock,
+  enqueueLock,
+  grantLock,
+  pollLock,
+  releaseLock,
+  renewLock,
+  renewLockWaiter,
+} from "./locks.ts";
 import { describe, type KvState, type OperationDefinition } from "./operation.ts";
 import { expire, incrementWithTtl, persist, putKeepingTtl } from "./separate_ttl.ts";
 import { countMemory, keepVersions, setQuota } from "./settings.ts";
@@ -43,6 +52,7 @@ const all = {
   expireIdempotencyKeys,
   rename,
   acquireLock,
+  pollLock,
   renewLock,
   releaseLock,
   enqueueLock,
@@ -103,8 +113,14 @@ export function scopeOfOperation(operation: Operation): readonly string[] {
     return inner === undefined ? noKeys : scopeOfOperation(inner);
   }
   const scope = byKind.get(operation.kind)?.scope;
+  // A lease belongs to whoever granted it, so a token must cover all keys to attach one.
+  if (usesLease(operation) || stepsOf(operation).some(usesLease)) return [""];
   if (scope === "keys") return operations.keysOf(operation);
   return scope === "prefix" && "prefix" in operation ? [operation.prefix, ...operations.keysOf(operation)] : [];
+}
+
+function usesLease({ kind }: { readonly kind: string }): boolean {
+  return kind === "putWithLease";
 }
 
 const returningValues = new Set(operationDefinitions.filter((one) => one.maxResultBytes > 0).map(({ kind }) => kind));

@@ -27,6 +27,7 @@ import { boundsOf, type KeySelection, type ListSelection, type PageSelection, re
 import { type Definition, type ItemOf, type ListLimits, OneOf, record } from "../../raft/encoding/shape.ts";
 import { type IntegerLimits, maxCounter, type TextLimits, utf8Bytes } from "../../raft/encoding/fields.ts";
 import { defineThresholds } from "../../raft/ports/thresholds.ts";
+import { countWork } from "../../raft/ports/work.ts";
 
 const thresholds = defineThresholds("kvQueries", {
   /** Maximum bytes of keys and values in a page of a range. A page always has at least one entry, whatever its size. */
@@ -50,6 +51,10 @@ export interface ReadableState extends KvState {
    * leader may still accept a renewal of the lease.
    */
   readonly nowMs: number;
+  /**
+   * The current time for keys with a TTL. It follows the wall clock, if the cluster version lets TTLs count downtime.
+   */
+  readonly ttlNowMs: number;
 }
 
 /** The definition of a query. */
@@ -107,8 +112,10 @@ const ttl: QueryDefinition<TtlQuery> = {
   code: 11,
   verb: "get the TTL of",
   fields: (io, it) => ({ kind: "ttl", key: io.text(it.key, key) }),
-  answer({ expiries, leases, nowMs }, it) {
-    const expiresAtMs = leases.holderOf(it.key)?.expiresAtMs ?? expiries.expiryOf(it.key);
+  answer(state, it) {
+    const lease = state.leases.holderOf(it.key);
+    const expiresAtMs = lease?.expiresAtMs ?? state.expiries.expiryOf(it.key);
+    const nowMs = lease === undefined ? state.ttlNowMs : state.nowMs;
     return { kind: "ttl", remainingMs: expiresAtMs === 0 ? 0 : remainingMsOf(expiresAtMs, nowMs) };
   },
 };
@@ -154,7 +161,7 @@ const rangeWithTtls: QueryDefinition<RangeWithTtlsQuery> = {
   fields: (io, it) => ({ ...range.fields(io, { ...it, kind: "range" }), kind: "rangeWithTtls" }),
   answer(state, it) {
     const page = pageOf(state, { ...it, kind: "range" });
-    const { nowMs } = state;
+    const nowMs = state.ttlNowMs;
     const entries = page.entries.map((entry) => ({ ...entry, ttlMs: exportedTtlMs(state, entry.key, nowMs) }));
     return { ...page, kind: "rangeWithTtls", entries };
   },
@@ -409,7 +416,9 @@ export function queryText(query: KvQuery): string {
 }
 
 function pageOf({ store, history }: ReadableState, query: RangeQuery): RangeAnswer {
-  return { kind: "range", ...readPage(store, query, thresholds.pageBytes), index: history.index };
+  const page = readPage(store, query, thresholds.pageBytes);
+  countWork(page.entries.length);
+  return { kind: "range", ...page, index: history.index };
 }
 
 function sizesOf({ store }: ReadableState, { prefix, separators, cursor }: SizesQuery): KvAnswer {

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { ExpiryBudget } from "../machine/expiry.ts";
 import type { Clock, Timer } from "../../raft/ports/clock.ts";
 
 /** Maximum interval between two checks, in milliseconds. A maximum is needed because wall clocks can jump. */
@@ -13,18 +14,20 @@ const overdueIntervalMs = 50;
 /** Pause between two batches of proposals, in milliseconds, when one batch cannot remove all expired items. */
 const backlogIntervalMs = 1;
 /**
- * Maximum time between two log entries, in milliseconds, while any lease, lock or TTL exists. After a restart, a node
- * cannot tell how much time has passed since the last entry, so leases are in effect extended by that time. To limit
- * the extension, an idle leader writes an entry at this interval. A restart then extends a lease by at most this
- * interval plus the downtime.
+ * A node that has restarted cannot tell how much time passed between the last log entry and its start. If it becomes
+ * the leader, locks and leases are in effect extended by that time. So while anything can expire, an idle leader logs
+ * the time before it stops, and also at intervals: this fraction of the time to the next expiry, within these limits.
  */
-const checkpointMs = 60_000;
+const checkpoints = { share: 1 / 30, minMs: 1_000, maxMs: 60_000 };
+/** How long a stopping leader waits for its last entry, in milliseconds. */
+const lastEntryTimeoutMs = 250;
 
 interface LeaseExpirerOptions {
   /** The state machine with the leases. */
   readonly machine: {
     onLeases: ((expiryMs: number) => void) | null;
     nextExpiryMs(nowMs: number): number;
+    readonly addedCount: number;
   };
   /** The node, and the cluster time of its last applied entry. */
   readonly service: {
@@ -32,7 +35,7 @@ interface LeaseExpirerOptions {
     readonly clusterTimeMs: number;
   };
   /** Proposes the machine's `expiryOperations`. Calls `onSettled` once, whatever the outcome. */
-  readonly propose: (nowMs: number, onSettled: () => void) => void;
+  readonly propose: (nowMs: number, budget: ExpiryBudget, onSettled: () => void) => void;
   readonly clock: Clock;
 }
 
@@ -41,7 +44,7 @@ interface LeaseExpirerOptions {
  * proposes `expireLeases` or `expireKeys`. It also proposes `grantLock` for each expired lock that has waiters. The
  * cluster time at execution determines what has expired, so a proposal is harmless even if it is early, is duplicated
  * or comes from a former leader. Only one batch of these proposals is in flight at a time, so a client's write waits
- * behind at most one batch.
+ * behind at most one batch. {@link ExpiryBudget} sizes the batches.
  *
  * The timer runs on every member, since any member may be the leader when the timer fires. The timer is stopped while
  * nothing can expire.
@@ -53,6 +56,8 @@ export class LeaseExpirer {
   #checkAtMs = Infinity;
   /** Whether a proposal from this member is in flight. */
   #isProposing = false;
+  /** When the last batch was proposed, if it has left a backlog. */
+  #backlog: { readonly addedCount: number; readonly monotonicMs: number } | null = null;
   #isClosed = false;
 
   /** Starts immediately. */
@@ -64,12 +69,25 @@ export class LeaseExpirer {
     this.#check();
   }
 
-  /** Stops the task. */
-  close(): void {
+  /** Stops the task. A leader first logs the time; see {@link checkpoints}. */
+  async close(): Promise<void> {
+    const { machine, propose, clock } = this.#options;
+    const isNeeded = !this.#isClosed && this.#leads && machine.nextExpiryMs(this.#nowMs) < Infinity;
     this.#isClosed = true;
-    this.#options.machine.onLeases = null;
+    machine.onLeases = null;
     this.#timer?.cancel();
     this.#timer = null;
+    if (!isNeeded) return;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const timeout = clock.after(lastEntryTimeoutMs, resolve);
+    propose(this.#nowMs, new ExpiryBudget(), resolve);
+    await promise;
+    timeout.cancel();
+  }
+
+  get #leads(): boolean {
+    const { node } = this.#options.service;
+    return node.state === "running" && node.leader === node.id;
   }
 
   /** The cluster time that this member would assign to a new entry. */
@@ -86,8 +104,10 @@ export class LeaseExpirer {
     const nowMs = this.#nowMs;
     const expiryMs = machine.nextExpiryMs(nowMs);
     if (expiryMs === Infinity) return;
-    const isDue = nowMs >= Math.min(expiryMs, service.clusterTimeMs + checkpointMs);
-    if (isDue && service.node.leader === service.node.id) this.#propose(nowMs);
+    const { share, minMs, maxMs } = checkpoints;
+    const checkpointMs = service.clusterTimeMs + Math.max(minMs, Math.min(share * (expiryMs - nowMs), maxMs));
+    if (nowMs >= Math.min(expiryMs, checkpointMs) && this.#leads) this.#propose(nowMs);
+    else this.#backlog = null;
     this.#schedule(expiryMs, nowMs);
   }
 
@@ -104,21 +124,30 @@ export class LeaseExpirer {
   #propose(nowMs: number): void {
     if (this.#isProposing) return;
     this.#isProposing = true;
-    this.#options.propose(nowMs, () => {
+    const { machine, clock, propose } = this.#options;
+    const start = { addedCount: machine.addedCount, monotonicMs: clock.monotonicMs() };
+    const previous = this.#backlog ?? start;
+    // The count falls when a snapshot is restored or a shard leaves.
+    const added = Math.max(0, start.addedCount - previous.addedCount);
+    propose(nowMs, new ExpiryBudget({ added, tookMs: start.monotonicMs - previous.monotonicMs }), () => {
       this.#isProposing = false;
-      this.#continueBacklog(nowMs);
+      this.#backlog = this.#continueBacklog(nowMs) ? start : null;
     });
   }
 
-  /** Schedules another batch if some items had expired by `proposedAtMs` and the last batch did not remove them. */
-  #continueBacklog(proposedAtMs: number): void {
+  /**
+   * Schedules another batch, and returns true, if some items had expired by `proposedAtMs` and the last batch did not
+   * remove them.
+   */
+  #continueBacklog(proposedAtMs: number): boolean {
     const { machine, service, clock } = this.#options;
     // If the log has not advanced, the proposal has failed. Leave the retry to the regular, slower timer.
-    if (this.#isClosed || service.clusterTimeMs < proposedAtMs) return;
-    if (machine.nextExpiryMs(proposedAtMs) > proposedAtMs) return;
+    if (this.#isClosed || service.clusterTimeMs < proposedAtMs) return false;
+    if (machine.nextExpiryMs(proposedAtMs) > proposedAtMs) return false;
     this.#checkAtMs = -Infinity;
     this.#timer?.cancel();
     this.#timer = clock.after(backlogIntervalMs, () => this.#check());
+    return true;
   }
 }
 

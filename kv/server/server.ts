@@ -130,7 +130,7 @@ export async function startKvService(
     machine,
     service,
     clock,
-    propose: (nowMs, onSettled) => proposeAll(machine.expiryOperations(nowMs), propose, onSettled),
+    propose: (nowMs, budget, onSettled) => proposeAll(machine.expiryOperations(nowMs, budget), propose, onSettled),
   });
   const tasks: BackgroundTask[] = [versions, quota, accounting, expirer];
   if (backups !== undefined) tasks.push(new BackupScheduler(backups, options, service));

@@ -4,9 +4,8 @@
  * Invariants:
  * 1. **Only the log deletes a key.** A key stays readable and writable until an `expireKeys` command deletes it, so
  *    reads, transactions and watches agree on when it was deleted. A key may therefore outlive its TTL.
- * 2. **No key is deleted early.** A command deletes only keys whose expiry time has been reached in cluster time.
- *    (Cluster time is the timestamp that log entries carry.) When cluster time jumps forward, all expiry times in this
- *    table are postponed by the size of the jump. Leases are postponed in the same way.
+ * 2. **A TTL ends at a cluster time**, the wall-clock timestamp that log entries carry, so downtime counts. Before
+ *    cluster version 8, a jump of cluster time postpones all expiry times, as it does for leases.
  * 3. **A key in this table exists, and has no lease.** Every operation that deletes a key or replaces its value also
  *    removes or replaces its expiry time (`kv/operations/lifetime.ts`). So an old TTL never deletes a new value.
  *    `append` and `increment` keep the TTL.
@@ -18,8 +17,13 @@
  *
  * @module
  */
+import { endOfPrefix } from "../values.ts";
+import { Deadlines } from "./deadlines.ts";
 import { expiryMemory } from "./memory.ts";
 import { OrderedMap } from "../../raft/collections/ordered_map.ts";
+
+/** Maximum number of keys that {@link ExpiryTable.mayHaveExpired} visits. */
+const maxCheckedKeys = 16;
 
 /** An immutable view of an {@link ExpiryTable}. */
 export interface FrozenExpiries {
@@ -29,40 +33,19 @@ export interface FrozenExpiries {
   expiryOf(key: string): number;
 }
 
-/**
- * Number of characters that encode the time at the start of a {@link queueEntry}. Each character has a code below 256,
- * so that V8 can store the string with one byte per character.
- */
-const timeLength = 7;
-
-/** Returns a string that sorts by time, then by key. */
-function queueEntry(storedMs: number, key: string): string {
-  const [high, low] = [Math.floor(storedMs / 2 ** 24), storedMs % 2 ** 24];
-  const byte = 0xff;
-  return String.fromCharCode(
-    high >>> 24,
-    high >>> 16 & byte,
-    high >>> 8 & byte,
-    high & byte,
-    low >>> 16,
-    low >>> 8 & byte,
-    low & byte,
-  ) + key;
-}
-
 /** The keys that have a TTL. */
 export class ExpiryTable {
+  /** How often a key was given a TTL. It paces the leader's cleanup, and is not replicated. */
+  addedCount = 0;
   /** Maps each key to its *stored time*, which is its expiry time minus `#offsetMs`. */
   readonly #byKey = new OrderedMap<number>();
-  /** Maps the {@link queueEntry} of each key to its stored time. */
-  readonly #queue = new OrderedMap<number>();
+  /** The keys by stored time. */
+  readonly #queue = new Deadlines();
   /**
    * A key expires at its stored time plus this offset. The offset is the sum of the jumps passed to {@link postpone},
    * so it never exceeds cluster time. Stored times are therefore positive.
    */
   #offsetMs = 0;
-  /** A lower bound on the earliest stored time. */
-  #firstStoredMs = Infinity;
   #memoryBytes = 0;
 
   /** Number of keys that have a TTL. */
@@ -86,24 +69,29 @@ export class ExpiryTable {
     const storedMs = expiresAtMs - this.#offsetMs;
     const beforeMs = expiresAtMs === 0 ? this.#byKey.delete(key) : this.#byKey.set(key, storedMs);
     if (beforeMs !== undefined) {
-      this.#queue.delete(queueEntry(beforeMs, key));
+      this.#queue.delete(beforeMs, key);
       this.#memoryBytes -= expiryMemory(key);
     }
     if (expiresAtMs === 0) return;
-    this.#queue.set(queueEntry(storedMs, key), storedMs);
+    this.#queue.add(storedMs, key, true);
     this.#memoryBytes += expiryMemory(key);
-    this.#firstStoredMs = Math.min(this.#firstStoredMs, storedMs);
+    this.addedCount++;
   }
 
   /** Returns the first `limit` keys that have expired by this cluster time, earliest first. */
   expired(nowMs: number, limit: number): string[] {
-    const keys: string[] = [];
-    if (nowMs < this.#firstStoredMs + this.#offsetMs) return keys;
-    for (const [entry, storedMs] of this.#queue.range()) {
-      if (keys.length >= limit || nowMs < storedMs + this.#offsetMs) break;
-      keys.push(entry.slice(timeLength));
-    }
-    return keys;
+    return this.#queue.due(nowMs - this.#offsetMs).take(limit).map(([key]) => key).toArray();
+  }
+
+  /** Returns whether a key with this prefix has expired by this cluster time, or there are too many to check. */
+  mayHaveExpired(prefix: string, nowMs: number): boolean {
+    return Iterator.from(this.#byKey.range(prefix, endOfPrefix(prefix)))
+      .some(([, storedMs], checked) => checked === maxCheckedKeys || storedMs + this.#offsetMs <= nowMs);
+  }
+
+  /** Returns the number of keys that have expired by this cluster time. */
+  countExpired(nowMs: number): number {
+    return this.#queue.countDue(nowMs - this.#offsetMs);
   }
 
   /**
@@ -111,11 +99,7 @@ export class ExpiryTable {
    * earlier, it is exact: a key has expired at that time.
    */
   nextExpiryMs(nowMs: number): number {
-    if (nowMs >= this.#firstStoredMs + this.#offsetMs) {
-      const [first] = this.#queue.range();
-      this.#firstStoredMs = first?.[1] ?? Infinity;
-    }
-    return this.#firstStoredMs + this.#offsetMs;
+    return this.#queue.nextMs(nowMs - this.#offsetMs) + this.#offsetMs;
   }
 
   /** Moves every expiry time `byMs` later, because cluster time has jumped by that much. */

@@ -13,9 +13,11 @@
  * @module
  */
 import { maxDeletedKeys, maxLeases } from "../limits.ts";
-import { indexMemory } from "./memory.ts";
+import { Deadlines, sortable } from "./deadlines.ts";
+import { allowanceOf, type ClusterSettings, indexMemory, leaseMemory } from "./memory.ts";
 import { OrderedMap, type OrderedMapView } from "../../raft/collections/ordered_map.ts";
 import { defineThresholds } from "../../raft/ports/thresholds.ts";
+import { countWork } from "../../raft/ports/work.ts";
 
 const thresholds = defineThresholds("kvLeases", {
   /**
@@ -31,6 +33,8 @@ export interface LeaseTableOptions {
   readonly maxLeases?: number;
   /** Maximum number of keys per lease. It is also the maximum number of keys that one command deletes. */
   readonly maxKeysPerLease?: number;
+  /** Determines how much memory the leases may use. */
+  readonly cluster?: ClusterSettings;
 }
 
 /** A lease. */
@@ -45,16 +49,28 @@ export interface Lease {
   readonly keyCount: number;
 }
 
+/**
+ * The sum of the jumps passed to {@link LeaseTable.postpone}. A lease expires at its *stored time* plus this offset.
+ */
+interface Offset {
+  ms: number;
+}
+
 class TimedLease implements Lease {
   readonly id: number;
   readonly ttlMs: number;
-  expiresAtMs: number;
+  storedMs = 0;
   readonly keys = new Set<string>();
+  readonly #offset: Offset;
 
-  constructor(id: number, ttlMs: number, expiresAtMs: number) {
+  constructor(id: number, ttlMs: number, offset: Offset) {
     this.id = id;
     this.ttlMs = ttlMs;
-    this.expiresAtMs = expiresAtMs;
+    this.#offset = offset;
+  }
+
+  get expiresAtMs(): number {
+    return this.storedMs + this.#offset.ms;
   }
 
   get keyCount(): number {
@@ -72,17 +88,22 @@ export interface FrozenLeases {
 
 /** The leases and their keys. */
 export class LeaseTable {
+  /** How many leases were granted and keys attached. It paces the leader's cleanup, and is not replicated. */
+  addedCount = 0;
+  readonly #cluster: ClusterSettings | undefined;
   readonly #maxLeases: number;
   readonly #maxKeys: number;
   /** The leases by id. Ids only increase, so the map's insertion order is also ascending order of id. */
   readonly #leases = new Map<number, TimedLease>();
   /** Maps each attached key to its lease id. */
   readonly #byKey = new OrderedMap<number>();
-  /** A lower bound on the earliest expiry, in cluster time. */
-  #firstExpiryMs = Infinity;
+  /** The leases by stored time, then by id. */
+  readonly #deadlines = new Deadlines<TimedLease>();
+  readonly #offset: Offset = { ms: 0 };
   #memoryBytes = 0;
 
   constructor(options: LeaseTableOptions = {}) {
+    this.#cluster = options.cluster;
     this.#maxLeases = options.maxLeases ?? maxLeases;
     this.#maxKeys = options.maxKeysPerLease ?? maxDeletedKeys;
   }
@@ -113,13 +134,15 @@ export class LeaseTable {
    */
   *list(after: number, nowMs: number): IterableIterator<Lease> {
     for (const lease of this.#leases.values()) {
+      countWork();
       if (lease.id > after && nowMs < lease.expiresAtMs) yield lease;
     }
   }
 
   /** Grants a lease. Returns false if there are too many leases. `id` must be greater than all earlier ids. */
   grant(id: number, ttlMs: number, nowMs: number): boolean {
-    if (this.#leases.size >= this.#maxLeases) return false;
+    const fitting = Math.floor(allowanceOf("leases", this.#cluster) / leaseMemory);
+    if (this.#leases.size >= Math.min(this.#maxLeases, fitting)) return false;
     this.load(id, ttlMs, nowMs + ttlMs);
     return true;
   }
@@ -128,7 +151,8 @@ export class LeaseTable {
   keepAlive(id: number, nowMs: number): boolean {
     const lease = this.#alive(id, nowMs);
     if (lease === null) return false;
-    lease.expiresAtMs = nowMs + lease.ttlMs;
+    this.#deadlines.delete(lease.storedMs, sortable(id));
+    this.#schedule(lease, nowMs + lease.ttlMs);
     return true;
   }
 
@@ -162,6 +186,7 @@ export class LeaseTable {
     const lease = this.#leases.get(id);
     if (lease === undefined) return;
     lease.keys.add(key);
+    this.addedCount++;
     this.#byKey.set(key, id);
     this.#memoryBytes += indexMemory(key);
   }
@@ -177,34 +202,41 @@ export class LeaseTable {
    * exceed `expiryBatch`, the limit for one command.
    */
   expire(nowMs: number): readonly string[] {
-    if (nowMs < this.#firstExpiryMs) return [];
-    const expired = [...this.#leases.values()].filter(({ expiresAtMs }) => nowMs >= expiresAtMs);
-    expired.sort((a, b) => a.expiresAtMs - b.expiresAtMs || a.id - b.id);
-    const keys: string[] = [];
+    const [first] = this.expiredBatches(nowMs);
+    return first?.batch.flatMap((lease) => this.#remove(lease)) ?? [];
+  }
+
+  /**
+   * Yields the leases that successive calls of {@link expire} would remove. `cost` is the number of leases and keys in
+   * a batch.
+   */
+  *expiredBatches(nowMs: number): IterableIterator<{ readonly batch: readonly TimedLease[]; readonly cost: number }> {
+    let batch: TimedLease[] = [];
     let cost = 0;
-    for (const lease of expired) {
-      cost += lease.keys.size + 1;
-      if (lease !== expired[0] && cost > Math.min(this.#maxKeys, thresholds.expiryBatch)) break;
-      keys.push(...this.#remove(lease));
+    for (const [, lease] of this.#deadlines.due(nowMs - this.#offset.ms)) {
+      if (cost > 0 && cost + lease.keyCount + 1 > Math.min(this.#maxKeys, thresholds.expiryBatch)) {
+        yield { batch, cost };
+        [batch, cost] = [[], 0];
+      }
+      batch.push(lease);
+      cost += lease.keyCount + 1;
     }
-    return keys;
+    if (cost > 0) yield { batch, cost };
+  }
+
+  /** Returns the number of leases that have expired by this cluster time, and are not removed yet. */
+  countExpired(nowMs: number): number {
+    return this.#deadlines.countDue(nowMs - this.#offset.ms);
   }
 
   /** Returns a lower bound on the cluster time at which the next lease expires; Infinity if there are no leases. */
   nextExpiryMs(nowMs: number): number {
-    if (nowMs >= this.#firstExpiryMs) {
-      this.#firstExpiryMs = Infinity;
-      for (const { expiresAtMs } of this.#leases.values()) {
-        this.#firstExpiryMs = Math.min(this.#firstExpiryMs, expiresAtMs);
-      }
-    }
-    return this.#firstExpiryMs;
+    return this.#deadlines.nextMs(nowMs - this.#offset.ms) + this.#offset.ms;
   }
 
   /** Moves every expiry time `byMs` later, because cluster time has jumped by that much. */
   postpone(byMs: number): void {
-    for (const lease of this.#leases.values()) lease.expiresAtMs += byMs;
-    this.#firstExpiryMs += byMs;
+    this.#offset.ms += byMs;
   }
 
   /** Returns an immutable view. Takes a few milliseconds for 100,000 leases, regardless of the number of keys. */
@@ -221,8 +253,10 @@ export class LeaseTable {
 
   /** Adds a lease from a snapshot. `id` must be greater than all earlier ids. */
   load(id: number, ttlMs: number, expiresAtMs: number): void {
-    this.#leases.set(id, new TimedLease(id, ttlMs, expiresAtMs));
-    this.#firstExpiryMs = Math.min(this.#firstExpiryMs, expiresAtMs);
+    const lease = new TimedLease(id, ttlMs, this.#offset);
+    this.#leases.set(id, lease);
+    this.#schedule(lease, expiresAtMs);
+    this.addedCount++;
   }
 
   /** Returns whether the table has a lease with this id, alive or expired. */
@@ -235,8 +269,14 @@ export class LeaseTable {
     return lease !== undefined && nowMs < lease.expiresAtMs ? lease : null;
   }
 
+  #schedule(lease: TimedLease, expiresAtMs: number): void {
+    lease.storedMs = expiresAtMs - this.#offset.ms;
+    this.#deadlines.add(lease.storedMs, sortable(lease.id), lease);
+  }
+
   #remove(lease: TimedLease): readonly string[] {
     this.#leases.delete(lease.id);
+    this.#deadlines.delete(lease.storedMs, sortable(lease.id));
     // Sort the keys, because their insertion order may differ between replicas after a restore.
     const keys = [...lease.keys].sort((a, b) => a < b ? -1 : 1);
     for (const key of keys) this.#unlist(key);

@@ -18,27 +18,30 @@
  * 6. **Expired entries are invisible.** They stay in the table until a sweep removes them, and replicas may sweep at
  *    different times. So results and snapshots must not depend on expired entries. The exception is an expired holder
  *    that has live waiters: no sweep removes it, and snapshots include it.
+ * 7. **Polling clients get their turn.** Clients of release 0.1 know no queue: they read the lock's state until it is
+ *    free. So when `poll` fails, it queues one anonymous waiter for all of them, the *turn*. While the turn is granted,
+ *    the lock looks free, but only a polling client can take it ahead of the other waiters.
+ * 8. **No command scans the table.** Holders and waiters are also ordered by expiry time.
  *
  * @module
  */
 import { maxLocks, maxLockWaiters, maxWaitersPerLock } from "../limits.ts";
-import type { NumericOutcome } from "./store.ts";
-import { OrderedMap, type OrderedMapView } from "../../raft/collections/ordered_map.ts";
-import { defineThresholds } from "../../raft/ports/thresholds.ts";
+import { pollingTurnsSince } from "../version.ts";
+import { Deadlines, sortable } from "./deadlines.ts";
+import { allowanceOf, type ClusterSettings, lockMemory, waiterMemory } from "./memory.ts";
 import { replicatedMessages } from "./replicated_messages.ts";
+import type { NumericOutcome } from "./store.ts";
+import { OrderedMap } from "../../raft/collections/ordered_map.ts";
+import { countWork } from "../../raft/ports/work.ts";
 
-const thresholds = defineThresholds("kvLocks", {
-  /**
-   * The next sweep runs when the number of locks and waiters reaches `2 * count + sweepSlack`, where `count` is their
-   * number after the last sweep.
-   */
-  sweepSlack: { normal: 64, tiny: 1 },
-  /**
-   * Limits how often the table is scanned for expired holders. After a scan, the next one waits one millisecond for
-   * every `locksPerPauseMs` locks.
-   */
-  locksPerPauseMs: { normal: 1_000, tiny: 1 },
-});
+/** The `leaseMs` that marks a waiter or holder as a turn. No client can request so short a lease. */
+const turnMark = 1;
+
+/**
+ * How long a granted turn lasts, in milliseconds: twice the longest pause between two polls of a client. A waiting turn
+ * outlasts the time at which its client will poll again by the same margin. Replicated.
+ */
+const turnMs = 500;
 
 /** Settings of a {@link LockTable}; only tests change the defaults. */
 export interface LockTableOptions {
@@ -46,6 +49,8 @@ export interface LockTableOptions {
   readonly maxLocks?: number;
   /** See `kv/limits.ts`. */
   readonly maxLockWaiters?: number;
+  /** Determines how much memory the locks may use, and whether they have turns. */
+  readonly cluster?: ClusterSettings;
 }
 
 /** A client that waits for a lock. Immutable, so that snapshots may share it. */
@@ -77,26 +82,43 @@ export interface FrozenLock extends LockEntry {
 const notHeld: NumericOutcome = { kind: "lockNotHeld" };
 const full: NumericOutcome = { kind: "failed", reason: "storeFull" };
 
-/** The locks that are held or waited for. */
+/** The waiters of one lock. */
+interface Queue {
+  readonly name: string;
+  /** By ticket; never empty. Tickets only increase, so insertion order is queue order. */
+  readonly waiters: Map<number, LockWaiter>;
+  /** The ticket of the latest turn, or 0. */
+  turn: number;
+}
+
+/**
+ * The locks that are held or waited for. The entries inside the table have *stored times*: an entry expires at its
+ * `expiresAtMs` plus `#offsetMs`. Entries that are passed in or out have cluster times.
+ */
 export class LockTable {
   /** Called with the ticket of a waiter that has been granted its lock. */
   onGranted: ((ticket: number) => void) | null = null;
+  /** How many locks and waiters were added. It paces the leader's cleanup, and is not replicated. */
+  addedCount = 0;
   readonly #maxLocks: number;
   readonly #maxWaiters: number;
+  readonly #cluster: ClusterSettings | undefined;
   readonly #locks = new OrderedMap<LockEntry>();
-  /** The waiters by lock name and ticket. No queue is empty. Tickets only increase, so insertion order is queue order. */
-  readonly #queues = new Map<string, Map<number, LockWaiter>>();
+  readonly #queues = new Map<string, Queue>();
+  /** The names of the locks without a queue and with one, by the holder's expiry time. */
+  readonly #uncontended = new Deadlines();
+  readonly #contended = new Deadlines();
+  /** The waiters by expiry time. */
+  readonly #waiting = new Deadlines<{ readonly queue: Queue; readonly ticket: number }>();
   #waiterCount = 0;
-  /** The number of locks and waiters that triggers the next sweep. */
-  #sweepAt = thresholds.sweepSlack;
-  /** A sweep before this cluster time would remove nothing. */
-  #firstExpiryMs = Infinity;
-  /** See {@link nextExpiryMs}. */
-  #nextCheckMs = Infinity;
+  #memoryBytes = 0;
+  /** The sum of the jumps passed to {@link postpone}. */
+  #offsetMs = 0;
 
   constructor(options: LockTableOptions = {}) {
     this.#maxLocks = options.maxLocks ?? maxLocks;
     this.#maxWaiters = options.maxLockWaiters ?? maxLockWaiters;
+    this.#cluster = options.cluster;
   }
 
   /** Number of locks, including expired ones. */
@@ -104,24 +126,59 @@ export class LockTable {
     return this.#locks.size;
   }
 
-  /** Returns the lock if it is held at this cluster time. */
+  /** The charge for all locks and waiters, including expired ones; see `memory.ts`. */
+  get memoryBytes(): number {
+    return this.#memoryBytes;
+  }
+
+  /** Counts the live holders and waiters at this cluster time, and the expired ones that are still in the table. */
+  counts(nowMs: number): { readonly holders: number; readonly waiters: number; readonly expired: number } {
+    const storedMs = nowMs - this.#offsetMs;
+    const holders = this.#uncontended.countDue(storedMs) + this.#contended.countDue(storedMs);
+    const waiters = this.#waiting.countDue(storedMs);
+    return { holders: this.size - holders, waiters: this.#waiterCount - waiters, expired: holders + waiters };
+  }
+
+  /** Returns the lock if a client holds it at this cluster time. */
   held(name: string, nowMs: number): LockEntry | null {
-    const lock = this.#locks.get(name);
-    return lock !== undefined && nowMs < lock.expiresAtMs ? lock : null;
+    const lock = this.#holder(name, nowMs);
+    return lock === null || this.#isTurn(lock) ? null : later(lock, this.#offsetMs);
   }
 
   /** Acquires the lock if it has neither a holder nor a waiter. `token` must be greater than all earlier tokens. */
   acquire(name: string, leaseMs: number, token: number, nowMs: number): NumericOutcome {
-    const ahead = this.held(name, nowMs) ?? this.#firstWaiter(name, nowMs);
-    if (ahead !== null) return { kind: "lockHeld", remainingMs: ahead.expiresAtMs - nowMs };
-    return this.#take({ name, token, ticket: 0, leaseMs, expiresAtMs: nowMs + leaseMs }, nowMs);
+    const lock = { name, token, ticket: 0, leaseMs, expiresAtMs: this.#after(nowMs, leaseMs) };
+    const ahead = this.#holder(name, nowMs) ?? this.#firstWaiter(name, nowMs);
+    if (ahead === null) return this.#take(lock, nowMs);
+    if (!this.#isTurn(ahead) || this.#hasClientsWaiting(name, nowMs)) {
+      return { kind: "lockHeld", remainingMs: ahead.expiresAtMs + this.#offsetMs - nowMs };
+    }
+    // Without other waiters, all clients compete for the lock. The polling clients stay first in the queue.
+    this.#setHolder(lock);
+    this.#keepTurn(name, token, leaseMs, nowMs);
+    return token;
+  }
+
+  /** Like {@link acquire}, for a client that cannot wait in the queue; see invariant 7. */
+  poll(name: string, leaseMs: number, token: number, nowMs: number): NumericOutcome {
+    const ahead = this.#holder(name, nowMs) ?? this.#firstWaiter(name, nowMs);
+    if (ahead === null || !this.#isTurn(ahead)) {
+      const outcome = this.acquire(name, leaseMs, token, nowMs);
+      if (ahead !== null) this.#keepTurn(name, token, ahead.expiresAtMs + this.#offsetMs - nowMs, nowMs);
+      return outcome;
+    }
+    this.#removeWaiter(name, ahead.ticket);
+    this.#setHolder({ name, token, ticket: 0, leaseMs, expiresAtMs: this.#after(nowMs, leaseMs) });
+    // Other polling clients may have counted on the same turn.
+    if (this.#hasClientsWaiting(name, nowMs)) this.#keepTurn(name, token, leaseMs, nowMs);
+    return token;
   }
 
   /** Renews the lease if the lock is held under this token. */
   renew(name: string, token: number, nowMs: number): NumericOutcome {
     const lock = this.held(name, nowMs);
     if (lock?.token !== token) return notHeld;
-    this.#locks.set(name, { ...lock, expiresAtMs: nowMs + lock.leaseMs });
+    this.#setHolder({ ...lock, expiresAtMs: this.#after(nowMs, lock.leaseMs) });
     return 0;
   }
 
@@ -134,13 +191,13 @@ export class LockTable {
 
   /** Appends a waiter to the queue, and returns its ticket. If the lock is free, the waiter holds it at once. */
   enqueue(name: string, leaseMs: number, ticket: number, nowMs: number): NumericOutcome {
-    const waiter = { ticket, leaseMs, expiresAtMs: nowMs + leaseMs };
-    if (this.#isFree(name, nowMs)) return this.#take({ ...waiter, name, token: ticket }, nowMs);
-    this.#sweepIfDue(this.#exceededWaiterLimit(name) !== null, nowMs);
-    const message = this.#exceededWaiterLimit(name);
-    if (message !== null) return { kind: "refused", message };
-    this.#addWaiter(name, waiter);
-    return ticket;
+    const waiter = { ticket, leaseMs, expiresAtMs: this.#after(nowMs, leaseMs) };
+    if ((this.#holder(name, nowMs) ?? this.#firstWaiter(name, nowMs)) === null) {
+      return this.#take({ ...waiter, name, token: ticket }, nowMs);
+    }
+    const failure = this.#failureAfterSweep(() => this.#exceededWaiterLimit(name), nowMs);
+    if (failure === null) this.#setWaiter(name, waiter);
+    return failure ?? ticket;
   }
 
   /**
@@ -150,7 +207,7 @@ export class LockTable {
   renewWaiter(name: string, ticket: number, sequence: number, nowMs: number): NumericOutcome {
     const waiter = this.#liveWaiter(name, ticket, nowMs);
     if (waiter !== null) {
-      this.#queues.get(name)?.set(ticket, { ...waiter, expiresAtMs: nowMs + waiter.leaseMs });
+      this.#setWaiter(name, { ...waiter, expiresAtMs: this.#after(nowMs, waiter.leaseMs) });
       this.grant(name, sequence, nowMs);
     }
     const holder = this.held(name, nowMs);
@@ -169,45 +226,39 @@ export class LockTable {
 
   /** Grants the lock to the next waiter if the holder has expired. Returns the new token, or 0 if there is no grant. */
   grant(name: string, token: number, nowMs: number): number {
-    return this.held(name, nowMs) === null ? this.#passOn(name, token, nowMs) : 0;
+    return this.#holder(name, nowMs) === null ? this.#passOn(name, token, nowMs) : 0;
   }
 
-  /** Yields the names of the locks that {@link grant} would grant at this cluster time. */
-  *grantable(nowMs: number): IterableIterator<string> {
-    for (const name of this.#queues.keys()) {
-      if (this.held(name, nowMs) === null && !this.#isFree(name, nowMs)) yield name;
-    }
+  /** Yields the names of the locks whose holder has expired and which have a queue, earliest first. */
+  grantable(nowMs: number): IteratorObject<string, undefined> {
+    return this.#contended.due(nowMs - this.#offsetMs).map(([name]) => name);
+  }
+
+  /** Removes up to `limit` expired waiters, and expired holders without waiters. Returns how many it has removed. */
+  sweep(nowMs: number, limit: number): number {
+    const storedMs = nowMs - this.#offsetMs;
+    if (Math.min(this.#waiting.nextMs(storedMs), this.#uncontended.nextMs(storedMs)) > storedMs) return 0;
+    const waiters = this.#waiting.due(storedMs).take(limit).toArray();
+    for (const [, { queue, ticket }] of waiters) this.#removeWaiter(queue.name, ticket);
+    const holders = this.#uncontended.due(storedMs).take(limit - waiters.length).toArray();
+    for (const [name] of holders) this.#removeHolder(name);
+    return waiters.length + holders.length;
   }
 
   /**
-   * Returns when to check next whether a holder has expired; Infinity if there are no holders. `appliedMs` is the
-   * cluster time of the last applied command.
-   *
-   * A result of `nowMs` or earlier means that a holder has expired and the leader must propose a command. There are two
-   * cases. If the holder expired after `appliedMs`, the command records the expiry in the replicated state. If the lock
-   * has a waiter, the command grants the lock to that waiter.
+   * Returns a lower bound on the next expiry of a holder or waiter; Infinity if there are none. A result of `nowMs` or
+   * earlier means that the leader must propose a command: it records the expiry in the replicated state, and grants the
+   * lock or sweeps the entry.
    */
-  nextExpiryMs(nowMs: number, appliedMs: number): number {
-    if (nowMs < this.#nextCheckMs) return this.#nextCheckMs;
-    let firstMs = Infinity;
-    for (const [name, { expiresAtMs }] of this.#locks.range()) {
-      if (expiresAtMs < firstMs && !this.#isFree(name, appliedMs)) firstMs = expiresAtMs;
-      if (firstMs <= nowMs) return firstMs;
-    }
-    const pauseMs = Math.floor(this.#locks.size / thresholds.locksPerPauseMs);
-    return this.#nextCheckMs = Math.max(firstMs, nowMs + pauseMs);
+  nextExpiryMs(nowMs: number): number {
+    const storedMs = nowMs - this.#offsetMs;
+    const holderMs = Math.min(this.#uncontended.nextMs(storedMs), this.#contended.nextMs(storedMs));
+    return Math.min(holderMs, this.#waiting.nextMs(storedMs)) + this.#offsetMs;
   }
 
   /** Moves every expiry time `byMs` later, because cluster time has jumped by that much. */
   postpone(byMs: number): void {
-    const later = <Entry extends LockWaiter>(entry: Entry): Entry => ({
-      ...entry,
-      expiresAtMs: entry.expiresAtMs + byMs,
-    });
-    for (const [name, lock] of [...this.#locks.range()]) this.#locks.set(name, later(lock));
-    for (const queue of this.#queues.values()) for (const [ticket, waiter] of queue) queue.set(ticket, later(waiter));
-    this.#firstExpiryMs += byMs;
-    this.#nextCheckMs += byMs;
+    this.#offsetMs += byMs;
   }
 
   /**
@@ -215,11 +266,11 @@ export class LockTable {
    * snapshot. In a cluster of mixed releases, the newer replicas must discard them too, or the replicas would diverge.
    */
   forgetQueues(): void {
-    this.#queues.clear();
-    this.#waiterCount = 0;
-    this.#firstExpiryMs = -Infinity;
+    for (const { name, waiters } of this.#queues.values()) {
+      for (const ticket of waiters.keys()) this.#removeWaiter(name, ticket);
+    }
     const granted = [...this.#locks.range()].filter(([, { ticket }]) => ticket !== 0);
-    for (const [name, lock] of granted) this.#locks.set(name, { ...lock, ticket: 0 });
+    for (const [, lock] of granted) this.#setHolder({ ...lock, ticket: 0 });
   }
 
   /**
@@ -227,110 +278,179 @@ export class LockTable {
    * the view takes time in proportion to the number of waiters.
    */
   freeze(nowMs: number): Iterable<FrozenLock> {
-    const view = this.#locks.snapshotView();
-    const queues = new Map([...this.#queues].map(([name, queue]) => [name, [...queue.values()]]));
-    return { [Symbol.iterator]: () => visibleIn(view, queues, nowMs) };
+    const [view, offsetMs] = [this.#locks.snapshotView(), this.#offsetMs];
+    const queues = new Map([...this.#queues].map(([name, { waiters }]) => [name, [...waiters.values()]]));
+    return {
+      *[Symbol.iterator]() {
+        const isLive = ({ expiresAtMs }: LockWaiter): boolean => nowMs < expiresAtMs + offsetMs;
+        for (const [name, lock] of view.range()) {
+          const waiters = queues.get(name)?.filter(isLive).map((waiter) => later(waiter, offsetMs)) ?? [];
+          if (isLive(lock) || waiters.length > 0) yield { ...later(lock, offsetMs), waiters };
+        }
+      },
+    };
   }
 
-  /** Adds a lock from a snapshot. */
+  /** Adds a lock from a snapshot to a table that has not been postponed. */
   load({ waiters, ...lock }: FrozenLock): void {
     this.#setHolder(lock);
-    for (const waiter of waiters) this.#addWaiter(lock.name, waiter);
+    for (const waiter of waiters) this.#setWaiter(lock.name, waiter);
   }
 
-  #isFree(name: string, nowMs: number): boolean {
-    return this.held(name, nowMs) === null && this.#firstWaiter(name, nowMs) === null;
+  /** Returns the stored time that is `durationMs` after a cluster time. */
+  #after(nowMs: number, durationMs: number): number {
+    return nowMs - this.#offsetMs + durationMs;
   }
 
-  #firstWaiter(name: string, nowMs: number): LockWaiter | null {
-    for (const waiter of this.#queues.get(name)?.values() ?? []) {
-      if (nowMs < waiter.expiresAtMs) return waiter;
+  #live<Entry extends LockWaiter>(entry: Entry | undefined, nowMs: number): Entry | null {
+    return entry !== undefined && nowMs < entry.expiresAtMs + this.#offsetMs ? entry : null;
+  }
+
+  #holder(name: string, nowMs: number): LockEntry | null {
+    return this.#live(this.#locks.get(name), nowMs);
+  }
+
+  #liveWaiter(name: string, ticket: number, nowMs: number): LockWaiter | null {
+    return this.#live(this.#queues.get(name)?.waiters.get(ticket), nowMs);
+  }
+
+  #firstWaiter(name: string, nowMs: number, exceptTicket = 0): LockWaiter | null {
+    for (const waiter of this.#queues.get(name)?.waiters.values() ?? []) {
+      countWork();
+      if (waiter.ticket !== exceptTicket && this.#live(waiter, nowMs) !== null) return waiter;
     }
     return null;
   }
 
-  #liveWaiter(name: string, ticket: number, nowMs: number): LockWaiter | null {
-    const waiter = this.#queues.get(name)?.get(ticket);
-    return waiter !== undefined && nowMs < waiter.expiresAtMs ? waiter : null;
+  #hasClientsWaiting(name: string, nowMs: number): boolean {
+    return this.#firstWaiter(name, nowMs, this.#queues.get(name)?.turn) !== null;
   }
 
-  #exceededWaiterLimit(name: string): string | null {
-    if (this.#waiterCount >= this.#maxWaiters) return replicatedMessages.tooManyWaiters(this.#maxWaiters);
-    const { size = 0 } = this.#queues.get(name) ?? {};
-    return size >= maxWaitersPerLock ? replicatedMessages.queueFull(maxWaitersPerLock) : null;
+  /** A shard may bring a turn into a group of an earlier version. There it is an ordinary waiter. */
+  #isTurn({ leaseMs }: LockWaiter): boolean {
+    return leaseMs === turnMark && (this.#cluster?.clusterVersion() ?? 0) >= pollingTurnsSince;
+  }
+
+  /** Keeps the lock's turn in the queue for at least `forMs`, or appends one with this ticket if there is space. */
+  #keepTurn(name: string, ticket: number, forMs: number, nowMs: number): void {
+    const turn = this.#liveWaiter(name, this.#queues.get(name)?.turn ?? 0, nowMs);
+    if (turn === null && this.#failureAfterSweep(() => this.#exceededWaiterLimit(name), nowMs) !== null) return;
+    const expiresAtMs = Math.max(turn?.expiresAtMs ?? 0, this.#after(nowMs, forMs + turnMs));
+    this.#setWaiter(name, { ticket: turn?.ticket ?? ticket, leaseMs: turnMark, expiresAtMs });
+  }
+
+  #exceededWaiterLimit(name: string): NumericOutcome | null {
+    if (this.#waiterCount >= this.#maxWaiters) {
+      return { kind: "refused", message: replicatedMessages.tooManyWaiters(this.#maxWaiters) };
+    }
+    if ((this.#queues.get(name)?.waiters.size ?? 0) >= maxWaitersPerLock) {
+      return { kind: "refused", message: replicatedMessages.queueFull(maxWaitersPerLock) };
+    }
+    return this.#fits(waiterMemory) ? null : full;
+  }
+
+  #fits(addedBytes: number): boolean {
+    return this.#memoryBytes + addedBytes <= allowanceOf("locks", this.#cluster);
+  }
+
+  /** Sweeps for as long as `check` returns a failure, so that only live entries count towards a limit. */
+  #failureAfterSweep(check: () => NumericOutcome | null, nowMs: number): NumericOutcome | null {
+    // Remove more than the command adds, so that expired entries cannot pile up even if the leader does not sweep.
+    for (let removed = this.sweep(nowMs, 2);; removed = this.sweep(nowMs, 2)) {
+      const failure = check();
+      if (failure === null || removed === 0) return failure;
+    }
   }
 
   /** Sets the holder of a free lock, unless the table is full. */
   #take(lock: LockEntry, nowMs: number): NumericOutcome {
-    this.#sweepIfDue(this.#locks.size >= this.#maxLocks, nowMs);
-    if (this.#locks.size >= this.#maxLocks) return full;
-    this.#setHolder(lock);
-    return lock.token;
+    const hasSpace = (): boolean => this.#locks.size < this.#maxLocks && this.#fits(lockMemory(lock.name));
+    const failure = this.#failureAfterSweep(() => hasSpace() ? null : full, nowMs);
+    if (failure === null) this.#setHolder(lock);
+    return failure ?? lock.token;
   }
 
   /** Replaces the holder with the first live waiter and returns `token`, or removes the lock and returns 0. */
   #passOn(name: string, token: number, nowMs: number): number {
-    for (const waiter of this.#queues.get(name)?.values() ?? []) {
+    for (const waiter of this.#queues.get(name)?.waiters.values() ?? []) {
       this.#removeWaiter(name, waiter.ticket);
-      if (nowMs >= waiter.expiresAtMs) continue;
-      this.#setHolder({ ...waiter, name, token });
+      if (this.#live(waiter, nowMs) === null) continue;
+      const expiresAtMs = this.#isTurn(waiter) ? this.#after(nowMs, turnMs) : waiter.expiresAtMs;
+      this.#setHolder({ ...waiter, name, token, expiresAtMs });
       this.onGranted?.(waiter.ticket);
       return token;
     }
-    this.#locks.delete(name);
-    if (this.#locks.size === 0) this.#nextCheckMs = Infinity;
+    this.#removeHolder(name);
     return 0;
   }
 
-  #setHolder(lock: LockEntry): void {
-    this.#locks.set(lock.name, lock);
-    this.#firstExpiryMs = Math.min(this.#firstExpiryMs, lock.expiresAtMs);
-    this.#nextCheckMs = Math.min(this.#nextCheckMs, lock.expiresAtMs);
+  #deadlinesOf(name: string): Deadlines {
+    return this.#queues.has(name) ? this.#contended : this.#uncontended;
   }
 
-  #addWaiter(name: string, waiter: LockWaiter): void {
-    const queue = this.#queues.get(name) ?? new Map<number, LockWaiter>();
-    this.#queues.set(name, queue.set(waiter.ticket, waiter));
-    this.#waiterCount++;
-    this.#firstExpiryMs = Math.min(this.#firstExpiryMs, waiter.expiresAtMs);
+  #setHolder(lock: LockEntry): void {
+    const { name } = lock;
+    const before = this.#locks.set(name, lock);
+    if (before !== undefined) this.#deadlinesOf(name).delete(before.expiresAtMs, name);
+    else {
+      this.#memoryBytes += lockMemory(name);
+      this.addedCount++;
+    }
+    this.#deadlinesOf(name).add(lock.expiresAtMs, name, true);
+  }
+
+  #removeHolder(name: string): void {
+    const lock = this.#locks.delete(name);
+    if (lock === undefined) return;
+    this.#uncontended.delete(lock.expiresAtMs, name);
+    this.#memoryBytes -= lockMemory(name);
+  }
+
+  /** Adds a waiter at the end of the queue, or replaces it in its place. */
+  #setWaiter(name: string, waiter: LockWaiter): void {
+    const { ticket } = waiter;
+    const queue = this.#queues.get(name) ?? this.#openQueue(name);
+    const before = queue.waiters.get(ticket);
+    if (before !== undefined) this.#waiting.delete(before.expiresAtMs, sortable(ticket));
+    else {
+      this.#waiterCount++;
+      this.#memoryBytes += waiterMemory;
+      this.addedCount++;
+    }
+    queue.waiters.set(ticket, waiter);
+    if (waiter.leaseMs === turnMark) queue.turn = ticket;
+    this.#waiting.add(waiter.expiresAtMs, sortable(ticket), { queue, ticket });
   }
 
   #removeWaiter(name: string, ticket: number): void {
-    const queue = this.#queues.get(name);
-    if (queue?.delete(ticket)) this.#waiterCount--;
-    if (queue?.size === 0) this.#queues.delete(name);
+    const waiters = this.#queues.get(name)?.waiters;
+    const waiter = waiters?.get(ticket);
+    if (waiters === undefined || waiter === undefined) return;
+    countWork();
+    waiters.delete(ticket);
+    this.#waiting.delete(waiter.expiresAtMs, sortable(ticket));
+    this.#waiterCount--;
+    this.#memoryBytes -= waiterMemory;
+    if (waiters.size > 0) return;
+    this.#queues.delete(name);
+    this.#moveDeadline(name, this.#contended, this.#uncontended);
   }
 
-  /**
-   * Removes expired entries if the table has grown to `#sweepAt`. Also removes them if the limit on locks or waiters is
-   * reached (`isAtLimit`), so that only live entries count towards that limit.
-   */
-  #sweepIfDue(isAtLimit: boolean, nowMs: number): void {
-    if (nowMs < this.#firstExpiryMs || !(isAtLimit || this.#locks.size + this.#waiterCount >= this.#sweepAt)) return;
-    this.#firstExpiryMs = Infinity;
-    for (const [name, queue] of this.#queues) {
-      for (const { ticket, expiresAtMs } of queue.values()) {
-        if (nowMs >= expiresAtMs) this.#removeWaiter(name, ticket);
-        else this.#firstExpiryMs = Math.min(this.#firstExpiryMs, expiresAtMs);
-      }
-    }
-    const expired: string[] = [];
-    for (const [name, { expiresAtMs }] of this.#locks.range()) {
-      if (nowMs >= expiresAtMs && !this.#queues.has(name)) expired.push(name);
-      else this.#firstExpiryMs = Math.min(this.#firstExpiryMs, expiresAtMs);
-    }
-    for (const name of expired) this.#locks.delete(name);
-    this.#sweepAt = 2 * (this.#locks.size + this.#waiterCount) + thresholds.sweepSlack;
+  #openQueue(name: string): Queue {
+    const queue = { name, waiters: new Map(), turn: 0 };
+    this.#queues.set(name, queue);
+    this.#moveDeadline(name, this.#uncontended, this.#contended);
+    return queue;
+  }
+
+  #moveDeadline(name: string, from: Deadlines, to: Deadlines): void {
+    const lock = this.#locks.get(name);
+    if (lock === undefined) return;
+    from.delete(lock.expiresAtMs, name);
+    to.add(lock.expiresAtMs, name, true);
   }
 }
 
-function* visibleIn(
-  view: OrderedMapView<LockEntry>,
-  queues: ReadonlyMap<string, readonly LockWaiter[]>,
-  nowMs: number,
-): IterableIterator<FrozenLock> {
-  for (const [name, lock] of view.range()) {
-    const waiters = queues.get(name)?.filter(({ expiresAtMs }) => nowMs < expiresAtMs) ?? [];
-    if (nowMs < lock.expiresAtMs || waiters.length > 0) yield { ...lock, waiters };
-  }
+function later<Entry extends LockWaiter>(entry: Entry, byMs: number): Entry {
+  return { ...entry, expiresAtMs: entry.expiresAtMs + byMs };
 }

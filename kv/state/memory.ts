@@ -13,8 +13,8 @@
  * 3. **A charge is at least the encoded size.** So the quota also bounds the size of the snapshot. The size of the
  *    snapshot in turn bounds the size of the log.
  * 4. **Everything that grows with the number of keys is charged**, and the quota is checked before it grows. Any new
- *    table that grows in this way must add its size to `Store.otherTablesBytes`. Leases, locks and sessions are not
- *    charged; only their number is limited. So clients can still use them to coordinate the cleanup of a full store.
+ *    table that grows in this way must add its size to `Store.otherTablesBytes`. Locks and leases have allowances of their
+ *    own ({@link allowanceOf}), so that clients can still use them to coordinate the cleanup of a full store.
  * 5. **A write that adds no memory never fails for lack of memory.** So a store above its quota accepts deletes.
  * 6. **A node holds only one copy of the state.** It discards its state before it restores a snapshot
  *    (`StateMachine.discard`). A snapshot in progress releases each entry as soon as the entry is written
@@ -26,6 +26,7 @@
  */
 import { binaryOverheadBytes, indexOverheadBytes, keyOverheadBytes } from "../limits.ts";
 import type { Value } from "../values.ts";
+import { coordinationQuotaSince } from "../version.ts";
 import { utf8Bytes } from "../../raft/encoding/fields.ts";
 
 /**
@@ -56,3 +57,34 @@ export function indexMemory(key: string): number {
 export function expiryMemory(key: string): number {
   return 2 * indexMemory(key);
 }
+
+/** The replicated settings of the cluster that a store or a shard is part of. */
+export interface ClusterSettings {
+  /** The cluster version under which commands run. */
+  clusterVersion(): number;
+  /** The quota in bytes. For a shard, it is the group's quota divided by the number of shards that the group serves. */
+  quotaBytes(): number;
+}
+
+/** The memory that locks with their waiters, and leases, may use besides the quota, as fractions of the quota. */
+const allowanceShares = { locks: 1 / 8, leases: 1 / 16 };
+const minAllowanceBytes = 64 * 1024;
+
+/** Returns the maximum total charge of the live locks and waiters, or of the leases. */
+export function allowanceOf(kind: keyof typeof allowanceShares, settings: ClusterSettings | undefined): number {
+  if (settings === undefined || settings.clusterVersion() < coordinationQuotaSince) return Infinity;
+  return Math.max(minAllowanceBytes, Math.floor(allowanceShares[kind] * settings.quotaBytes()));
+}
+
+/**
+ * Returns the charge for a lock. The table, the holder, the waiters and the deadline may each have a copy of its name.
+ */
+export function lockMemory(name: string): number {
+  return 4 * stringMemory(name) + 256;
+}
+
+/** The charge for a waiter. It includes a queue, since each waiter may wait for a different lock. */
+export const waiterMemory = 512;
+
+/** The charge for a lease, without its keys. */
+export const leaseMemory = 384;

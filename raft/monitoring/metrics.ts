@@ -73,6 +73,13 @@ export const nodeMetrics = {
   ],
   jobsRetrying: ["gauge", "balsa_jobs_retrying", "Scheduled jobs with an attempt that has not succeeded."],
   jobsOverdue: ["gauge", "balsa_jobs_overdue_seconds", "How long the oldest due job has been waiting to start."],
+  watches: ["gauge", "balsa_watches", "Watches that are waiting for changes at this node."],
+  locks: ["gauge", "balsa_locks", "Locks that are held."],
+  lockWaiters: ["gauge", "balsa_lock_waiters", "Clients in the queues of locks."],
+  leases: ["gauge", "balsa_leases", "Live leases."],
+  ttlKeys: ["gauge", "balsa_ttl_keys", "Keys with a TTL."],
+  overdueItems: ["gauge", "balsa_expiry_overdue", "Expired keys, leases, locks and waiters that are not removed yet."],
+  overdueSeconds: ["gauge", "balsa_expiry_overdue_seconds", "How long ago the oldest of them expired."],
   sessions: ["gauge", "balsa_sessions", "Client sessions in the replicated state."],
   sessionBytes: ["gauge", "balsa_sessions_size_bytes", "Memory that client sessions and their stored results use."],
 

@@ -18,6 +18,20 @@ export interface StateFigures {
   readonly quotaBytes?: number;
   /** The largest `storeBytes` that fits in this node's memory. */
   readonly fitBytes?: number;
+  /** Number of watches that are waiting at this node. */
+  readonly watches?: number;
+  /** Number of locks that are held. */
+  readonly locks?: number;
+  /** Number of clients in the queues of locks. */
+  readonly lockWaiters?: number;
+  /** Number of live leases. */
+  readonly leases?: number;
+  /** Number of keys with a TTL. */
+  readonly ttlKeys?: number;
+  /** Number of keys, leases, locks and waiters that have expired and are not removed yet. */
+  readonly overdueItems?: number;
+  /** How long ago the oldest of `overdueItems` expired, in milliseconds. */
+  readonly overdueMs?: number;
   /** Number of client sessions. */
   readonly sessions?: number;
   /** Estimated memory use of the sessions and their results, in bytes. */
@@ -31,6 +45,13 @@ export function setStateGauges(instruments: NodeInstruments, statistics: StateFi
   instruments.storeBytes.set(statistics?.storeBytes);
   instruments.storeQuota.set(statistics?.quotaBytes);
   instruments.storeFit.set(statistics?.fitBytes);
+  instruments.watches.set(statistics?.watches);
+  instruments.locks.set(statistics?.locks);
+  instruments.lockWaiters.set(statistics?.lockWaiters);
+  instruments.leases.set(statistics?.leases);
+  instruments.ttlKeys.set(statistics?.ttlKeys);
+  instruments.overdueItems.set(statistics?.overdueItems);
+  instruments.overdueSeconds.set(statistics?.overdueMs === undefined ? undefined : statistics.overdueMs / 1000);
   instruments.sessions.set(statistics?.sessions);
   instruments.sessionBytes.set(statistics?.sessionBytes);
 }

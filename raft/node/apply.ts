@@ -116,13 +116,13 @@ export class ApplyQueue {
 
   /** Applies at least one slice. Continues until the queue is empty, a restore starts or `deadlineMs` has passed. */
   run(deadlineMs: number): void {
-    const { clock } = this.#node;
+    const { clock, applier } = this.#node;
     let startedMs = clock.monotonicMs();
     while (this.#restoring === null) {
       if (this.#snapshot !== null) return this.#startRestore(this.#snapshot);
       const batch = this.#batches[0];
       if (batch === undefined) return;
-      const end = Math.min(this.#offset + this.#sliceEntries, batch.length);
+      const end = Math.min(this.#offset + (applier.hasLongCommands ? 1 : this.#sliceEntries), batch.length);
       this.#applySlice(this.#offset === 0 && end === batch.length ? batch : batch.slice(this.#offset, end));
       this.#offset = end;
       if (end === batch.length) {

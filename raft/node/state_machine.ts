@@ -79,8 +79,8 @@ export interface CommandCodec<Command> {
 }
 
 /**
- * A deterministic state machine: the same commands in the same order give the same state and results. So it must not use
- * clocks, randomness or I/O, and its results must not depend on the order of an unordered collection.
+ * A deterministic state machine: the same commands in the same order give the same state and results. So it must not
+ * use clocks, randomness or I/O, and its results must not depend on the order of an unordered collection.
  */
 export interface StateMachine<Command, Result, Query = never, Answer = never> {
   /** Encodes and decodes commands. Without a codec, commands must be CBOR values (see `encoding/cbor.ts`). */
@@ -116,6 +116,12 @@ export interface StateMachine<Command, Result, Query = never, Answer = never> {
    * @internal
    */
   usesVersion?(clusterVersion: number): void;
+  /**
+   * Whether a single command may take milliseconds. The node then checks after each entry whether it must pause.
+   *
+   * @internal
+   */
+  readonly hasLongCommands?: boolean;
   /** Answers a query without changing the state. */
   query?(query: Query): Answer;
   /**

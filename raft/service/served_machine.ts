@@ -34,6 +34,18 @@ export interface Protocol<Command, Result, Query, Answer> {
   /** Whether a command is small and must overtake other calls under overload, such as the renewal of a lease. */
   readonly isUrgent?: (command: Command) => boolean;
   /**
+   * Whether a query may take a millisecond or more, however small its answer. A reply ends after such a query.
+   *
+   * @internal
+   */
+  readonly isLongQuery?: (query: Query) => boolean;
+  /**
+   * Returns the command to log in place of one from a client of an earlier version. Both have the same kind of result.
+   *
+   * @internal
+   */
+  readonly commandFor?: (command: Command, clientVersion: number, clusterVersion: number) => Command;
+  /**
    * Returns the keys that a command or query accesses. A range of keys is represented by its prefix. Returns an empty
    * array if the access cannot be described that way. The array is used to authorize access tokens that are restricted
    * to a key prefix. Such a token allows the command or query only if the array is not empty and every element starts
@@ -88,6 +100,20 @@ export interface Waiter<Answer> {
   readonly answer: (answer: Answer | null) => void;
   /** Whether the client is still waiting. */
   readonly isWanted: () => boolean;
+  /**
+   * Receives a function that ends the wait without an answer, if the machine supports that.
+   *
+   * @internal
+   */
+  readonly onCancel?: (cancel: () => void) => void;
+}
+
+/** What a node asks its machine before it serves a call. The answers may differ between nodes. */
+export interface Preflight<Command, Query> {
+  /** Estimates how many items a command will visit, beyond those that it carries. */
+  costOf(command: Command): number;
+  /** Whether a call must be retried later, because the state has yet to catch up with the time. */
+  withholds(item: Command | Query, term: number): boolean;
 }
 
 /** Holds long-poll queries at a node until they have an answer. */
@@ -181,6 +207,12 @@ export interface ServedMachine<Command, Result, Query, Answer> {
    * The maximum size of the state in bytes, which must be replicated. Sessions may use an eighth of that in addition.
    */
   readonly quotaBytes?: number;
+  /**
+   * Checks calls before they are served.
+   *
+   * @internal
+   */
+  readonly preflight?: Preflight<Command, Query> | undefined;
   /** Executes a command. Synchronous. */
   apply(command: Command, context: CommandContext): Result;
   /**
@@ -195,6 +227,18 @@ export interface ServedMachine<Command, Result, Query, Answer> {
   bootstrapped?(sequence: number): void;
   /** Postpones the expiry of all leases by `byMs` milliseconds, because cluster time has jumped by that much. */
   postpone?(byMs: number): void;
+  /**
+   * Called when cluster time has advanced without a command, after {@link postpone} if it has jumped.
+   *
+   * @internal
+   */
+  timeAdvanced?(clusterTimeMs: number): void;
+  /**
+   * See `StateMachine.usesVersion`.
+   *
+   * @internal
+   */
+  usesVersion?(clusterVersion: number): void;
   /** Answers a query without changing the state. */
   query(query: Query): Answer;
   /**
@@ -245,6 +289,12 @@ export interface ServedMachine<Command, Result, Query, Answer> {
   digestOfResult?(result: Result): number;
   /** Statistics about the state, for the node's status. */
   figures?(): Readonly<Record<string, number | string>>;
+  /**
+   * Like {@link figures}, for statistics that differ between replicas with equal states.
+   *
+   * @internal
+   */
+  activity?(): Readonly<Record<string, number>>;
   /**
    * Returns the current state in slices of about 64 KiB, which are encoded lazily. The result can be iterated only
    * once.

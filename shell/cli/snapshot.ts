@@ -226,7 +226,7 @@ export async function printKeys(
   output: Output,
   flags: Flags,
   file: string,
-  entries: (options: SnapshotOptions) => AsyncIterable<RangeEntry>,
+  entries: (options: SnapshotOptions & { readonly nowMs: number }) => AsyncIterable<RangeEntry>,
 ): Promise<void> {
   const prefix = flags.text("prefix") ?? "";
   let keys = 0;
@@ -237,7 +237,7 @@ export async function printKeys(
   // Deno.openKv keys are binary, so --prefix cannot select them.
   const onOpenKvEntry = (entry: OpenKvEntry): void => prefix === "" ? print(openKvLine(entry)) : undefined;
   try {
-    for await (const entry of entries({ prefix, ttls: true, onOpenKvEntry })) {
+    for await (const entry of entries({ prefix, ttls: true, nowMs: Date.now(), onOpenKvEntry })) {
       if (output.isClosed) return;
       print(keyLine(entry));
     }

@@ -73,6 +73,7 @@ const operationTable: Table<Operation> = [
   [{ kind: "putWithTtl", key: "k", value: "v", ttlMs: 1 }, [26, "k", "v", 1]],
   [{ kind: "putIfVersionWithTtl", key: "k", value: "v", version: 0, ttlMs: 9 }, [27, "k", "v", 0, 9]],
   [{ kind: "expireKeys", limit: 10_000 }, [28, 10_000]],
+  [{ kind: "pollLock", name: "l", leaseMs: 100 }, [29, "l", 100]],
   [
     {
       kind: "idempotent",

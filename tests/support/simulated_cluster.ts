@@ -21,9 +21,12 @@ export interface ServerKind<S extends Server, Options, Client, ClientOptions> {
 
 /**
  * Overrides for the options of a server. `version` makes the server behave like the release that has that cluster
- * version.
+ * version. `heapLimitBytes` determines its quota.
  */
-export type StartOptions<Options> = Partial<Options> & Partial<NodeOptions> & { readonly version?: number | undefined };
+export type StartOptions<Options> = Partial<Options> & Partial<NodeOptions> & {
+  readonly version?: number | undefined;
+  readonly heapLimitBytes?: number;
+};
 
 /** Options for all servers of a cluster, and the number of initial members (3 by default). */
 export type ClusterOptions<Options> = StartOptions<Options> & { readonly size?: number };
@@ -101,11 +104,15 @@ export class SimulatedCluster<S extends Server, Options, Client, ClientOptions> 
    * include `join`.
    */
   async start(machine: string, overrides?: StartOptions<Options> | Pick<NodeOptions, "join">): Promise<S> {
-    const { version, ...rest } = { ...this.#defaults, ...overrides } as StartOptions<Options>;
+    const { version, heapLimitBytes, ...rest } = { ...this.#defaults, ...overrides } as StartOptions<Options>;
     const options = rest as StartOptions<Options>;
     const { listen = this.address(machine) } = options;
     this.#addresses.set(machine, listen);
-    const platform = { ...this.simulation.process(machine).start(), ...(version === undefined ? {} : { version }) };
+    const platform = {
+      ...this.simulation.process(machine).start(),
+      ...(version === undefined ? {} : { version }),
+      ...(heapLimitBytes === undefined ? {} : { heapLimitBytes }),
+    };
     const peers = options.join === undefined ? this.peers : undefined;
     const server = await this.#kind.start({ id: machine, peers, dataDir, ...options, listen, platform });
     this.#servers.set(machine, server);

@@ -195,6 +195,8 @@ export interface ShardsBackup {
   readonly configuration: ShardConfiguration;
   /** For each shard number, the byte offset to pass to `chunks` to read that shard. */
   readonly offsets: ReadonlyMap<number, number>;
+  /** The cluster time of the backup, in milliseconds since the Unix epoch. */
+  readonly clusterTimeMs?: number;
   /** See `Backup`. */
   readonly chunks: Backup["chunks"];
 }
@@ -215,7 +217,13 @@ export async function shardsBackupOf({ info, chunks }: Backup, path: string): Pr
     const { header, chunks: snapshot } = await openSnapshot(chunks());
     const { configuration, offsets } = await indexOfSnapshot(snapshot);
     const begin = encodeSnapshotHeader(header).length;
-    return { info, configuration, offsets, chunks: (from = 0) => chunks(begin + from) };
+    return {
+      info,
+      configuration,
+      offsets,
+      clusterTimeMs: header.clusterTimeMs,
+      chunks: (from = 0) => chunks(begin + from),
+    };
   } catch (error) {
     if (!(error instanceof ShapeError || error instanceof CborError)) throw error;
     throw new BackupError(`Cannot use ${path}: its state cannot be read (${error.message}); use another backup`);
@@ -239,16 +247,17 @@ export async function contentsOfShards({ offsets, chunks }: ShardsBackup): Promi
 
 /**
  * Yields the keys of a backup that start with `prefix`, with their values. The keys come shard by shard, and are sorted
- * within each shard. Only one shard is in memory at a time.
+ * within each shard. Only one shard is in memory at a time. The options are those of `entriesOf`.
  */
 export async function* entriesOfShards(
-  { offsets, chunks }: ShardsBackup,
-  { prefix = "", ttls = false }: Pick<SnapshotOptions, "prefix" | "ttls"> = {},
+  { offsets, chunks, clusterTimeMs = 0 }: ShardsBackup,
+  { prefix = "", ttls = false, nowMs = 0 }: Pick<SnapshotOptions, "prefix" | "ttls"> & { readonly nowMs?: number } = {},
 ): AsyncGenerator<SnapshotEntry> {
   for (const offset of offsets.values()) {
     const { state } = (await shardFromSnapshot(chunks(offset))).store;
     for (const [key, { value, version }] of state.store.view().range(prefix, endOfPrefix(prefix))) {
-      const ttlMs = ttls ? exportedTtlMs(state, key, state.clusterTimeMs) : 0;
+      // An idle shard's own time may be far behind that of the backup.
+      const ttlMs = ttls ? exportedTtlMs(state, key, Math.max(nowMs, clusterTimeMs, state.clusterTimeMs)) : 0;
       yield ttlMs === 0 ? { key, value, version } : { key, value, version, ttlMs };
     }
   }

@@ -196,6 +196,8 @@ const moveAllowance = 1.25;
 export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult, GroupQuery, GroupAnswer> {
   /** See `shards/commands.ts`. */
   readonly commandCodec = groupCommandCodec;
+  /** See `StateMachine.hasLongCommands`. */
+  readonly hasLongCommands = true;
   /** The group's number. */
   readonly group: GroupId;
   /** See `KvMachine.onLeases`. */
@@ -231,7 +233,11 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     this.group = group;
     this.#onChanged = onChanged;
     this.histories = new FormerHistories(options.clock ?? realClock);
-    this.#options = { ...options, shardCount: () => this.#state.serving.size };
+    const cluster = {
+      clusterVersion: () => this.#clusterVersion,
+      quotaBytes: () => this.#state.quotaBytes / this.#state.serving.size,
+    };
+    this.#options = { ...options, cluster, shardCount: () => this.#state.serving.size };
   }
 
   /** The current state, for synchronous reads. */
@@ -383,6 +389,11 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     return firstMs;
   }
 
+  /** See `KvMachine.addedCount`. */
+  get addedCount(): number {
+    return this.#state.serving.values().reduce((sum, { store }) => sum + store.addedCount, 0);
+  }
+
   /**
    * Returns a digest of the group's shards, including the sequence numbers and contents of the shards that it serves.
    * Each call also checks some values of one shard for memory corruption, and throws if a value is corrupt. The shards
@@ -398,7 +409,7 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     for (const shard of shards) {
       const hosted = serving.get(shard);
       if (hosted === undefined) continue;
-      const { hash } = hosted.store.figures();
+      const hash = hosted.store.state.store.hash();
       digest = mixWord(mixWord(digest, shard), mixWord(hosted.sequence | 0, Number.parseInt(hash.slice(8), 16)));
     }
     return finishMix(digest);

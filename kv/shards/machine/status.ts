@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { totalActivity } from "../../machine/activity.ts";
 import type { KvMachine } from "../../machine/machine.ts";
 import type { Connections } from "../connections.ts";
 import {
@@ -337,6 +338,7 @@ export function sumOfStatistics(state: Readonly<GroupState>): ReturnType<KvMachi
     high = (high + Math.imul(Number.parseInt(hash.slice(0, 8), 16) | 0, 2 * shard + 1)) | 0;
     low = (low + Math.imul(Number.parseInt(hash.slice(8), 16) | 0, 2 * shard + 1)) | 0;
   }
+  const activity = totalActivity([...serving.values()].map(({ store }) => store.activity()));
   const hex = (word: number): string => (word >>> 0).toString(16).padStart(8, "0");
-  return { ...sum, quotaBytes, hash: hex(high) + hex(low) };
+  return { ...sum, ...activity, quotaBytes, hash: hex(high) + hex(low) };
 }

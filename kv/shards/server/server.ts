@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { ExpiryBudget } from "../../machine/machine.ts";
+import type { ExpiryBudget } from "../../machine/expiry.ts";
 import { type KvStatus, kvStatusOf } from "../../protocol.ts";
 import { LeaseExpirer, proposeAll } from "../../server/leader_tasks.ts";
 import { mayCountMemory, quotaFor, QuotaPolicy, RepeatedProposal, wantedQuota } from "../../server/quota.ts";
@@ -248,8 +248,8 @@ export class ShardServer implements AsyncDisposable {
 
   /** Stops the server: answers pending requests, and closes the port and the data directory. */
   async close(): Promise<void> {
+    await this.#leaseExpirer.close();
     this.#leader.stop();
-    this.#leaseExpirer.close();
     this.#versions.close();
     this.#accounting.close();
     this.#service.close();
@@ -291,7 +291,7 @@ function validateShardOptions(
 function startLeaseExpirer(machine: ShardGroupMachine, replica: GroupReplica, clock: Clock): LeaseExpirer {
   const submit = (command: GroupCommand, onSettled: () => void): void =>
     replica.submitDecoded(command, machine.commandCodec.encode(command), onSettled);
-  const propose = (nowMs: number, onSettled: () => void): void => {
+  const propose = (nowMs: number, budget: ExpiryBudget, onSettled: () => void): void => {
     // In each term, the group executes no commands for shards until its leader has checked for a newer configuration.
     // Until then, propose nothing.
     const isOpen = machine.isOpenIn(replica.node.readableState.currentTerm);
@@ -300,7 +300,6 @@ function startLeaseExpirer(machine: ShardGroupMachine, replica: GroupReplica, cl
     // expiry comes first, so that no shard starves when the budget runs out.
     const expired = serving.filter(([, { store }]) => store.nextExpiryMs(nowMs) <= nowMs)
       .sort(([, left], [, right]) => left.store.nextExpiryMs(0) - right.store.nextExpiryMs(0));
-    const budget = new ExpiryBudget();
     // If nothing has expired, the expirer only needs a log entry that records the current time. A command for any shard
     // will do.
     const due = expired.length > 0 ? expired : serving.slice(0, 1);

@@ -201,7 +201,14 @@ export class GroupService {
     const { machine, node } = this.#options;
     const { replica } = node;
     return {
-      machine: { protocol: kvProtocol, waiting: hosted && this.#waitingAt(shard, hosted) },
+      machine: {
+        protocol: kvProtocol,
+        waiting: hosted && this.#waitingAt(shard, hosted),
+        // The shard may arrive while a request waits for the leader.
+        get preflight() {
+          return machine.state.serving.get(shard)?.store.preflight;
+        },
+      },
       submit: (command, entry, callback) => {
         // If the group cannot serve the shard now, the leader refuses the command without proposing it. This is only a
         // shortcut: the same check is made again when a log entry is applied.

@@ -37,6 +37,7 @@ import { crc32, finishMix, mixWord } from "../../../raft/encoding/checksums.ts";
 import { integerFrom, ShapeError } from "../../../raft/encoding/fields.ts";
 import { endFrame, frameOf, FrameReader } from "../../../raft/encoding/snapshot_frames.ts";
 import { defineThresholds } from "../../../raft/ports/thresholds.ts";
+import { countWork } from "../../../raft/ports/work.ts";
 import type { CommandContext } from "../../../raft/service/served_machine.ts";
 import { replicatedMessages } from "./replicated_messages.ts";
 
@@ -181,6 +182,7 @@ export class ConnectTable {
 
   /** Sets the entry of a key; null deletes it. */
   set(key: string, entry: TableEntry | null): void {
+    countWork();
     const before = (entry === null ? this.#entries.delete(key) : this.#entries.set(key, entry)) ?? null;
     this.#bytes += sizeOf(key, entry) - sizeOf(key, before);
     this.#memoryBytes += memoryOf(key, entry) - memoryOf(key, before);
@@ -191,6 +193,16 @@ export class ConnectTable {
 
   #holds({ key, version }: Check): boolean {
     return (this.#entries.get(key)?.version ?? 0) === version;
+  }
+
+  /** Returns the number of keys that have expired by this cluster time. */
+  countExpired(nowMs: number): number {
+    return this.nextExpiryMs > nowMs ? 0 : this.#byExpiry.count("", timeText(Math.floor(nowMs) + 1));
+  }
+
+  /** The maximum number of keys that {@link deleteExpired} deletes. */
+  get expiryBatch(): number {
+    return thresholds.expiredKeys;
   }
 
   /** Deletes at most one batch of expired keys, and returns the number of deleted keys. */

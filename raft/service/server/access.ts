@@ -22,6 +22,7 @@ import type { OperatorRefusal } from "../../embed/open.ts";
 import type { SessionCommand, SessionResult } from "../protocol.ts";
 import { noKeys, type Waiting } from "../served_machine.ts";
 import type { Refusal } from "../replies.ts";
+import { submitInParts } from "./batch_entries.ts";
 import type { Served } from "./requests.ts";
 import { type PresentedToken, presentedToken, type TokenRights, type TokenTable } from "../tokens.ts";
 import type { Views } from "../views.ts";
@@ -103,9 +104,10 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
     if (node.state !== "running") return served.submit(command, entry, callback);
     const isLeader = node.leader === node.id;
     if (isLeader && this.#isCurrent) {
-      const refusal = this.#checkCommand(command);
+      const refusal = this.#checkCommand(command) ??
+        (command.kind === "batch" || command.kind === "plain" ? this.#withheld(command.commands) : null);
       if (refusal !== null) return callback({ kind: "done", result: refusal });
-      return served.submit(command, entry, callback, timeoutMs);
+      return submitInParts(served, command, entry, callback, timeoutMs);
     }
     // A follower must not pass the command to `served` and rely on `served` to refuse it. The node might become the
     // leader in the meantime, and `served` would then run the command unchecked.
@@ -125,7 +127,8 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
     callback: (outcome: ReadOutcome<readonly Answer[] | Refusal>) => void,
   ): void {
     this.#options.served.read(queries, consistency, (outcome) => {
-      const refusal = outcome.kind === "done" && queries.length > 0 ? this.#checkQueries(queries) : null;
+      if (outcome.kind !== "done" || queries.length === 0) return callback(outcome);
+      const refusal = this.#checkQueries(queries) ?? (consistency === "stale" ? null : this.#withheld(queries));
       callback(refusal === null ? outcome : { kind: "done", answer: refusal });
     });
   }
@@ -161,6 +164,15 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
   get #isCurrent(): boolean {
     const { appliedIndex, readableState: { currentTerm, log } } = this.#options.node;
     return appliedIndex >= log.last.index || log.termAt(appliedIndex + 1) === currentTerm;
+  }
+
+  /** Returns a refusal if one of the items cannot be served yet; see `Preflight.withholds`. */
+  #withheld(items: readonly (Command | Query | null)[]): Refusal | null {
+    const { served: { machine: { preflight } }, node: { readableState: { currentTerm } } } = this.#options;
+    if (preflight === undefined || !items.some((item) => item !== null && preflight.withholds(item, currentTerm))) {
+      return null;
+    }
+    return { kind: "unavailable", message: "this node is still deleting expired keys" };
   }
 
   #checkCommand(command: SessionCommand<Command>): Refusal | null {
@@ -232,7 +244,7 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
     const refusalOf = (query: Query | undefined): Refusal | null =>
       query === undefined ? this.authorize("admin", null) : this.#checkQueries([query]);
     return {
-      first: async (query) => refusalOf(query) ?? await views.first(query),
+      first: async (query) => refusalOf(query) ?? this.#withheld([query ?? null]) ?? await views.first(query),
       next: async (view, query) => refusalOf(query) ?? await views.next(view, query),
     };
   }

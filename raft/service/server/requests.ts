@@ -19,12 +19,13 @@ import { doneToCbor, itemReply, listReply, type Refusal, refusalReply } from "..
 import { type ServiceStatus, statusToCbor } from "../status.ts";
 import { tokensResult } from "../tokens.ts";
 import { chunkReply, type ViewChunk, type Views } from "../views.ts";
+import { translated } from "./batch_entries.ts";
 import { failWith, type Respond, type RpcServerConnection } from "../../wire/rpc_server.ts";
 
 /** The backend that serves requests. It is either a replicated state machine or a part of one, such as a shard. */
 export interface Served<Command, Result, Query, Answer> {
   /** The machine on this node. */
-  readonly machine: Pick<ServedMachine<Command, Result, Query, Answer>, "protocol" | "waiting">;
+  readonly machine: Pick<ServedMachine<Command, Result, Query, Answer>, "protocol" | "waiting" | "preflight">;
   /** Executes a command; `entry` is the encoded command. It need not start after `timeoutMs` milliseconds. */
   submit(
     command: SessionCommand<Command>,
@@ -116,10 +117,11 @@ function view<Command, Result, Query, Answer>(
 
 function execute<Command, Result, Query, Answer>(
   served: Served<Command, Result, Query, Answer>,
-  { command, entry, timeoutMs }: Request<Command, Query, "execute">,
+  request: Request<Command, Query, "execute">,
   respond: Respond,
   clientVersion: number,
 ): void {
+  const { command, entry } = translated(served.machine.protocol, request, clientVersion, served.node.clusterVersion);
   const problem = prematureIn(command, served);
   if (problem !== null) return respond(refusalReply(refusalOfInvalid(problem, served)));
   served.submit(command, entry, (outcome) => {
@@ -140,7 +142,7 @@ function execute<Command, Result, Query, Answer>(
     } else if (result.kind === "tokens") respond(listReply(result.results, tokensResult));
     else if (result.kind === "opened") respond(doneToCbor(result.session));
     else if (result.kind !== "changes") respond(refusalReply(result));
-  }, timeoutMs);
+  }, request.timeoutMs);
 }
 
 /**

@@ -200,7 +200,11 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
       authorizeOperator: (caller) => this.#accessOf(caller).authorizeOperator(),
       figures: () => ({
         sessions: this.#sessions.size,
-        figures: { ...this.#sessions.inner.figures?.(), ...this.#overruns.figures() },
+        figures: {
+          ...this.#sessions.inner.figures?.(),
+          ...this.#sessions.inner.activity?.(),
+          ...this.#overruns.figures(),
+        },
       }),
       onStatus: () => this.#executor?.onStatus(),
       whyNotReady: () => this.#sessions.inner.whyNotReady?.() ?? null,

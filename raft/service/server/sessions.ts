@@ -56,6 +56,8 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
   readonly commandCodec: CommandCodec<SessionCommand<Command> | Entry>;
   /** The inner machine's digest, if it has one. */
   readonly digest?: () => number;
+  /** See `StateMachine.hasLongCommands`. An entry holds a whole batch. */
+  readonly hasLongCommands = true;
   /** The wrapped machine. */
   readonly inner: ServedMachine<Command, Result, Query, Answer>;
   readonly #options: SessionOptions;
@@ -118,6 +120,7 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
   /** See `StateMachine.usesVersion`. */
   usesVersion(clusterVersion: number): void {
     this.#clusterVersion = clusterVersion;
+    this.inner.usesVersion?.(clusterVersion);
   }
 
   /**
@@ -152,12 +155,18 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
     if (this.inner.postpone === undefined || toMs <= this.#clusterTimeMs) return;
     const byMs = toMs - Math.max(fromMs, this.#clusterTimeMs);
     if (byMs > 0) this.inner.postpone(byMs);
+    this.inner.timeAdvanced?.(toMs);
     this.#clusterTimeMs = toMs;
   }
 
   /** The inner machine's statistics and the number of sessions. */
   figures(): StateFigures {
-    return { ...this.inner.figures?.(), sessions: this.size, sessionBytes: this.sessionBytes };
+    return {
+      ...this.inner.figures?.(),
+      ...this.inner.activity?.(),
+      sessions: this.size,
+      sessionBytes: this.sessionBytes,
+    };
   }
 
   /** Executes commands, skipping duplicates. */
@@ -197,14 +206,14 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
 
   /** Answers the first query, and then further queries as long as the answers fit into one reply. */
   query(queries: readonly Query[]): readonly Answer[] {
-    const { answer: shape } = this.inner.protocol;
+    const { answer: shape, isLongQuery } = this.inner.protocol;
     const answers: Answer[] = [];
     let bytes = 0;
     for (const query of queries) {
       const answer = this.inner.query(query);
       answers.push(answer);
       if (shape.bytesOf !== undefined) bytes += shape.bytesOf(answer);
-      if (bytes >= replyThresholds.bytes) break;
+      if (bytes >= replyThresholds.bytes || isLongQuery?.(query)) break;
     }
     return answers;
   }

@@ -92,7 +92,7 @@ Deno.test("LeaseExpirer: the leader proposes expireLeases when a lease expires, 
     clusterTimeMs: clock.wallMs(),
     proposed: 0,
   };
-  const propose = (_nowMs: number, callback: () => void): void => {
+  const propose = (_nowMs: number, _budget: unknown, callback: () => void): void => {
     service.proposed++;
     clock.after(200, callback);
   };
@@ -120,7 +120,8 @@ Deno.test("LeaseExpirer: the leader proposes expireLeases when a lease expires, 
   await clock.advance(5000);
   assertEquals([service.proposed, clock.pendingTimers], [2, 0]);
   apply(4, grant);
-  expirer.close();
+  await Promise.all([expirer.close(), clock.advance(200)]);
+  assertEquals(service.proposed, 3, "a leader logs the time before it stops");
   assertEquals([clock.pendingTimers, machine.onLeases], [0, null]);
 });
 

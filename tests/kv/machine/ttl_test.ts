@@ -1,6 +1,7 @@
 /** Keys with a TTL in the state machine; see the invariants in `kv/state/expiries.ts`. */
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import { ExpiryBudget, KvMachine } from "../../../kv/machine/machine.ts";
+import { ExpiryBudget } from "../../../kv/machine/expiry.ts";
+import { KvMachine } from "../../../kv/machine/machine.ts";
 import { entriesIn } from "../../../kv/machine/snapshot.ts";
 import type { Operation } from "../../../kv/operations/mod.ts";
 import type { KeyWrite } from "../../../kv/operations/transaction.ts";
@@ -93,7 +94,7 @@ Deno.test("TTL: a write that replaces or deletes the value removes the TTL, and 
   }
 });
 
-Deno.test("TTL: a clock jump postpones the expiry of existing keys, but not of keys that are put later", () => {
+Deno.test("TTL: before cluster version 8, a clock jump postpones the expiry of existing keys, but not of keys that are put later", () => {
   const replica = new Replica(put("old", 100));
   replica.step(1_000_000);
   replica.run(put("new", 50));
@@ -146,12 +147,35 @@ Deno.test("TTL: a snapshot has the expiry times as of its start, and is refused 
   assertThrows(() => replica.restart(slices.toSpliced(2, 1)), ShapeError, "expiries does not match");
 });
 
-Deno.test("TTL: the leader proposes no more deletions than its budget has left", () => {
-  const { machine, nowMs } = new Replica(put("a", 10), put("b", 10), put("c", 20));
-  const budget = Object.assign(new ExpiryBudget(), { keys: 3 });
-  const propose = (): Operation[] => machine.expiryOperations(nowMs + 10, budget);
-  assertEquals([propose(), propose(), propose()], [[{ kind: "expireKeys", limit: 2 }], [{
-    kind: "expireKeys",
-    limit: 1,
-  }], []]);
+Deno.test("TTL: a batch has 500 keys, and after a backlog also twice as many as were added, in several commands", () => {
+  const { machine, nowMs } = new Replica(...Array.from({ length: 2_000 }, (_, at) => put(`k${at}`, 10)));
+  const limits = (budget: ExpiryBudget): unknown[] =>
+    machine.expiryOperations(nowMs + 10, budget).map((one) => one.kind === "expireKeys" && one.limit);
+  const shared = new ExpiryBudget();
+  assertEquals([limits(shared), limits(shared)], [[500], []]);
+  assertEquals(limits(new ExpiryBudget({ added: 300, tookMs: 0 })), [500, 500, 100]);
+  assertEquals(limits(new ExpiryBudget({ added: 0, tookMs: 4 })), [500, 200]);
+  assertEquals(limits(new ExpiryBudget({ added: 5_000, tookMs: 0 })), [500, 500, 500, 500]);
+});
+
+Deno.test("TTL: from cluster version 8, a jump of cluster time counts for keys, but not for leases", () => {
+  const replica = new Replica(put("ttl", 100), { kind: "putWithLease", key: "leased", value: "", lease: 1 });
+  replica.machine.usesVersion(8);
+  replica.step(3_000_000_000);
+  assertEquals(replica.machine.activity(), {
+    watches: 0,
+    locks: 0,
+    lockWaiters: 0,
+    leases: 1,
+    ttlKeys: 1,
+    overdueItems: 1,
+    overdueMs: 3_000_000_000 - 100,
+  });
+  assertEquals([replica.expireAfter(0), replica.run({ kind: "expireLeases" }), replica.keys], [1, 0, ["leased"]]);
+});
+
+Deno.test("TTL: the export of a snapshot counts the time since it was taken", async () => {
+  const { machine, nowMs } = new Replica(put("a", 10), put("b", 500));
+  const entries = entriesIn(ReadableStream.from(machine.snapshot()), undefined, true, nowMs + 100);
+  assertEquals((await Array.fromAsync(entries)).map(({ ttlMs }) => ttlMs), [1, 400]);
 });

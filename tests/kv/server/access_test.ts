@@ -104,6 +104,8 @@ Deno.test("access: a token that is restricted to a prefix allows no calls on oth
     () => clerk.transaction({ then: [{ kind: "put", key: "b", value: "" }] }),
     () => clerk.grantLease(1000),
     () => clerk.revokeLease(1),
+    () => clerk.put("app/a", "", { lease: 1 }),
+    () => clerk.transaction({ else: [{ kind: "putWithLease", key: "app/a", value: "", lease: 1 }] }),
     () => clerk.timeToLive(1),
     () => clerk.watch({ prefix: "ap" }, {}).started,
   ];

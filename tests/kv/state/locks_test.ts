@@ -9,6 +9,7 @@ import { restore, restored, snapshotOf } from "../snapshots.ts";
 
 const full = { kind: "failed", reason: "storeFull" } as const;
 const notHeld = { kind: "lockNotHeld" } as const;
+const cluster = { clusterVersion: () => 8, quotaBytes: () => 1024 * 1024 };
 
 Deno.test("LockTable: a lock has one holder at a time, and tokens are the sequence numbers of the commands", () => {
   const locks = new LockTable();
@@ -103,7 +104,7 @@ Deno.test("LockTable: a jump in cluster time postpones the expiry of waiters too
 });
 
 Deno.test("LockTable: a replica that is restored before each random command behaves like one that never is", () => {
-  const options = { maxLocks: 3, maxLockWaiters: 5 };
+  const options = { maxLocks: 3, maxLockWaiters: 5, cluster };
   const random = seededRandom(1);
   const pick = (count: number): number => Math.floor(random() * count);
   const machine = new KvMachine(options);
@@ -112,6 +113,7 @@ Deno.test("LockTable: a replica that is restored before each random command beha
     const [name, leaseMs, recent] = [`l${pick(4)}`, 100 + pick(400), Math.max(1, sequence - pick(15))];
     const operations: Operation[] = [
       { kind: "acquireLock", name, leaseMs },
+      { kind: "pollLock", name, leaseMs },
       { kind: "enqueueLock", name, leaseMs },
       { kind: "enqueueLock", name, leaseMs },
       { kind: "releaseLock", name, token: recent },
@@ -128,4 +130,52 @@ Deno.test("LockTable: a replica that is restored before each random command beha
     if (typeof outcome === "object") outcomes.add(outcome.kind);
   }
   assertEquals([...outcomes].sort(), ["failed", "lockHeld", "lockNotHeld", "refused"]);
+});
+
+Deno.test("LockTable: polling clients get a turn in the queue, during which the lock looks free", () => {
+  const locks = new LockTable({ cluster });
+  locks.acquire("a", 1000, 1, 0);
+  assertEquals(locks.poll("a", 1000, 2, 0), { kind: "lockHeld", remainingMs: 1000 });
+  locks.enqueue("a", 9000, 3, 0);
+  assertEquals([locks.release("a", 1, 4, 100), locks.held("a", 100)], [0, null]);
+  assertEquals(locks.acquire("a", 1000, 5, 200), { kind: "lockHeld", remainingMs: 400 });
+  assertEquals([locks.poll("a", 1000, 6, 300), locks.held("a", 300)?.token], [6, 6]);
+  assertEquals([locks.release("a", 6, 7, 400), locks.held("a", 400)?.ticket], [0, 3]);
+  locks.enqueue("a", 9000, 8, 400);
+  locks.release("a", 7, 9, 500);
+  assertEquals([locks.grant("a", 10, 999), locks.grant("a", 11, 1000)], [0, 11], "an unused turn ends");
+});
+
+Deno.test("LockTable: a turn keeps nobody from a lock that has no other waiters", () => {
+  const locks = new LockTable({ cluster });
+  locks.acquire("a", 1000, 1, 0);
+  locks.poll("a", 1000, 2, 0);
+  locks.release("a", 1, 3, 100);
+  assertEquals([locks.acquire("a", 1000, 4, 100), locks.poll("a", 1000, 5, 1100)], [4, 5]);
+});
+
+Deno.test("from cluster version 8, locks, waiters and leases fit into a share of the quota, even in a full store", () => {
+  const cases: readonly (readonly [(at: number) => Operation, number])[] = [
+    [(at) => ({ kind: "acquireLock", name: `lock ${1000 + at}`, leaseMs: 100 }), 448],
+    [() => ({ kind: "enqueueLock", name: "a", leaseMs: 100 }), 256],
+    [() => ({ kind: "grantLease", ttlMs: 100 }), 170],
+  ];
+  for (const [operationOf, fitting] of cases) {
+    const granted = [7, 8].map((version) => {
+      const machine = new KvMachine({ maxBytes: 1024 * 1024 });
+      machine.usesVersion(version);
+      let sequence = 0;
+      const run = (operation: Operation, clusterTimeMs = 1): Outcome =>
+        machine.apply(operation, { sequence: ++sequence, clusterTimeMs });
+      assertEquals(run({ kind: "put", key: "k", value: "x".repeat(1024 * 1024 - 200) }), 1);
+      const failures = Array.from({ length: 500 }, (_, at) => run(operationOf(at))).filter((one) =>
+        typeof one !== "number"
+      );
+      for (const failure of failures) assertEquals(failure, full);
+      run({ kind: "expireLeases" }, 101);
+      assertEquals([machine.state.locks.memoryBytes, machine.state.leases.size], [0, 0]);
+      return 500 - failures.length;
+    });
+    assertEquals(granted, [500, fitting]);
+  }
 });

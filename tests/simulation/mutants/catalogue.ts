@@ -30,6 +30,7 @@ import { connectMutants } from "./replicate_connect.ts";
 import { deployMutants } from "./replicate_deploys.ts";
 import { shardMutants } from "./shards.ts";
 import { storageMutants } from "./storage.ts";
+import { storeLoadMutants } from "./store_load.ts";
 import { upgradeMutants } from "./upgrades.ts";
 import { watchMutants } from "./watches.ts";
 
@@ -56,6 +57,7 @@ export const catalogue: readonly Mutant[] = [
   ...watchMutants,
   ...leaseMutants,
   ...keyTtlMutants,
+  ...storeLoadMutants,
   ...clockStepMutants,
   ...lockQueueMutants,
   ...upgradeMutants,

@@ -46,8 +46,9 @@ export const clockStepMutants: readonly Mutant[] = ([
     name: "waiters-not-postponed",
     origin: "a waiter's lease is measured like a holder's",
     file: "kv/state/locks.ts",
-    find: "queue.set(ticket, later(waiter));",
-    replace: "queue.set(ticket, waiter);",
+    find: "    this.#offsetMs += byMs;\n",
+    replace: "    this.#offsetMs += byMs;\n    for (const { name, waiters } of this.#queues.values()) {\n" +
+      "      for (const waiter of waiters.values()) this.#setWaiter(name, later(waiter, -byMs));\n    }\n",
     whyItMatters: "waiters lose their place in the queue after a step of the clock",
   },
   {

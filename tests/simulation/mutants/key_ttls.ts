@@ -21,8 +21,8 @@ export const keyTtlMutants: readonly Mutant[] = [
     name: "former-ttl-stays-queued",
     origin: "an old TTL never deletes a new value",
     file: expiries,
-    find: "      this.#queue.delete(queueEntry(beforeMs, key));\n",
-    replace: "      if (expiresAtMs === 0) this.#queue.delete(queueEntry(beforeMs, key));\n",
+    find: "      this.#queue.delete(beforeMs, key);\n",
+    replace: "      if (expiresAtMs === 0) this.#queue.delete(beforeMs, key);\n",
     whyItMatters: "a session that was extended ends at its original time",
   },
   {
@@ -36,9 +36,9 @@ export const keyTtlMutants: readonly Mutant[] = [
   {
     name: "expired-keys-never-deleted",
     origin: "keys expire even if no client writes",
-    file: "kv/machine/machine.ts",
-    find: "const limit = expiries.expired(nowMs, budget.keys).length;",
-    replace: "const limit = 0;",
+    file: "kv/machine/expiry.ts",
+    find: "expiries.countExpired(nowMs)); left > 0;",
+    replace: "0); left > 0;",
     whyItMatters: "expired keys stay forever",
   },
 ].map((mutant) => ({ ...mutant, focus: "operations" }));

@@ -11,6 +11,14 @@ const connect = "kv/operations/connect.ts";
 
 const mutants: readonly Mutant[] = [
   {
+    name: "prefix-token-fills-a-lease",
+    origin: "leases require a token without a prefix (Balsa once had this bug)",
+    file: "kv/operations/mod.ts",
+    find: '  if (usesLease(operation) || stepsOf(operation).some(usesLease)) return [""];\n',
+    replace: "",
+    whyItMatters: "a restricted client fills the lease of another client",
+  },
+  {
     name: "sizes-splits-a-surrogate-pair",
     origin: "strings are cut at code point boundaries (Balsa once had this bug)",
     file: queries,

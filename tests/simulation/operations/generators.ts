@@ -70,6 +70,7 @@ export const operationGenerators: Readonly<Record<Operation["kind"], Generator>>
   renewLockWaiter: lockQueue,
   dequeueLock: lockQueue,
   grantLock: leadersOnly({ kind: "grantLock", name: "l" }),
+  pollLock: leadersOnly({ kind: "pollLock", name: "l", leaseMs: 100 }),
   grantLease: coordination.grantLease,
   keepLeaseAlive: coordination.keepLeaseAlive,
   revokeLease: coordination.revokeLease,

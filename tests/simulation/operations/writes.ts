@@ -34,7 +34,8 @@ export function execute(client: Client, operation: KeyOperation): Promise<void> 
 }
 
 /** Returns the id of one of the client's leases, or the largest possible id, which no cluster ever issues. */
-export function drawLease({ model, random }: Client): number {
+export function drawLease({ args, model, random }: Client): number {
+  args.needsAllKeys();
   return random.pick([...model.leases, largestNumber]);
 }
 

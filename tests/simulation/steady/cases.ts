@@ -4,9 +4,11 @@
  * @module
  */
 import { catchUpUnderLoad, hopelessCatchUp } from "./catch_up.ts";
+import { abandonedLocks, expiryAcrossRestarts, expiryUnderLoad, revocationsUnderLoad } from "./expiry.ts";
 import { faultsUnderLoad, longLogUnderLoad } from "./faults.ts";
 import { burstOfReads, manyOverloadingClients, overload, reconnectStorm } from "./overload.ts";
 import { departingClients } from "./sessions.ts";
+import { idleWatches } from "./watches.ts";
 import type { SteadyCase } from "./world.ts";
 
 export const steadyCases: readonly SteadyCase[] = [
@@ -19,4 +21,9 @@ export const steadyCases: readonly SteadyCase[] = [
   burstOfReads,
   reconnectStorm,
   departingClients,
+  idleWatches,
+  expiryUnderLoad,
+  revocationsUnderLoad,
+  abandonedLocks,
+  expiryAcrossRestarts,
 ];

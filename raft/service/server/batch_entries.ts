@@ -1,0 +1,103 @@
+/**
+ * Turns a client's batch of commands into log entries. Usually the batch is logged as it arrived, in one entry.
+ *
+ * @module
+ */
+import type { SubmitOutcome } from "../../node/errors.ts";
+import { defineThresholds } from "../../ports/thresholds.ts";
+import { ServiceProtocol, type SessionCommand, type SessionResult } from "../protocol.ts";
+import type { Refusal } from "../replies.ts";
+import type { Protocol, ServedMachine } from "../served_machine.ts";
+
+const thresholds = defineThresholds("batchEntries", {
+  /** Maximum cost of an entry with several commands; see `Preflight.costOf`. It stands for a few milliseconds. */
+  cost: { normal: 1_000, tiny: 1 },
+});
+
+type Batch<Command> = Extract<SessionCommand<Command>, { readonly kind: "batch" | "plain" }>;
+type Outcome<Result> = SubmitOutcome<SessionResult<Result> | Refusal>;
+
+/** A command with its encoding. */
+interface Encoded<Command> {
+  readonly command: SessionCommand<Command>;
+  readonly entry: Uint8Array;
+}
+
+/** Replaces the commands of an earlier release's client; see `Protocol.commandFor`. */
+export function translated<Command, Result, Query, Answer>(
+  protocol: Protocol<Command, Result, Query, Answer>,
+  request: Encoded<Command>,
+  clientVersion: number,
+  clusterVersion: number,
+): Encoded<Command> {
+  const { command } = request;
+  const { commandFor } = protocol;
+  if (commandFor === undefined || clientVersion >= clusterVersion || !isBatch(command)) return request;
+  const commands = command.commands.map((one) => one && commandFor(one, clientVersion, clusterVersion));
+  if (commands.every((one, at) => one === command.commands[at])) return request;
+  const changed = { ...command, commands } as Batch<Command>;
+  return { command: changed, entry: new ServiceProtocol(protocol).encode(changed) };
+}
+
+/**
+ * Submits a command, in several entries if it is a costly batch. A node applies an entry without interruption, but lets
+ * heartbeats and other clients in between two entries.
+ */
+export function submitInParts<Command, Result, Query, Answer>(
+  served: {
+    readonly machine: Pick<ServedMachine<Command, Result, Query, Answer>, "protocol" | "preflight">;
+    submit(
+      command: SessionCommand<Command>,
+      entry: Uint8Array,
+      callback: (outcome: Outcome<Result>) => void,
+      timeoutMs?: number,
+    ): void;
+  },
+  command: SessionCommand<Command>,
+  entry: Uint8Array,
+  callback: (outcome: Outcome<Result>) => void,
+  timeoutMs?: number,
+): void {
+  const { protocol, preflight } = served.machine;
+  if (preflight === undefined || !isBatch(command)) return served.submit(command, entry, callback, timeoutMs);
+  const starts = [0];
+  let sum = 0;
+  for (let at = 0; at < command.commands.length; at++) {
+    const one = command.commands[at] ?? null;
+    const cost = one === null ? 0 : preflight.costOf(one);
+    if (cost > 0 && sum > 0 && sum + cost > thresholds.cost) {
+      starts.push(at);
+      sum = 0;
+    }
+    sum += cost;
+  }
+  if (starts.length === 1) return served.submit(command, entry, callback, timeoutMs);
+  const codec = new ServiceProtocol(protocol);
+  const outcomes: Outcome<Result>[] = [];
+  let inFlight = starts.length;
+  for (const [at, start] of starts.entries()) {
+    const part = {
+      ...command,
+      ...command.kind === "batch" && { firstSerial: command.firstSerial + start },
+      commands: command.commands.slice(start, starts[at + 1]),
+    } as Batch<Command>;
+    served.submit(part, codec.encode(part), (outcome) => {
+      outcomes[at] = outcome;
+      if (--inFlight === 0) callback(merged(outcomes));
+    }, timeoutMs);
+  }
+}
+
+/** If only some parts were executed, the outcome is unknown. The client then retries, and its session skips those. */
+function merged<Result>(outcomes: readonly Outcome<Result>[]): Outcome<Result> {
+  const executed = outcomes.flatMap((one) => one.kind === "done" && one.result.kind === "results" ? [one.result] : []);
+  if (executed.length === outcomes.length) {
+    return { kind: "done", result: { kind: "results", results: executed.flatMap(({ results }) => results) } };
+  }
+  const whole = outcomes.find(({ kind }) => kind === "unknown") ?? (executed.length === 0 ? outcomes[0] : undefined);
+  return whole ?? { kind: "done", result: { kind: "unknown", message: "only a part of the batch was executed" } };
+}
+
+function isBatch<Command>(command: SessionCommand<Command>): command is Batch<Command> {
+  return command.kind === "batch" || command.kind === "plain";
+}
