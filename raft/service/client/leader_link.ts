@@ -368,8 +368,7 @@ export class LeaderLink {
 
   #reached(address: string): void {
     this.#servers.reached(address);
-    // The addresses of a shard's client are only names, which its `connect` resolves.
-    if (this.#settings.connect === undefined) this.#wrong.connected(address);
+    this.#wrong.connected(address);
   }
 
   #unreachable(address: string, isHint: boolean, tookMs: number, problem: string): void {

@@ -2,6 +2,7 @@
 import { assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { Clerk, ClerkError, KvServer, MembersClient, MembersError, ShardClerk } from "../../../mod.ts";
 import { captureWarnings } from "../../support/warnings.ts";
+import { inWorld } from "../shards/in_world.ts";
 
 const single = { id: "n1", listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" } };
 
@@ -48,3 +49,12 @@ Deno.test("a client with one right address works, and warns once about each wron
   }
   assertEquals(warnings.lines.map((line) => /speaks HTTP|has no port/.exec(line)?.[0]), ["speaks HTTP", "has no port"]);
 });
+
+Deno.test("a ShardClerk warns about a wrong controller address, and about nothing else", () =>
+  inWorld({ groups: [1], servers: 3 }, async (world) => {
+    using warnings = captureWarnings();
+    await world.controller().join(world.groups(1));
+    const clerk = world.clerk(Infinity, [...world.controllers, "controller"]);
+    for (const key of "abcdefgh") await clerk.put(key, "1");
+    assertEquals(warnings.lines.map((line) => /"[^"]*"/.exec(line)?.[0]), ['"controller"']);
+  }));
