@@ -72,8 +72,8 @@ function invalid(problem: string): ClerkError {
 /** Converts a transaction that must not read. Throws a {@link ClerkError} if it does, or is malformed. */
 export function transactionOf(transaction: Transaction): TransactionOperation {
   const branches = branchesOf("transaction()", transaction);
-  if (onlyWrites(branches)) return { kind: "transaction", ...branches };
-  throw invalid("transaction() returns no results; use txn() to read");
+  if (!onlyWrites(branches)) throw invalid("transaction() returns no results; use txn() to read");
+  return { kind: "transaction", comparisons: branches.comparisons, then: branches.then, else: branches.else };
 }
 
 /** Returns whether no step of a transaction reads. */

@@ -102,7 +102,10 @@ export const transaction: OperationDefinition<Transaction> = {
   scope: "keys",
   maxResultBytes: 0,
   verb: "run the transaction",
-  fields: (io, it) => ({ kind: "transaction", ...branchesOf(io, it, writeShape) }),
+  fields(io, it) {
+    const { comparisons, then, else: otherwise } = branchesOf(io, it, writeShape);
+    return { kind: "transaction", comparisons, then, else: otherwise };
+  },
   // Without results, nothing can be too large.
   apply: (state, it, context) => transact(state, it, context, null) as NumericOutcome,
 };
@@ -115,11 +118,10 @@ export const txn: OperationDefinition<Txn, Outcome> = {
   scope: "keys",
   maxResultBytes: 0,
   verb: "run the transaction",
-  fields: (io, it) => ({
-    kind: "txn",
-    ...branchesOf(io, it, stepShape),
-    hasFallback: io.boolean(it.hasFallback, "hasFallback"),
-  }),
+  fields(io, it) {
+    const { comparisons, then, else: otherwise } = branchesOf(io, it, stepShape);
+    return { kind: "txn", comparisons, then, else: otherwise, hasFallback: io.boolean(it.hasFallback, "hasFallback") };
+  },
   apply(state, it, context) {
     const collected = new StepResults();
     const outcome = transact(state, it, context, collected);
