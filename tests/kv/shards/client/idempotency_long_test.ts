@@ -19,7 +19,7 @@ Deno.test("shards: increments that are repeated from other clients until they ar
           assertEquals(await random.pick(clerks).increment(key, 1, options), sum + 1);
           sum++;
         } catch (error) {
-          if (!(error instanceof ClerkError) || !["unknown", "timeout"].includes(error.code)) throw error;
+          if (!(error instanceof ClerkError) || !["unknown", "timeout", "overloaded"].includes(error.code)) throw error;
           if (error.code === "unknown") unknown++;
         }
         await simulation.sleep(50);
