@@ -26,8 +26,9 @@
  *   },
  * });
  * await bank.call.transfer({ from: "ann", to: "bob", amount: 4 });
- * await bank.call.transfer({ from: "ann", to: "bob", amount: 40 }).catch((error) => console.log(error.message)); // not
- * enough money console.log(await bank.read(({ accounts }) => accounts.bob)); // 4
+ * await bank.call.transfer({ from: "ann", to: "bob", amount: 40 })
+ *   .catch((error) => console.log(error.message)); // not enough money
+ * console.log(await bank.read(({ accounts }) => accounts.bob)); // 4
  * ```
  *
  * @module
