@@ -123,7 +123,7 @@ export class Reads {
     for (const { context, startedMs, readers } of rounds) {
       const left = readers.filter(inTime);
       if (nowMs - startedMs < this.#retryMs) this.#rounds.push({ context, startedMs, readers: left });
-      else this.#waiting.push(...left);
+      else this.#waiting = this.#waiting.concat(left);
     }
     if (this.#confirmed.length > 0) {
       this.#confirmed = this.#confirmed.map(({ index, readers }) => ({ index, readers: readers.filter(inTime) }));
@@ -135,7 +135,7 @@ export class Reads {
    * Called when the leader changes. Retries unanswered rounds immediately, because the previous leader may never reply.
    */
   restart(): void {
-    for (const round of this.#rounds) this.#waiting.push(...round.readers);
+    this.#waiting = this.#waiting.concat(this.#rounds.flatMap(({ readers }) => readers));
     this.#rounds = [];
   }
 

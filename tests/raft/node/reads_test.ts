@@ -21,3 +21,20 @@ Deno.test("each round has a unique context, even after a restart", () => {
   assertEquals(contexts.size, 20_000);
   for (const context of contexts) assert(Number.isSafeInteger(context) && context > 0 && context <= 2 ** 52);
 });
+
+Deno.test("more reads than a call can have arguments are retried, after a timeout and for a new leader", () => {
+  const reads = new Reads(new SeededRandom(1), 100);
+  let served = 0;
+  for (let count = 0; count < 200_000; count++) {
+    reads.add(({ kind }) => served += Number(kind === "ready"), 0, Infinity);
+  }
+  reads.stepAll(() => {}, 0);
+  reads.expire(100);
+  reads.stepAll(() => {}, 100);
+  reads.restart();
+  reads.stepAll((event) => {
+    if (event.type === "readIndex") reads.answer({ kind: "ready", context: event.context, index: 1 }, null);
+  }, 100);
+  reads.serve(1);
+  assertEquals(served, 200_000);
+});
