@@ -97,7 +97,7 @@ export const replicationMutants: readonly Mutant[] = [
     find: "if (progress !== undefined && progress.isSending(snapshot)) startSnapshot(state, progress);",
     replace: "if (progress?.pendingSnapshot === null && progress.isSending(snapshot)) startSnapshot(state, progress);",
     whyItMatters: "a follower waits forever for a snapshot that was deleted after two newer snapshots were taken",
-    focus: "disks",
+    focus: "steady",
   },
   {
     name: "snapshot-trusted-by-length",

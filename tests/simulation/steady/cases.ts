@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { catchUpUnderLoad, hopelessCatchUp } from "./catch_up.ts";
+import { catchUpUnderLoad, catchUpWithFullDisk, hopelessCatchUp } from "./catch_up.ts";
 import { abandonedLocks, expiryAcrossRestarts, expiryUnderLoad, revocationsUnderLoad } from "./expiry.ts";
 import { faultsUnderLoad, longLogUnderLoad } from "./faults.ts";
 import { burstOfReads, manyOverloadingClients, overload, reconnectStorm } from "./overload.ts";
@@ -16,6 +16,7 @@ export const steadyCases: readonly SteadyCase[] = [
   longLogUnderLoad,
   catchUpUnderLoad,
   hopelessCatchUp,
+  catchUpWithFullDisk,
   overload,
   manyOverloadingClients,
   burstOfReads,

@@ -79,6 +79,27 @@ export const hopelessCatchUp: SteadyCase = {
   },
 };
 
+/** The leader's disk fills up, so it deletes the snapshot in transfer. The follower catches up with a newer one. */
+export const catchUpWithFullDisk: SteadyCase = {
+  name: "catch-up with a full disk",
+  ...settings,
+  async run(world) {
+    const { leader, load } = await replaceFollower(world, 0.6);
+    await world.simulation.sleep(0.7 * transferMs);
+    const disks = world.names.map((name) => world.simulation.process(name).disk);
+    const { disk } = world.simulation.process(leader);
+    const { profile, usedBytes } = disk;
+    // The other disks are full too, or the leader would hand over.
+    for (const one of disks) one.profile = { ...profile, capacityBytes: one.usedBytes };
+    await world.simulation.sleep(700);
+    if (disk.usedBytes > usedBytes - stateBytes / 2) {
+      throw new Violation("cost", `${leader} keeps ${disk.usedBytes} of ${usedBytes} bytes on a full disk`);
+    }
+    for (const one of disks) one.profile = profile;
+    load.perSecond = 1;
+  },
+};
+
 /**
  * Fills the store, starts writes that take `share` of the slow link, and restarts a follower with an empty directory.
  */
