@@ -211,6 +211,8 @@ export class Snapshotter {
 export const snapshotThresholds = defineThresholds("snapshot", {
   /** Maximum number of snapshot bytes in one InstallSnapshot message. */
   chunkBytes: { normal: 1024 * 1024, tiny: 16 * 1024 },
+  /** A cap on {@link LogPace.maxPinnedBytes}. */
+  pinnedBytes: { normal: Infinity, tiny: 4 * 1024 },
 });
 
 /** Maximum number of chunks waiting to be stored. Further chunks are dropped, and the leader sends them again. */
@@ -515,7 +517,7 @@ export class LogPace implements LogQuota {
   /** See {@link LogQuota.maxPinnedBytes}; `catch_ups.ts` explains the amount. */
   get maxPinnedBytes(): number {
     const { maxRaftStateBytes, node } = this.#machine;
-    return node().storageStatus().snapshotBytes + 2 * maxRaftStateBytes;
+    return Math.min(node().storageStatus().snapshotBytes + 2 * maxRaftStateBytes, snapshotThresholds.pinnedBytes);
   }
 
   /** See {@link LogQuota.isExceeded}. */

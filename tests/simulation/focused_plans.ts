@@ -133,6 +133,11 @@ function focusedPlan(random: SeededRandom, chaosMs: number, focus: PlannedFocus)
   return { ...plan, ...focuses[focus](random, plan) };
 }
 
+/** For focuses that need snapshots to be sent. A follower that pins the log gets entries from the disk instead. */
+function mostlyWithoutPins(random: SeededRandom): Record<string, number> {
+  return random.chance(0.7) ? { "snapshot.pinnedBytes": 0 } : {};
+}
+
 const noFaults: FaultPlan = {
   mistakes: noMistakes,
   frameFaults: [],
@@ -264,6 +269,7 @@ const focuses: Readonly<Record<PlannedFocus, Focus>> = {
       nodes: random.pick([3, 5, 5, 7]),
       maxRaftState: 1_000,
       workload: { ...workload, thinkMs: 2 * workload.thinkMs, paddingBytes: 200 },
+      thresholds: mostlyWithoutPins(random),
       faults: {
         ...noFaults,
         frameFaults: [{ request: { delay }, reply: { delay } }, courseLongReordering],
@@ -344,6 +350,7 @@ const focuses: Readonly<Record<PlannedFocus, Focus>> = {
       reads: 0.1,
       timeoutMs: Infinity,
     },
+    thresholds: mostlyWithoutPins(random),
     faults: { ...noFaults, staleTails: 30 },
   }),
 

@@ -5,6 +5,7 @@
  * @module
  */
 import { checkLinearizability, SeededRandom, Simulation } from "../../raft/testing/mod.ts";
+import { setThresholds } from "../support/thresholds.ts";
 import { runRecoveries } from "./recoveries/recoveries.ts";
 import { loadPadding } from "./padding.ts";
 import { ClumsyOperator } from "./clumsy_operator.ts";
@@ -174,6 +175,7 @@ async function runUnderFaults(seed: number, options: PlannedOptions): Promise<Se
   {
     using _observation = observe(monitor);
     using _operations = run.newestCalls === null ? null : withNewestOperations();
+    using _thresholds = setThresholds(run.plan.thresholds ?? {});
     using _world = simulation;
     using _watch = options.watch?.(simulation, run.cluster.ids);
     try {
