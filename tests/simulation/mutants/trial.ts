@@ -126,7 +126,8 @@ async function runAll(
 ): Promise<Verdict> {
   const deadlineMs = performance.now() + budget.timeMs;
   if (focus !== null) {
-    const seeds = Math.min(focusSeeds, budget.seeds);
+    // The steady scenario has a dozen cases, and each seed runs only one of them.
+    const seeds = Math.min(focus === "steady" ? 5 * focusSeeds : focusSeeds, budget.seeds);
     const verdict = await runSwarms(copy, { ...budget, seeds, focus }, options, deadlineMs);
     if (verdict.kind === "caught") return { ...verdict, focus };
     if (verdict.kind !== "passed") return verdict;
