@@ -71,10 +71,10 @@ export const readMutants: readonly Mutant[] = [
     origin: "etcd 20418",
     knownBug: 4,
     file: reads,
-    find: "      else this.#waiting.push(...left);\n",
+    find: "      else this.#waiting = this.#waiting.concat(left);\n",
     replace: `      else {
         if (left.length > 0) this.#nextContext = context;
-        this.#waiting.push(...left);
+        this.#waiting = this.#waiting.concat(left);
       }
 `,
     whyItMatters: "the reply to an old round confirms reads that arrived later",

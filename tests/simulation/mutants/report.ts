@@ -6,7 +6,7 @@
 import { checkNames, exemptChecks } from "./checks.ts";
 import type { Catch } from "./last_catches.ts";
 import { type Mutant, trialName } from "./mutant.ts";
-import { focusSeeds, type Trial } from "./trial.ts";
+import { focusSeedsOf, type Trial } from "./trial.ts";
 
 /** The result of a trial, which is one attempt to catch one mutant by running seeds. */
 export interface Tried {
@@ -26,7 +26,7 @@ export function lineOf({ mutant, only, trial: { verdict, tookMs } }: Tried): str
       const seeds = verdict.isAgain ? "as before" : again;
       const missedFocus = mutant.focus === undefined || verdict.isAgain
         ? ""
-        : `  after ${focusSeeds} seeds focused on ${mutant.focus} missed it`;
+        : `  after ${focusSeedsOf(mutant.focus)} seeds focused on ${mutant.focus} missed it`;
       const focus = verdict.focus === undefined ? missedFocus : `  focused on ${verdict.focus}`;
       return `${name} ${verdict.check.padEnd(26)} ${seeds.padStart(10)} ${took}${focus}`;
     }

@@ -15,8 +15,11 @@ import type { SwarmSettings } from "../swarm_runner.ts";
 const firstSwarmSeeds = 10;
 const maxSwarmSeeds = 40;
 
-/** Number of focused seeds to run before the unfocused ones, if the mutant names a focus. */
-export const focusSeeds = 30;
+/** Returns the number of focused seeds to run before the unfocused ones. */
+export function focusSeedsOf(focus: FocusName): number {
+  // The steady scenario has many cases, and each seed runs only one of them.
+  return focus === "steady" ? 150 : 30;
+}
 
 /** Swarm options other than the budget. */
 interface SwarmOptions {
@@ -126,8 +129,7 @@ async function runAll(
 ): Promise<Verdict> {
   const deadlineMs = performance.now() + budget.timeMs;
   if (focus !== null) {
-    // The steady scenario has a dozen cases, and each seed runs only one of them.
-    const seeds = Math.min(focus === "steady" ? 5 * focusSeeds : focusSeeds, budget.seeds);
+    const seeds = Math.min(focusSeedsOf(focus), budget.seeds);
     const verdict = await runSwarms(copy, { ...budget, seeds, focus }, options, deadlineMs);
     if (verdict.kind === "caught") return { ...verdict, focus };
     if (verdict.kind !== "passed") return verdict;
