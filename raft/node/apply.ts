@@ -1,7 +1,7 @@
 /**
- * Applies committed entries to the state machine in order, and restores snapshots at their place in that order. Entries
- * are applied in small groups, called *slices*. After each slice, the queue checks the clock and pauses if its time is
- * up. A long backlog therefore does not delay heartbeats.
+ * Applies committed entries to the state machine in order, and restores snapshots at their place in that order. After
+ * each entry, the queue checks the clock and pauses if its time is up, because one entry can take far longer than those
+ * before it. A long backlog therefore does not delay heartbeats.
  *
  * @module
  */
@@ -17,22 +17,12 @@ import {
 import { countWork } from "../ports/work.ts";
 import type { NodeContext } from "./context.ts";
 
-/** Maximum number of entries applied between two clock reads. Slices are smaller when the state machine is slow. */
-const maxSliceEntries = 256;
-/**
- * Target duration of a slice, in milliseconds. The slice size is halved after a slice that took longer than this, and
- * doubled otherwise.
- */
-const slowSliceMs = 1;
-
 /** Committed entries and snapshots that are not applied yet. */
 export class ApplyQueue {
   readonly #node: NodeContext;
   /** Batches of entries. The first {@link #offset} entries of the first batch have already been applied. */
   #batches: (readonly Entry[])[] = [];
   #offset = 0;
-  /** Number of entries in the next slice, between 1 and {@link maxSliceEntries}. */
-  #sliceEntries = 16;
   /** The snapshot to restore before any batch is applied. */
   #snapshot: SnapshotMeta | null = null;
   #restoring: Promise<void> | null = null;
@@ -56,8 +46,8 @@ export class ApplyQueue {
   }
 
   /**
-   * The last applied entry and the configuration in effect at that entry. While a slice is being applied, the slice's
-   * last entry already counts as applied.
+   * The last applied entry and the configuration in effect at that entry. An entry counts as applied
+   * as soon as its application begins.
    */
   get applied(): SnapshotMeta {
     return { last: this.#last, configuration: this.#configuration };
@@ -114,28 +104,20 @@ export class ApplyQueue {
     if (known.length > 0) this.#batches.push(known);
   }
 
-  /** Applies at least one slice. Continues until the queue is empty, a restore starts or `deadlineMs` has passed. */
+  /** Applies at least one entry. Continues until the queue is empty, a restore starts or `deadlineMs` has passed. */
   run(deadlineMs: number): void {
-    const { clock, applier } = this.#node;
-    let startedMs = clock.monotonicMs();
     while (this.#restoring === null) {
       if (this.#snapshot !== null) return this.#startRestore(this.#snapshot);
       const batch = this.#batches[0];
-      if (batch === undefined) return;
-      const end = Math.min(this.#offset + (applier.hasLongCommands ? 1 : this.#sliceEntries), batch.length);
-      this.#applySlice(this.#offset === 0 && end === batch.length ? batch : batch.slice(this.#offset, end));
-      this.#offset = end;
-      if (end === batch.length) {
+      const entry = batch?.[this.#offset];
+      if (entry === undefined) return;
+      this.#apply(entry);
+      if (++this.#offset === batch?.length) {
         this.#batches.shift();
         this.#offset = 0;
       }
-      const nowMs = clock.monotonicMs();
-      const isSlow = nowMs - startedMs > slowSliceMs;
-      this.#sliceEntries = isSlow
-        ? Math.ceil(this.#sliceEntries / 2)
-        : Math.min(2 * this.#sliceEntries, maxSliceEntries);
+      const nowMs = this.#node.clock.monotonicMs();
       if (nowMs >= deadlineMs) return;
-      startedMs = nowMs;
     }
   }
 
@@ -148,21 +130,15 @@ export class ApplyQueue {
     return version > this.#node.version;
   }
 
-  #applySlice(entries: readonly Entry[]): void {
-    let { index, term } = this.#last;
-    for (const entry of entries) {
-      const previous = index;
-      ({ index, term } = entry);
-      invariant(
-        index === previous + 1,
-        () => `committed entries must be consecutive: found ${index} after ${previous}`,
-      );
-      if (entry.kind === "configuration") this.#configuration = entry.configuration;
-    }
+  #apply(entry: Entry): void {
+    const { index, term } = entry;
+    const previous = this.#last.index;
+    invariant(index === previous + 1, () => `committed entries must be consecutive: found ${index} after ${previous}`);
+    if (entry.kind === "configuration") this.#configuration = entry.configuration;
     // Copy the id, because a reference to the entry would keep its command in memory.
     this.#last = { index, term };
-    countWork(entries.length);
-    this.#node.applier.apply(entries);
+    countWork();
+    this.#node.applier.apply([entry]);
   }
 
   #startRestore(snapshot: SnapshotMeta): void {

@@ -109,7 +109,7 @@ export class Commands<Result, Command = never> {
   /** Commands in the log, grouped by the term in which this node proposed them; usually one term. No group is empty. */
   readonly #terms = new Map<Term, Slots<Result, Command>>();
   #sweep: Timer | null = null;
-  /** When the node started to apply the current slice of entries, in monotonic milliseconds. See {@link begin}. */
+  /** When the node started to apply the current entry, in monotonic milliseconds. See {@link begin}. */
   #executedMs = 0;
 
   /** `durations` records how long commands take. */
@@ -194,10 +194,7 @@ export class Commands<Result, Command = never> {
     return this.#terms.get(term)?.get(index)?.command;
   }
 
-  /**
-   * Called before a group of entries (a slice) is applied. Reads the clock once. That reading serves as the end time of
-   * every command in the slice.
-   */
+  /** Called before an entry is applied. The time of this call counts as the end time of its command. */
   begin(): void {
     if (this.#durations !== undefined && this.#terms.size > 0) this.#executedMs = this.#clock.monotonicMs();
   }

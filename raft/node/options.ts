@@ -58,12 +58,6 @@ export interface LogQuota {
 
 /** Applies committed entries to a state; Balsa's implementation is `StateMachineDriver`. */
 export interface Applier {
-  /**
-   * See `StateMachine.hasLongCommands`.
-   *
-   * @internal
-   */
-  readonly hasLongCommands?: boolean;
   /** Applies committed entries of every kind, in order. An exception stops the node. */
   apply(entries: readonly Entry[]): void;
   /**

@@ -116,12 +116,6 @@ export interface StateMachine<Command, Result, Query = never, Answer = never> {
    * @internal
    */
   usesVersion?(clusterVersion: number): void;
-  /**
-   * Whether a single command may take milliseconds. The node then checks after each entry whether it must pause.
-   *
-   * @internal
-   */
-  readonly hasLongCommands?: boolean;
   /** Answers a query without changing the state. */
   query?(query: Query): Answer;
   /**

@@ -84,11 +84,6 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
     return this.#options.machine.shrunkAt ?? 0;
   }
 
-  /** See {@link StateMachine.hasLongCommands}. */
-  get hasLongCommands(): boolean {
-    return this.#options.machine.hasLongCommands ?? false;
-  }
-
   /** Whether a snapshot is being written. */
   get isTakingSnapshot(): boolean {
     return this.#snapshotter.isRunning;

@@ -196,8 +196,6 @@ const moveAllowance = 1.25;
 export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult, GroupQuery, GroupAnswer> {
   /** See `shards/commands.ts`. */
   readonly commandCodec = groupCommandCodec;
-  /** See `StateMachine.hasLongCommands`. */
-  readonly hasLongCommands = true;
   /** The group's number. */
   readonly group: GroupId;
   /** See `KvMachine.onLeases`. */

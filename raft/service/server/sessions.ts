@@ -56,8 +56,6 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
   readonly commandCodec: CommandCodec<SessionCommand<Command> | Entry>;
   /** The inner machine's digest, if it has one. */
   readonly digest?: () => number;
-  /** See `StateMachine.hasLongCommands`. An entry holds a whole batch. */
-  readonly hasLongCommands = true;
   /** The wrapped machine. */
   readonly inner: ServedMachine<Command, Result, Query, Answer>;
   readonly #options: SessionOptions;

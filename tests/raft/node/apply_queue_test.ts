@@ -8,7 +8,7 @@ import { simpleConfiguration } from "../../../raft/core/configuration.ts";
 import { InvariantError } from "../../../raft/core/invariant.ts";
 import { type Entry, type SnapshotMeta, zeroEntryId } from "../../../raft/core/types.ts";
 import { ApplyQueue } from "../../../raft/node/apply.ts";
-import { settle } from "../../support/manual_clock.ts";
+import { ManualClock, settle } from "../../support/manual_clock.ts";
 import { contextWith } from "./support/context.ts";
 
 const configuration = simpleConfiguration(["n1"]);
@@ -92,4 +92,16 @@ Deno.test("entries must be consecutive", () => {
   const { queue: subject } = queue();
   subject.add(null, noops(2, 2));
   assertThrows(() => subject.run(Infinity), InvariantError, "2 after 0");
+});
+
+Deno.test("slow entries that follow many fast ones do not share a turn", () => {
+  const clock = new ManualClock();
+  let nowMs = 0;
+  clock.monotonicMs = () => nowMs;
+  const apply = (entries: readonly Entry[]): void =>
+    void (nowMs += 40 * entries.filter(({ index }) => index > 1_000).length);
+  const subject = new ApplyQueue(contextWith({ clock, applier: { apply, restore: () => Promise.resolve() } }));
+  subject.add(null, noops(1, 2_000));
+  subject.run(5);
+  assertEquals(subject.appliedIndex, 1_001);
 });

@@ -44,9 +44,9 @@ export const nodeMutants: readonly Mutant[] = [
   {
     name: "applied-in-reverse",
     origin: "paper Figure 3, State Machine Safety",
-    file: driver,
-    find: "for (const entry of entries) {",
-    replace: "for (const entry of [...entries].reverse()) {",
+    file: "raft/node/apply.ts",
+    find: "this.#batches.push(known);",
+    replace: "this.#batches.push(known.map((own, at) => ({ ...known.at(-1 - at) ?? own, index: own.index })));",
     whyItMatters: "replicas that batch the log differently reach different states",
     provokes: ["state-machine-safety"],
   },
