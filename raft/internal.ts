@@ -68,3 +68,5 @@ export { UsageError } from "./settings/usage_error.ts";
 export { readSwitch, readVariable, variableOf } from "./settings/environment.ts";
 export { isUnknownKind } from "./service/client/call_error.ts";
 export { RpcConnectError } from "./wire/rpc_client.ts";
+export { stalledMs } from "./embed/health.ts";
+export { sleep } from "./ports/clock.ts";

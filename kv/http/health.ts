@@ -13,7 +13,9 @@ import type { Clock } from "../../raft/ports/clock.ts";
 const statusLifetimeMs = 500;
 
 /** Returns why an API cannot execute writes through this server, or null. */
-function whyNotReady({ state, waiting, leader, isDiskFull }: KvStatus): string | null {
+function whyNotReady({ state, waiting, leader, isDiskFull, notReady }: KvStatus): string | null {
+  if (notReady) return notReady;
+  // Servers of earlier releases do not report `notReady`.
   if (state !== "running") return waiting || `the node has ${state}; see its log for the reason`;
   if (leader === null) return "the node knows no leader: a majority of the members must run and reach each other";
   return isDiskFull ? "the disk is full: the node accepts no writes until space is freed" : null;

@@ -155,7 +155,7 @@ function operationOf(route: Route): object {
 
 const probes = {
   livez: "Check whether the API answers",
-  readyz: "Check whether the node knows a leader and has disk space",
+  readyz: "Check whether the node works right now",
 };
 
 /** Returns the document that is served as `/openapi.json`. */

@@ -35,7 +35,15 @@ export const entryOverheadBytes = 64;
 /** A read-only view of the log for the driver, which is the code that does the core's I/O. */
 export type ReadableLog = Pick<
   RaftLog,
-  "firstIndex" | "last" | "configuration" | "unpersistedBytes" | "configurationAt" | "termAt" | "slice"
+  | "firstIndex"
+  | "last"
+  | "commitIndex"
+  | "lastApplied"
+  | "configuration"
+  | "unpersistedBytes"
+  | "configurationAt"
+  | "termAt"
+  | "slice"
 >;
 
 /** The log of one node. Independent of roles and messages. */

@@ -19,7 +19,7 @@ import {
   parseAddress,
 } from "../ports/network.ts";
 import { folderOf, RealFileSystem, whyNotWritable } from "../ports/real_file_system.ts";
-import { certificateExpiryOf, nameIn, TlsFiles, type TlsOptions } from "../ports/tls_files.ts";
+import { nameIn, TlsFiles, type TlsOptions } from "../ports/tls_files.ts";
 import { namesHosts, problemOfHost } from "../ports/tls_network.ts";
 import { checkDirectory } from "../storage/directory.ts";
 
@@ -91,7 +91,7 @@ export async function checkNode(
 
 /** Throws if other nodes or clients would refuse this node's certificate. */
 async function checkCertificate(options: NodeOptions, tls: TlsOptions): Promise<string | void> {
-  const { contents: { cert, authorities } } = new TlsFiles(tls);
+  const { contents: { cert, authorities, expiry } } = new TlsFiles(tls);
   const chain = cert.match(/-----BEGIN[^]*?-----END.*/g)?.map((block) => new X509Certificate(block)) ?? [];
   const isTrusted = chain.some((one) =>
     authorities.some(({ certificate, publicKey }) => one.checkIssued(certificate) && one.verify(publicKey))
@@ -102,9 +102,8 @@ async function checkCertificate(options: NodeOptions, tls: TlsOptions): Promise<
   const [own] = chain;
   const problem = own === undefined ? null : problemOfPurpose(own) ?? await problemOfHosts(own, options);
   if (problem !== null) throw new Error(`Others cannot connect to ${options.id}: its certificate ${problem}`);
-  const end = certificateExpiryOf(tls);
-  if (end === null || Date.now() < end.warnMs) return;
-  return `The certificate expires on ${new Date(end.expiresMs).toISOString().slice(0, 10)}; renew it`;
+  if (Date.now() < expiry.warnMs) return;
+  return `The certificate expires on ${new Date(expiry.expiresMs).toISOString().slice(0, 10)}; renew it`;
 }
 
 /** Object identifiers in hexadecimal DER. Deno's `X509Certificate` does not report the extended key usage. */

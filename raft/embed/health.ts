@@ -13,23 +13,43 @@ export function whyNotAlive(node: ManagedNode | null): string | null {
   return state === "running" ? null : `the node has ${state}; see its log for the reason`;
 }
 
+/** A node is not ready if a write takes this long, or if its state lags by this much, in milliseconds. */
+export const stalledMs = 5_000;
+
 /**
- * Returns the reason the node is not ready for clients, or null. A ready node is a member, has free disk space, knows a
- * leader and has caught up, and its service reports no problem.
+ * Returns the reason the node does not work right now, or null. A ready node is a member, knows a leader, can write to
+ * its disk and keeps up with the log, and its service reports no problem.
  */
 export function whyNotReady(node: ManagedNode | null, serviceProblem: string | null = null): string | null {
   if (node === null) return "the node is opening its data directory";
-  const { leader, waiting, commitIndex, lastApplied, isDiskFull } = node.status();
+  const { leader, role, waiting, commitIndex, lastApplied, isDiskFull, lagMs = 0, storage } = node.status();
   const problem = whyNotAlive(node) ?? (waiting === "" ? null : waiting);
   if (problem !== null) return problem;
+  const { inFlightMs = 0 } = storage;
+  if (inFlightMs >= stalledMs) {
+    return `the disk hangs: a write to the log has not finished after ${seconds(inFlightMs)}`;
+  }
   if (leader === null) return "the node knows no leader: a majority of the members must run and reach each other";
   if (isDiskFull) return "the disk is full: the node accepts no writes until space is freed";
-  return node.hasCaughtUp
-    ? serviceProblem
-    : `the node is catching up: it has applied ${lastApplied} of ${commitIndex} entries`;
+  if (!node.hasCaughtUp) return `the node is catching up: it has applied ${lastApplied} of ${commitIndex} entries`;
+  if (lagMs < stalledMs) return serviceProblem;
+  return role === "leader"
+    ? `writes take at least ${seconds(lagMs)}: check the disks and links of the other members`
+    : `the node is at least ${seconds(lagMs)} behind the leader: check its disk, its link and its CPU`;
 }
 
-/** Measurements that are checked once a minute. */
+/** Returns why a store is not ready if it exceeds its quota; otherwise null. A store that is merely full is ready. */
+export function whyAboveQuota(
+  { storeBytes, quotaBytes }: { readonly storeBytes?: unknown; readonly quotaBytes?: unknown },
+): string | null {
+  const [size, quota] = [Number(storeBytes), Number(quotaBytes)];
+  if (!(quota > 0 && size > quota)) return null;
+  return `the store holds ${mebibytes(size)}, above its quota of ${
+    mebibytes(quota)
+  }, and refuses writes that add data: delete keys, or raise the quota`;
+}
+
+/** Measurements that are checked periodically. */
 export interface HealthSample {
   /**
    * Duration of the slowest durable write in the last minute, in milliseconds. A write that is still in flight counts
@@ -44,12 +64,14 @@ export interface HealthSample {
   readonly clockOffsetMs: number | null;
   /** How far cluster time (the timestamps in the log) is ahead of the members' wall clocks, in milliseconds. */
   readonly clusterTimeAheadMs: number;
-  /** Expiry of the node's certificate; null without TLS. */
+  /** Expiry of the certificate in use; null without TLS. */
   readonly certificate: CertificateExpiry | null;
+  /** Why the certificate files cannot be loaded; null if they are in use. */
+  readonly certificateProblem: string | null;
   /** The node's wall clock, in milliseconds since the Unix epoch. */
   readonly wallMs: number;
-  /** The store's quota, and the largest store size that fits in this node's memory, in bytes; null without a store. */
-  readonly store: { readonly quotaBytes: number; readonly fitBytes: number } | null;
+  /** The store's size and quota, and the largest size that fits in this node's memory, in bytes; null without a store. */
+  readonly store: { readonly storeBytes: number; readonly quotaBytes: number; readonly fitBytes: number } | null;
   /**
    * Time at which the last scheduled backup was saved (0 if none has been saved) and the backup interval, both in
    * milliseconds; null if backups are not scheduled.
@@ -75,7 +97,7 @@ const memoryTolerance = 1.05;
 /** Returns an event and a message for each condition that may lead to an outage. */
 export function warningsOf(sample: HealthSample): readonly (readonly [EventName, string])[] {
   const { slowestWriteMs, isDirectoryDeleted, diskSpace, clockOffsetMs: offsetMs, clusterTimeAheadMs } = sample;
-  const { certificate, wallMs, store, backup } = sample;
+  const { certificate, certificateProblem, wallMs, store, backup } = sample;
   const warnings: [EventName, string][] = [];
   if (isDirectoryDeleted) {
     warnings.push([
@@ -114,6 +136,7 @@ export function warningsOf(sample: HealthSample): readonly (readonly [EventName,
       "Leases and locks last 10 % longer until the clocks have caught up",
     ]);
   }
+  if (certificateProblem !== null) warnings.push(["certificateProblem", certificateProblem]);
   if (certificate !== null && wallMs >= certificate.warnMs) {
     const expiry = formatMinute(certificate.expiresMs);
     const hasExpired = wallMs >= certificate.expiresMs;
@@ -124,15 +147,7 @@ export function warningsOf(sample: HealthSample): readonly (readonly [EventName,
       "Replace the files of the certificate or of its certificate authority; the node reloads them without a restart",
     ]);
   }
-  if (store !== null && store.quotaBytes > memoryTolerance * store.fitBytes) {
-    const [quota, fit] = [store.quotaBytes, store.fitBytes].map((bytes) => `${Math.floor(bytes / 2 ** 20)} MiB`);
-    warnings.push([
-      "memorySmall",
-      `The store may grow to ${quota}, which fits in the leader's memory, but only ${fit} fit in this node's ` +
-      "memory, so this node would run out of memory. " +
-      "Give all members the same container memory limit, and the same heap limit with --v8-flags=--max-old-space-size=MEBIBYTES",
-    ]);
-  }
+  if (store !== null) warnings.push(...storeWarnings(store));
   if (backup !== null && wallMs - backup.newestMs > 2 * backup.everyMs) {
     const age = backup.newestMs === 0
       ? "There is no backup"
@@ -143,6 +158,32 @@ export function warningsOf(sample: HealthSample): readonly (readonly [EventName,
     ]);
   }
   return warnings;
+}
+
+function storeWarnings(
+  { storeBytes, quotaBytes, fitBytes }: NonNullable<HealthSample["store"]>,
+): [EventName, string][] {
+  const warnings: [EventName, string][] = [];
+  if (storeBytes > quotaBytes) {
+    warnings.push([
+      "quotaExceeded",
+      `The store exceeds its quota by ${mebibytes(storeBytes - quotaBytes)}; see docs/memory.md`,
+    ]);
+  }
+  if (quotaBytes > memoryTolerance * fitBytes) {
+    const [quota, fit] = [quotaBytes, fitBytes].map((bytes) => `${Math.floor(bytes / 2 ** 20)} MiB`);
+    warnings.push([
+      "memorySmall",
+      `The store may grow to ${quota}, but only ${fit} fit in this node's memory, so this node would run out of memory. ` +
+      "Lower --quota, or give all members the same container memory limit, and the same heap limit with " +
+      "--v8-flags=--max-old-space-size=MEBIBYTES",
+    ]);
+  }
+  return warnings;
+}
+
+function mebibytes(bytes: number): string {
+  return `${(bytes / 2 ** 20).toFixed(1)} MiB`;
 }
 
 function formatMinute(timeMs: number): string {

@@ -1,6 +1,6 @@
 /**
- * Monitors one node: reports its events, serves its metrics and health over HTTP, and checks disk and clocks once a
- * minute.
+ * Monitors one node: reports its events, serves its metrics and health over HTTP, and checks its disk, clocks and
+ * certificate.
  *
  * @module
  */
@@ -10,13 +10,13 @@ import { nameOf } from "../core/types.ts";
 import type { ClusterClock } from "../members/clocks.ts";
 import type { Members } from "../members/members.ts";
 import { cachedFor } from "../monitoring/cached.ts";
-import { EventLog, type NodeEvent, type Tell, textLine, writeLine } from "../monitoring/events.ts";
+import { EventLog, type EventName, type NodeEvent, type Tell, textLine, writeLine } from "../monitoring/events.ts";
 import { handleRequest, type HttpServer, type HttpSources, serveHttp } from "../monitoring/http.ts";
 import { exportMetrics, type Gauge, type NodeInstruments, NodeMetrics } from "../monitoring/metrics.ts";
-import type { ManagedNode } from "../node/members_port.ts";
+import type { NodeStatus } from "../node/status.ts";
 import type { Clock, Timer } from "../ports/clock.ts";
 import type { DiskRoom, FileSystem } from "../ports/file_system.ts";
-import { type CertificateExpiry, certificateExpiryOf, type TlsOptions } from "../ports/tls_files.ts";
+import type { TlsFiles } from "../ports/tls_files.ts";
 import type { Storage } from "../storage/storage.ts";
 import { type HealthSample, warningsOf, whyNotAlive, whyNotReady } from "./health.ts";
 import type { NodeOptions } from "./options.ts";
@@ -31,12 +31,14 @@ interface MonitoredParts {
   readonly fileSystem: FileSystem;
   /** The log and snapshots in the data directory. */
   readonly storage: Storage;
+  /** The certificate files; null without TLS. */
+  readonly tlsFiles: TlsFiles | null;
 }
 
-/**
- * Interval between health checks, in milliseconds. The storage's statistics of write durations also cover one minute.
- */
-const checkIntervalMs = 60_000;
+/** Interval between health checks, in milliseconds. No warning or gauge is older than this. */
+const checkIntervalMs = 5_000;
+/** Minimum interval between two log lines for one kind of warning, in milliseconds. */
+const repeatMs = 60_000;
 
 /** Collects the status of all members as a JSON-serializable object. Returns null while the node is starting. */
 export type ClusterStatusSource = (signal: AbortSignal) => Promise<object> | null;
@@ -64,21 +66,22 @@ export class Monitor implements AsyncDisposable {
   readonly #shutdown = new AbortController();
   #parts: MonitoredParts | null = null;
   #diskSpace: DiskRoom | null = null;
-  readonly #tls: TlsOptions | undefined;
-  #certificate: CertificateExpiry | null = null;
+  #isMeasuringDisk = false;
+  /** When each warning was last logged, and when the checks began, in monotonic milliseconds. */
+  readonly #loggedMs = new Map<EventName, number>();
+  #startedMs = 0;
   #concerns: readonly string[] = [];
   #timer: Timer | null = null;
 
   /** Creates the monitor. Call {@link serve} to start the HTTP server. */
   constructor(
-    { id, clusterName = "balsa", platform, tls, apiUrl, onEvent = platform === undefined ? warnOnConsole : undefined }:
+    { id, clusterName = "balsa", platform, apiUrl, onEvent = platform === undefined ? warnOnConsole : undefined }:
       NodeOptions,
     clock: Clock,
     clusterStatus: ClusterStatusSource = () => null,
     serviceProblem: () => string | null = () => null,
   ) {
     this.#clock = clock;
-    this.#tls = tls;
     this.#events = onEvent === undefined ? null : new EventLog({ node: id, clock, onEvent });
     this.tell = this.#events?.tell;
     const node = () => this.#parts?.members.node ?? null;
@@ -94,6 +97,7 @@ export class Monitor implements AsyncDisposable {
     };
     this.metrics.onRead((instruments) => {
       instruments.info.set(1, { node: id, cluster: clusterName, cluster_id: this.#parts?.members.clusterId ?? "" });
+      instruments.ready.set(this.whyNotReady() === null);
       measureProcess(instruments);
       if (this.#parts !== null) this.#measure(this.#parts, instruments);
     });
@@ -112,6 +116,11 @@ export class Monitor implements AsyncDisposable {
     );
   }
 
+  /** Returns the reason that `/readyz` gives, or null if the node is ready. */
+  whyNotReady(): string | null {
+    return this.#httpSources.whyNotReady();
+  }
+
   /** Limits the number of connections to the HTTP server. */
   limitConnections(count: number): void {
     this.#http?.limitConnections(count);
@@ -126,7 +135,9 @@ export class Monitor implements AsyncDisposable {
   /** Starts the health checks. Call it once the data directory is open. */
   watch(parts: MonitoredParts): void {
     this.#parts = parts;
-    void this.#check(parts);
+    this.#startedMs = this.#clock.monotonicMs();
+    // Wait for the first measurement of the disk, so that the first check can include it.
+    void this.#measureDisk(parts).then(() => this.#check(parts));
   }
 
   /** Stops monitoring. */
@@ -138,42 +149,49 @@ export class Monitor implements AsyncDisposable {
     await this.#http?.[Symbol.asyncDispose]();
   }
 
-  #measure({ members }: MonitoredParts, instruments: NodeInstruments): void {
+  #measure({ members, tlsFiles }: MonitoredParts, instruments: NodeInstruments): void {
     const offsetMs = members.clocks.offsetMs();
     if (offsetMs !== null) instruments.clockOffset.set(offsetMs / 1000);
     instruments.diskFree.set(this.#diskSpace?.freeBytes);
     instruments.diskSize.set(this.#diskSpace?.totalBytes);
-    if (this.#certificate !== null) instruments.certificateEnd.set(this.#certificate.expiresMs / 1000);
+    if (tlsFiles !== null) instruments.certificateEnd.set(tlsFiles.contents.expiry.expiresMs / 1000);
+    instruments.supportedVersion.set(members.options.version);
     if (members.node === null) return;
-    instruments.ready.set(this.#httpSources.whyNotReady() === null);
-    measureNode(members.node, instruments);
+    const status = members.node.status();
+    measureNode(status, instruments);
     // Only the leader reports connections, because followers connect to other members on demand.
-    if (members.node.status().role !== "leader") return;
+    if (status.state !== "running" || status.role !== "leader") return;
     for (const { id, connected } of members.peers()) instruments.memberConnected.set(connected, { member: id });
   }
 
   #storeSizes({ members }: MonitoredParts): HealthSample["store"] {
     // The quota may be stale until the node has caught up with a leader.
     if (members.node?.hasCaughtUp !== true) return null;
-    const { storeQuota, storeFit } = this.metrics.instruments;
-    const [quotaBytes, fitBytes] = valuesOf(storeQuota, storeFit);
-    return quotaBytes === undefined || fitBytes === undefined ? null : { quotaBytes, fitBytes };
+    const { storeBytes: size, storeQuota, storeFit } = this.metrics.instruments;
+    const [storeBytes = 0, quotaBytes = 0, fitBytes = Infinity] = valuesOf(size, storeQuota, storeFit);
+    return quotaBytes === 0 ? null : { storeBytes, quotaBytes, fitBytes };
   }
 
   #backup(): HealthSample["backup"] {
-    // Skip the first check: a node that has just started has had no time to save a backup.
-    if (this.#timer === null) return null;
+    // A node that has just started has had no time to save a backup.
+    if (this.#clock.monotonicMs() - this.#startedMs < repeatMs) return null;
     const { backupTime, backupInterval } = this.metrics.instruments;
     const [time, interval] = valuesOf(backupTime, backupInterval);
     return time === undefined || interval === undefined ? null : { newestMs: time * 1000, everyMs: interval * 1000 };
   }
 
-  async #check(parts: MonitoredParts): Promise<void> {
-    const { members, clusterClock, fileSystem, storage } = parts;
+  /** Runs beside the checks, which must continue while the disk hangs. */
+  async #measureDisk({ fileSystem }: MonitoredParts): Promise<void> {
+    if (this.#isMeasuringDisk) return;
+    this.#isMeasuringDisk = true;
     // Ignore a failure to measure the disk: if the disk is broken, the next write reports the error.
     this.#diskSpace = await fileSystem.room?.().catch(() => null) ?? null;
+    this.#isMeasuringDisk = false;
+  }
+
+  #check(parts: MonitoredParts): void {
     if (this.#parts !== parts) return;
-    this.#certificate = this.#tls === undefined ? null : certificateExpiryOf(this.#tls);
+    const { members, clusterClock, fileSystem, storage, tlsFiles } = parts;
     this.metrics.read();
     const sample = {
       slowestWriteMs: storage.status().sync.maxMs,
@@ -181,16 +199,25 @@ export class Monitor implements AsyncDisposable {
       diskSpace: this.#diskSpace,
       clockOffsetMs: members.clocks.offsetMs(),
       clusterTimeAheadMs: clusterClock.aheadMs(),
-      certificate: this.#certificate,
+      certificate: tlsFiles?.contents.expiry ?? null,
+      certificateProblem: tlsFiles?.problem ?? null,
       wallMs: this.#clock.wallMs(),
       store: this.#storeSizes(parts),
       backup: this.#backup(),
     };
     const concerns = warningsOf(sample);
     this.#concerns = concerns.map(([, message]) => message);
-    for (const [event, message] of concerns) this.tell?.(event, message);
+    const nowMs = this.#clock.monotonicMs();
+    for (const [event, message] of concerns) {
+      if (nowMs - (this.#loggedMs.get(event) ?? -Infinity) < repeatMs) continue;
+      this.tell?.(event, message);
+      this.#loggedMs.set(event, this.#clock.monotonicMs());
+    }
     this.#events?.flush();
-    this.#timer = this.#clock.after(checkIntervalMs, () => void this.#check(parts));
+    this.#timer = this.#clock.after(checkIntervalMs, () => {
+      void this.#measureDisk(parts);
+      this.#check(parts);
+    });
   }
 }
 
@@ -221,11 +248,15 @@ function measureProcess({ cpuSeconds, residentBytes, heapBytes, heapLimit }: Nod
 }
 
 /** Sets the gauges from a node's status. */
-function measureNode(node: ManagedNode, instruments: NodeInstruments): void {
-  const status = node.status();
+function measureNode(status: NodeStatus, instruments: NodeInstruments): void {
   const { configuration: { voters, learners }, storage, last, commitIndex, lastApplied } = status;
-  instruments.hasLeader.set(status.leader !== null);
-  instruments.isLeader.set(status.role === "leader");
+  // A node that has failed keeps its last Raft status.
+  const isRunning = status.state === "running";
+  instruments.hasLeader.set(isRunning && status.leader !== null);
+  instruments.isLeader.set(isRunning && status.role === "leader");
+  instruments.clusterVersion.set(status.configuration.voters.length === 0 ? undefined : status.configuration.version);
+  instruments.lag.set((status.lagMs ?? 0) / 1000);
+  instruments.writeAge.set((storage.inFlightMs ?? 0) / 1000);
   instruments.term.set(status.currentTerm);
   instruments.members.set(voters.length, { kind: "voter" });
   instruments.members.set(learners.length, { kind: "learner" });
@@ -235,6 +266,7 @@ function measureNode(node: ManagedNode, instruments: NodeInstruments): void {
   instruments.logBytes.set(storage.logBytes);
   instruments.snapshotBytes.set(storage.snapshotBytes);
   instruments.diskFull.set(status.isDiskFull);
+  if (!isRunning) return;
   for (const { id, matchIndex } of status.progress) {
     instruments.memberLag.set(last.index - matchIndex, { member: nameOf(id) });
   }

@@ -25,7 +25,8 @@ import { isDenoBefore, realNetwork } from "../ports/real_network.ts";
 import type { Network } from "../ports/network.ts";
 import { freeDescriptors } from "../ports/descriptors.ts";
 import { RealFileSystem } from "../ports/real_file_system.ts";
-import { networkWith } from "../ports/tls_network.ts";
+import type { TlsFiles } from "../ports/tls_files.ts";
+import { networkWith, TlsNetwork } from "../ports/tls_network.ts";
 import { latestConfiguration } from "../storage/directory.ts";
 import type { FileStorage } from "../storage/file_storage.ts";
 import type { Caller } from "../wire/hello.ts";
@@ -36,6 +37,7 @@ import { type RequestFailure, type RpcHandler, RpcServer } from "../wire/rpc_ser
 import { TcpTransport, type TcpTransportOptions } from "../wire/tcp_transport.ts";
 
 export { checkNode, type NodeFindings } from "./check.ts";
+export { whyAboveQuota } from "./health.ts";
 export { invalidNodeOption, nodeKinds, type NodeOptions, NodeOptionsError, validateNodeOptions } from "./options.ts";
 export type { OperatorRefusal } from "../members/known_cluster.ts";
 export { advertisedAddress } from "../members/own_address.ts";
@@ -78,6 +80,12 @@ export interface OpenedRaft extends NodePorts, AsyncDisposable {
   readonly maxConnections: number;
   /** Returns the warnings of the last health check, as messages for operators. */
   readonly concerns: () => readonly string[];
+  /**
+   * Returns the reason that `/readyz` gives, or null.
+   *
+   * @internal
+   */
+  readonly whyNotReady: () => string | null;
   /** The network used to dial other nodes, with TLS if the node has certificates. */
   readonly network: Network;
 }
@@ -137,19 +145,18 @@ async function openMonitored<Request>(
   const { id: name, dataDir, listen, peers = null, clusterName = "balsa" } = options;
   const { clock, random, walLimits = {}, version = currentVersion } = platform;
   const { tell, metrics } = monitor;
-  const network = networkWith(options.tls, platform.network, (problem) => tell?.("certificateProblem", problem));
+  const network = networkWith(options.tls, platform.network);
   const timeoutMs = electionTimeoutMs({ ...defaultTiming, ...options.timing });
   const fileSystem = platform.fileSystem(dataDir);
   const shared = { contacts: contactsOf(options), network, clock, tell, metrics, electionTimeoutMs: timeoutMs };
   const mintId = () => mintMemberId(name, random);
   const storage = await openStorage({ ...shared, name, clusterName, listen, walLimits, fileSystem, mintId });
-  const { meta } = storage;
-  const id = meta.meta.memberId;
+  const id = storage.meta.meta.memberId;
   const limits = peerLimits(timeoutMs);
   let address = listen;
   const members = new Members({
     ...shared,
-    meta,
+    meta: storage.meta,
     version,
     peers,
     random,
@@ -171,12 +178,12 @@ async function openMonitored<Request>(
       tell,
       metrics,
       ...budget,
-      origin: () => meta.meta.origin ?? undefined,
+      origin: () => storage.meta.meta.origin ?? undefined,
       ...connectionHandlers(members, transport, rpcServer),
     });
     address = listener.address;
     members.start(transport);
-    monitor.watch({ members, clusterClock, fileSystem, storage });
+    monitor.watch({ members, clusterClock, fileSystem, storage, tlsFiles: tlsFilesOf(network) });
     return {
       id,
       version,
@@ -193,6 +200,7 @@ async function openMonitored<Request>(
       clientCount: () => rpcServer?.connectionCount ?? 0,
       maxConnections: budget.limits.maxConnections,
       concerns: () => monitor.concerns,
+      whyNotReady: () => monitor.whyNotReady(),
       network,
       async [Symbol.asyncDispose]() {
         members.stop();
@@ -207,6 +215,10 @@ async function openMonitored<Request>(
     await storage[Symbol.asyncDispose]();
     throw error;
   }
+}
+
+function tlsFilesOf(network: Network): TlsFiles | null {
+  return network instanceof TlsNetwork ? network.files : null;
 }
 
 function peerTransport(

@@ -44,6 +44,7 @@ export const nodeEvents = {
   catchUpFailing: ["warn", "A member cannot catch up, because its link or its disk is slower than the writes."],
   diskSlow: ["warn", "Writes to the log are slow, and callers wait for them."],
   diskNearlyFull: ["warn", "Less than 10 % of the disk is free."],
+  quotaExceeded: ["warn", "The store is above its quota, and refuses writes that add data."],
   quotaKept: ["warn", "The leader cannot lower the quota yet; the message says why."],
   memorySmall: ["warn", "The store's quota exceeds the size that fits in this node's memory."],
   snapshotFailed: ["warn", "There was no disk space for a snapshot; the log grows until space is freed."],

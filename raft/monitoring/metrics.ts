@@ -14,11 +14,13 @@ export const nodeMetrics = {
     "balsa_node_info",
     "Always 1; the labels are the node name, the cluster name and the cluster id.",
   ],
-  ready: ["gauge", "balsa_ready", "1 for a member that knows a leader and has caught up, else 0."],
+  ready: ["gauge", "balsa_ready", "1 if /readyz answers 200, else 0."],
   hasLeader: ["gauge", "balsa_has_leader", "1 if the node knows a leader, else 0."],
   isLeader: ["gauge", "balsa_is_leader", "1 if the node is the leader, else 0."],
   leaderChanges: ["counter", "balsa_leader_changes_total", "Number of times the node has learned of a new leader."],
   term: ["gauge", "balsa_term", "The current term."],
+  clusterVersion: ["gauge", "balsa_cluster_version", "The cluster version in use."],
+  supportedVersion: ["gauge", "balsa_supported_version", "The highest cluster version that the node supports."],
   members: ["gauge", "balsa_members", "Members of the cluster, by kind: voter or learner."],
   memberConnected: [
     "gauge",
@@ -41,6 +43,7 @@ export const nodeMetrics = {
   commitIndex: ["gauge", "balsa_commit_index", "Index of the last entry that is known to be committed."],
   commitLag: ["gauge", "balsa_commit_lag_entries", "Entries in the log that are not known to be committed."],
   applyLag: ["gauge", "balsa_apply_lag_entries", "Committed entries that the node has not applied yet."],
+  lag: ["gauge", "balsa_lag_seconds", "How far the node's state lags behind the leader's log."],
   pendingCommands: ["gauge", "balsa_pending_commands", "Commands on this node that are waiting to be committed."],
   shedRequests: ["counter", "balsa_requests_shed_total", "Requests that the node refused because it was overloaded."],
   commands: [
@@ -51,6 +54,11 @@ export const nodeMetrics = {
   reads: ["histogram", "balsa_read_duration_seconds", "Time until a majority has confirmed a linearizable read."],
 
   logWrites: ["histogram", "balsa_log_write_duration_seconds", "Duration of a write to the log, including its fsync."],
+  writeAge: [
+    "gauge",
+    "balsa_log_write_age_seconds",
+    "Age of the write to the log that is in flight; 0 if there is none.",
+  ],
   logBytes: ["gauge", "balsa_log_size_bytes", "Size of the log after the newest snapshot."],
   snapshotBytes: ["gauge", "balsa_snapshot_size_bytes", "Size of the newest snapshot."],
   diskFull: ["gauge", "balsa_disk_full", "1 while the node is waiting for free disk space, else 0."],
@@ -100,7 +108,7 @@ export const nodeMetrics = {
   certificateEnd: [
     "gauge",
     "balsa_certificate_expiry_timestamp_seconds",
-    "When the node's certificate expires, in seconds since the Unix epoch.",
+    "When the certificate in use expires, in seconds since the Unix epoch.",
   ],
   clockOffset: ["gauge", "balsa_clock_offset_seconds", "How far the node's clock is ahead of the majority's."],
   cpuSeconds: ["counter", "process_cpu_seconds_total", "CPU time of the process."],

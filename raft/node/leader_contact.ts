@@ -21,6 +21,12 @@ export class LeaderContact {
   #lastLeader: NodeId | null = null;
   /** The commit index and term of the first leader that this node heard from after startup; null until then. */
   #firstHeard: EntryId | null = null;
+  /** The commit index that a leader sent last. */
+  #leaderCommit: LogIndex = 0;
+  /** Measures the lag: an index that this node has to apply, and for how many ticks it has been waiting for it. */
+  readonly #awaited = { index: 0, ticks: 0 };
+  /** How many ticks it took to reach the previously awaited index. */
+  #lastWaitTicks = 0;
 
   /** Starts without a leader. */
   constructor(node: NodeContext) {
@@ -49,6 +55,15 @@ export class LeaderContact {
   /** Records the commit index of the leader of `term`. That leader may be this node. */
   heard(commitIndex: LogIndex, term: Term): void {
     this.#firstHeard ??= { index: commitIndex, term };
+    this.#leaderCommit = commitIndex;
+  }
+
+  /**
+   * How far this node's state lags, in milliseconds: the time that it needs to apply an entry after it has learned of
+   * its commit. On a leader, the time counts from the entry's proposal.
+   */
+  get lagMs(): number {
+    return Math.max(this.#awaited.ticks, this.#lastWaitTicks) * this.#node.timing.tickMs;
   }
 
   /**
@@ -71,6 +86,19 @@ export class LeaderContact {
       this.#ticksWithout = 0;
     }
     this.#ticksWithout += 1;
+    this.#measureLag();
+  }
+
+  #measureLag(): void {
+    const { role, log } = this.#node.raft;
+    const newest = role === "leader" ? log.last.index : Math.max(log.commitIndex, this.#leaderCommit);
+    const awaited = this.#awaited;
+    // `newest` drops if this node is deposed with uncommitted entries.
+    if (log.lastApplied < Math.min(awaited.index, newest)) return void awaited.ticks++;
+    // A node that is always a minute behind must not appear current whenever a measurement restarts.
+    this.#lastWaitTicks = awaited.ticks;
+    awaited.index = newest;
+    awaited.ticks = 0;
   }
 }
 

@@ -344,14 +344,14 @@ export class RaftNode implements ManagedNode, AsyncDisposable {
     const status = this.#raft.status();
     const { agreedIndex } = this.#replicaCheck;
     const storage = this.#options.storage.status();
-    const { isFull: isDiskFull } = this.#writer;
     const waiting = this.#options.members?.waiting ?? "";
     return {
       ...status,
       state: this.#state,
       waiting,
       agreedIndex,
-      isDiskFull,
+      isDiskFull: this.#writer.isFull,
+      lagMs: this.#contact.lagMs,
       catchUps: this.#catchUps.status,
       storage,
     };

@@ -51,7 +51,12 @@ export interface TlsContents {
   readonly secureContext: SecureContext;
   /** The trusted CAs. There is at least one. */
   readonly authorities: readonly Authority[];
+  /** When the certificate expires. */
+  readonly expiry: CertificateExpiry;
 }
+
+/** Minimum interval between two attempts to load files that are unusable and have not changed, in milliseconds. */
+const retryMs = 1_000;
 
 /** The TLS files, reloaded when they change. */
 export class TlsFiles {
@@ -59,6 +64,7 @@ export class TlsFiles {
   readonly #onProblem: (problem: string) => void;
   #contents: TlsContents;
   #state: string;
+  #failure: { readonly problem: string; readonly atMs: number } | null = null;
 
   /**
    * Reads the files, and throws a {@link TlsFilesError} if they are unusable. `onProblem` is called if the files later
@@ -73,19 +79,30 @@ export class TlsFiles {
 
   /**
    * The current contents. While the files are inconsistent, for example because only the certificate has been replaced
-   * so far, returns the last valid contents.
+   * so far, returns the last valid contents. A failed load is retried, because a certificate can become valid, or a
+   * file readable, without a change.
    */
   get contents(): TlsContents {
     const state = stateOf(this.#paths);
-    if (state === this.#state) return this.#contents;
+    const failure = this.#failure;
+    const isRetryDue = failure !== null && performance.now() - failure.atMs >= retryMs;
+    if (state === this.#state && !isRetryDue) return this.#contents;
     this.#state = state;
     try {
       this.#contents = read(this.#paths);
+      this.#failure = null;
     } catch (error) {
       if (!(error instanceof TlsFilesError)) throw error;
-      this.#onProblem(`${error.message}; the old files stay in use`);
+      const problem = `${error.message}; the old files stay in use`;
+      this.#failure = { problem, atMs: performance.now() };
+      if (problem !== failure?.problem) this.#onProblem(problem);
     }
     return this.#contents;
+  }
+
+  /** Why the last attempt to load the files failed; null if {@link contents} came from the current files. */
+  get problem(): string | null {
+    return this.#failure?.problem ?? null;
   }
 }
 
@@ -132,7 +149,11 @@ function read(paths: TlsOptions): TlsContents {
   const tooWeak = "strong enough: an RSA key needs 2,048 bits, and an elliptic curve key needs 256";
   const contents = { cert: cert.join(""), key, ca: ca.join("") };
   const secureContext = parse(paths.key, tooWeak, () => createSecureContext(contents));
-  lastParsed = { text, certificate, contents: { ...contents, authorities, secureContext } };
+  const intermediates = cert.slice(1).map((block) =>
+    parse(paths.cert, "made of certificates in PEM format", () => new X509Certificate(block))
+  );
+  const expiry = expiryOf(certificate, intermediates, authorities);
+  lastParsed = { text, certificate, contents: { ...contents, authorities, secureContext, expiry } };
   return lastParsed.contents;
 }
 
@@ -146,29 +167,20 @@ export interface CertificateExpiry {
 
 const dayMs = 24 * 60 * 60 * 1000;
 
-/** Returns when the certificate in these files expires; null if they cannot be read. */
-export function certificateExpiryOf({ cert, ca }: TlsOptions): CertificateExpiry | null {
-  try {
-    const [own, ...intermediate] = certificatesIn(cert);
-    if (own === undefined) return null;
-    const authorities = certificatesIn(ca).map(({ validToDate }) => validToDate.getTime());
-    const endMs = Math.min(
-      ...[own, ...intermediate].map(({ validToDate }) => validToDate.getTime()),
-      // Use the CA that expires last, because during a CA rotation the file also contains the old CA.
-      Math.max(...authorities),
-    );
-    // Warn during the last quarter of the lifetime, but for at least 2 and at most 30 days. With a fixed 30 days, a
-    // certificate that is valid for only a few weeks would cause a warning even if it is always renewed in time.
-    const lifetimeMs = endMs - own.validFromDate.getTime();
-    return { expiresMs: endMs, warnMs: endMs - Math.max(2 * dayMs, Math.min(30 * dayMs, lifetimeMs / 4)) };
-  } catch {
-    // The files were usable at startup. If they have changed since, `TlsFiles` reports the problem.
-    return null;
-  }
-}
-
-function certificatesIn(path: string): X509Certificate[] {
-  return readBlocks("certificate", path, /^CERTIFICATE$/).map((block) => new X509Certificate(block));
+function expiryOf(
+  own: X509Certificate,
+  intermediates: readonly X509Certificate[],
+  authorities: readonly Authority[],
+): CertificateExpiry {
+  const endMs = Math.min(
+    ...[own, ...intermediates].map(({ validToDate }) => validToDate.getTime()),
+    // Use the CA that expires last, because during a CA rotation the file also contains the old CA.
+    Math.max(...authorities.map(({ certificate }) => certificate.validToDate.getTime())),
+  );
+  // Warn during the last quarter of the lifetime, but for at least 2 and at most 30 days. With a fixed 30 days, a
+  // certificate that is valid for only a few weeks would cause a warning even if it is always renewed in time.
+  const lifetimeMs = endMs - own.validFromDate.getTime();
+  return { expiresMs: endMs, warnMs: endMs - Math.max(2 * dayMs, Math.min(30 * dayMs, lifetimeMs / 4)) };
 }
 
 /**

@@ -24,6 +24,7 @@ import {
   type Socket,
   type SocketHandler,
 } from "./network.ts";
+import { Admissions } from "./tls_admissions.ts";
 import { type Authority, nameIn, problemOf, TlsFiles, TlsFilesError, type TlsOptions } from "./tls_files.ts";
 
 /** Timeout for a connection to begin its handshake, and again to complete it, in milliseconds. */
@@ -46,6 +47,7 @@ const handshakeByte = 0x16;
 export class TlsNetwork implements Network {
   readonly #network: Network;
   readonly #files: TlsFiles;
+  readonly #admissions: Admissions;
 
   /**
    * Reads the files, and throws a `TlsFilesError` if they are unusable. `onProblem` is called if the files later change
@@ -59,6 +61,16 @@ export class TlsNetwork implements Network {
     }
     this.#network = network;
     this.#files = new TlsFiles(tls, onProblem);
+    this.#admissions = new Admissions(this.#files);
+  }
+
+  /**
+   * The files in use.
+   *
+   * @internal
+   */
+  get files(): TlsFiles {
+    return this.#files;
   }
 
   /** See {@link Network.listen}. */
@@ -68,7 +80,11 @@ export class TlsNetwork implements Network {
     refuse?: Refuse,
     limits?: ListenLimits,
   ): Promise<Listener> {
-    const handshakes = new Handshakes(this.#files, accept, refuse ?? (() => new Uint8Array()), limits);
+    const admit = (socket: TlsSocket, authority: Authority): void => {
+      this.#admissions.add(socket, authority);
+      accept(socket);
+    };
+    const handshakes = new Handshakes(this.#files, admit, refuse ?? (() => new Uint8Array()), limits);
     const listener = await this.#network.listen(address, (socket) => handshakes.receive(socket), undefined, limits);
     return {
       address: listener.address,
@@ -108,9 +124,12 @@ export class TlsNetwork implements Network {
       if (signal?.aborted) onAbort();
       await promise;
       const peer = verifyPeer(tls, authorities);
-      const problem = typeof peer === "string" ? peer : problemOfHost(peer, host);
+      if (typeof peer === "string") throw new Error(`its certificate ${peer}`);
+      const problem = problemOfHost(peer.certificate, host);
       if (problem !== null) throw new Error(`its certificate ${problem}`);
-      return new TlsSocket(tls, below, false);
+      const secured = new TlsSocket(tls, below, false);
+      this.#admissions.add(secured, peer.authority);
+      return secured;
     } catch (error) {
       tls.destroy();
       socket.close("the handshake has failed");
@@ -123,18 +142,17 @@ export class TlsNetwork implements Network {
 }
 
 /** Returns `network`, with TLS if `tls` is given. Throws a `TlsFilesError`. */
-export function networkWith(
-  tls: TlsOptions | undefined,
-  network: Network,
-  onProblem?: (problem: string) => void,
-): Network {
-  return tls === undefined ? network : new TlsNetwork(network, tls, onProblem);
+export function networkWith(tls: TlsOptions | undefined, network: Network): Network {
+  return tls === undefined ? network : new TlsNetwork(network, tls);
 }
+
+/** Receives a connection whose peer's certificate was signed by `authority`. */
+type Admit = (socket: TlsSocket, authority: Authority) => void;
 
 /** Manages accepted connections until their handshake is complete. */
 class Handshakes {
   readonly #files: TlsFiles;
-  readonly #accept: (socket: Socket) => void;
+  readonly #accept: Admit;
   readonly #refuse: Refuse;
   readonly #limits: ListenLimits | undefined;
   /** Connections that have sent nothing yet, oldest first. */
@@ -143,7 +161,7 @@ class Handshakes {
   /** Queued handshake steps, in the order in which they will run. A step processes one chunk of received bytes. */
   readonly #steps: (() => void)[] = [];
 
-  constructor(files: TlsFiles, accept: (socket: Socket) => void, refuse: Refuse, limits: ListenLimits | undefined) {
+  constructor(files: TlsFiles, accept: Admit, refuse: Refuse, limits: ListenLimits | undefined) {
     this.#limits = limits;
     this.#files = files;
     this.#accept = accept;
@@ -241,13 +259,13 @@ class Handshakes {
     // One server per connection, because a server's events do not identify the connection.
     const server = new Server(options, (tls) => {
       const peer = verifyPeer(tls, authorities);
-      const secured = new TlsSocket(tls, below, typeof peer === "string" || !namesHosts(peer));
+      const secured = new TlsSocket(tls, below, typeof peer === "string" || !namesHosts(peer.certificate));
       if (typeof peer === "string") {
         secured.start({ data() {}, closed() {} });
         return this.#reject(secured, `the client's certificate ${peer}`);
       }
       untrack();
-      this.#accept(secured);
+      this.#accept(secured, peer.authority);
     });
     server.on("tlsClientError", (error) => {
       this.#refuse(socket.remoteAddress, describeTlsError(error));
@@ -310,6 +328,8 @@ export class EncryptedStream extends Duplex {
 export class TlsSocket implements Socket {
   readonly remoteAddress: string;
   readonly isOnlyClient: boolean;
+  /** Called once, when the connection has closed. */
+  onEnded: (() => void) | null = null;
   readonly #tls: TLSSocket;
   readonly #below: EncryptedStream;
   #handler: SocketHandler | null = null;
@@ -392,6 +412,7 @@ export class TlsSocket implements Socket {
   #end(reason: string): void {
     if (this.#isCloseReported) return;
     this.#isCloseReported = true;
+    this.onEnded?.();
     // Runtimes differ in whether they first report the end of the TLS stream or the end of the underlying connection.
     const { isFinished } = this.#below.closeReason === "" ? { isFinished: this.#hasEnded } : this.#below;
     const isClosedByPeer = isFinished && this.#closeReason === "";
@@ -414,7 +435,7 @@ const rejectedByLibrary = "was rejected by the TLS library; check its extendedKe
 const maxIntermediates = 8;
 
 /**
- * Returns the peer's certificate if a trusted CA has signed it. Otherwise returns why the certificate is invalid, as a
+ * Returns the peer's certificate and its CA if that CA is trusted. Otherwise returns why the certificate is invalid, as a
  * sentence fragment.
  *
  * `node:tls` verifies the certificate too, but its checks have two gaps in Deno 2.9. First, if a certificate in the
@@ -422,7 +443,10 @@ const maxIntermediates = 8;
  * library accepts a client that it has refused before, if the client resumes its TLS session. So signatures and dates
  * are checked again here, and version 1 is refused.
  */
-export function verifyPeer(socket: TLSSocket, authorities: readonly Authority[]): X509Certificate | string {
+export function verifyPeer(
+  socket: TLSSocket,
+  authorities: readonly Authority[],
+): { readonly certificate: X509Certificate; readonly authority: Authority } | string {
   try {
     let presented = socket.getPeerCertificate(true);
     if (presented?.raw === undefined) return "is missing";
@@ -431,9 +455,8 @@ export function verifyPeer(socket: TLSSocket, authorities: readonly Authority[])
     for (let links = 0; links <= maxIntermediates; links++) {
       const problem = problemOf(certificate);
       if (problem !== null) return problem;
-      if (authorities.some((authority) => isSignedBy(certificate, authority))) {
-        return socket.authorized ? peer : rejectedByLibrary;
-      }
+      const authority = authorities.find((one) => isSignedBy(certificate, one));
+      if (authority !== undefined) return socket.authorized ? { certificate: peer, authority } : rejectedByLibrary;
       presented = presented.issuerCertificate;
       if (presented?.raw === undefined) break;
       const issuer = new X509Certificate(presented.raw);

@@ -87,6 +87,8 @@ export interface ServiceStatus {
   readonly isDiskFull: boolean;
   /** Warnings for operators about conditions that may cause an outage, such as a nearly full disk. */
   readonly concerns: readonly string[];
+  /** Why the node is not ready, as `/readyz` reports it. Empty if it is ready, and in releases before 0.3.0. */
+  readonly notReady?: string;
   /** The other members. */
   readonly peers: readonly PeerConnection[];
   /** Statistics that the state machine reports about its state. */
@@ -105,6 +107,7 @@ type NodeStatusFields = Pick<
   | "connections"
   | "maxConnections"
   | "concerns"
+  | "notReady"
   | "peers"
   | "figures"
 >;
@@ -169,6 +172,7 @@ const defaults: ServiceStatus = {
   syncMaxMs: 0,
   isDiskFull: false,
   concerns: [],
+  notReady: "",
   peers: [],
   figures: {},
 };

@@ -224,6 +224,7 @@ export class FileStorage implements Storage {
       logBytes: this.#hardStateBytes + this.#sizes.bytes,
       snapshotBytes: this.#snapshots.newest?.bytes ?? 0,
       syncMs: this.#syncMs,
+      inFlightMs,
       // The percentiles are computed lazily, because the status is read after every command and most callers only need
       // the log size.
       get sync() {

@@ -75,6 +75,8 @@ export interface StorageStatus {
    * flight.
    */
   readonly sync: LatencyFigures;
+  /** Age of the write in flight, in milliseconds; 0 if there is none. */
+  readonly inFlightMs?: number;
 }
 
 /** Stable storage of one node. Calls may overlap, but only one {@link write} may be in flight at a time. */

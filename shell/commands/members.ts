@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { type MemberList, readAddress } from "../../raft/internal.ts";
+import { type MemberList, readAddress, realClock, sleep, stalledMs } from "../../raft/internal.ts";
 import { type Flags, jsonOption, wideOption } from "../common/command.ts";
 import { CommandFailed, exitUnknown, UsageError } from "../common/failure.ts";
 import { clusterProblems, palette, renderStatus, renderTable } from "../common/render.ts";
@@ -16,7 +16,7 @@ export const memberCommands: readonly ShellCommand[] = [
     name: "status",
     usage: "[--json] [--check] [--wide]",
     description: "Show role, term, leader and log of each node",
-    options: [jsonOption, ["--check", "Fail unless there is a leader and every member is up"], wideOption],
+    options: [jsonOption, ["--check", "Fail unless there is a leader and every member works"], wideOption],
     run: printStatus,
   },
   {
@@ -85,6 +85,8 @@ const listTimeoutMs = 5_000;
  * change is waiting for.
  */
 const noticeMs = 1_000;
+/** Interval, in milliseconds, at which `status --check` polls members that are behind. */
+const pollMs = 100;
 
 /**
  * Prints a line for each server. Fails if no server responds. With `--check`, it also fails if there is no leader, a
@@ -108,11 +110,29 @@ async function printStatus(context: ShellContext, flags: Flags): Promise<void> {
   await checkMembers(context);
 }
 
-/** Fails unless there is a leader and it has heard from every member within the last election timeout. */
+/**
+ * Fails unless there is a leader, it has heard from every member within the last election timeout, and every member
+ * stores the entries that are committed now. This also covers members that are not among the servers.
+ */
 async function checkMembers(context: ShellContext): Promise<void> {
-  const { members } = await listMembers(context);
-  const silent = members.filter(({ isHeard }) => !isHeard).map(({ name, address }) => `${name} at ${address}`);
-  if (silent.length > 0) throw new CommandFailed(`The leader gets no response from ${silent.join(", ")}`);
+  const named = (members: MemberList["members"]): string =>
+    members.map(({ name, address }) => `${name} at ${address}`).join(", ");
+  let list = await listMembers(context);
+  const { commitIndex } = list;
+  const deadlineMs = performance.now() + (context.timeoutMs ?? stalledMs);
+  for (;;) {
+    const silent = list.members.filter(({ isHeard }) => !isHeard);
+    if (silent.length > 0) throw new CommandFailed(`The leader gets no response from ${named(silent)}`);
+    const behind = list.members.filter(({ matchIndex }) => matchIndex < commitIndex);
+    if (behind.length === 0) return;
+    if (performance.now() >= deadlineMs) {
+      throw new CommandFailed(
+        `${named(behind)} did not store entry ${commitIndex} in time; check its disk and its link`,
+      );
+    }
+    await sleep(realClock, pollMs, context.signal);
+    list = await listMembers(context);
+  }
 }
 
 /** Prints the current leader. */

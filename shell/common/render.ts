@@ -278,7 +278,7 @@ function warningsOf(report: ServerReport): string[] {
   return warnings.map((warning) => `${id}: ${warning}.`);
 }
 
-function problemsOf({ id, state, role, waiting, isDiskFull, program }: ReachableServer): string[] {
+function problemsOf({ id, state, role, leader, waiting, isDiskFull, notReady, program }: ReachableServer): string[] {
   const problems = waiting === "" ? [] : [waiting];
   if (program?.problem && role === "leader") {
     problems.push(`${id} is the leader, but cannot run commands: ${renderForTerminal(program.problem)}.`);
@@ -288,6 +288,10 @@ function problemsOf({ id, state, role, waiting, isDiskFull, program }: Reachable
     problems.push(
       `${id} serves no requests because it has diverged, or may have diverged, from the other replicas. See its log for details.`,
     );
+  }
+  // A cluster without a leader is reported once, not for each node, and a follower's outdated program is a warning.
+  if (problems.length === 0 && notReady && leader !== null && !program?.problem) {
+    problems.push(`${id} is not ready: ${renderForTerminal(notReady)}.`);
   }
   return problems;
 }

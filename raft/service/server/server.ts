@@ -19,6 +19,7 @@ import {
   openRaft,
   type OperatorRefusal,
   realPlatform,
+  whyAboveQuota,
 } from "../../embed/open.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { Access, type AccessOptions } from "./access.ts";
@@ -527,7 +528,7 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
       failureReply: (failure) => failureReply(failure, isCommand(failure.request)),
       authorizeOperator: (caller) =>
         handler === null ? { kind: "busy", reason: "the node is starting" } : handler.authorizeOperator(caller),
-      whyNotReady: () => handler?.whyNotReady?.() ?? null,
+      whyNotReady: () => handler?.whyNotReady?.() ?? whyAboveQuota(handler?.figures().figures ?? {}),
       clusterStatus: (signal) => node?.clusterStatus(signal) ?? null,
     });
     try {
@@ -550,7 +551,7 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
 
   /** The node's status. */
   status(): ServiceStatus {
-    const { members, clientCount, maxConnections, concerns } = this.opened;
+    const { members, clientCount, maxConnections, concerns, whyNotReady } = this.opened;
     return serviceStatusOf(this.replica.status(), {
       ...this.#statistics(),
       id: this.id,
@@ -561,6 +562,7 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
       connections: clientCount(),
       maxConnections,
       concerns: concerns(),
+      notReady: whyNotReady() ?? "",
       peers: members.peers(),
     });
   }

@@ -5,7 +5,7 @@ import type { ManagedNode } from "../../../raft/node/members_port.ts";
 import type { NodeStatus } from "../../../raft/node/status.ts";
 
 function node(status: Partial<NodeStatus>, hasCaughtUp = true): ManagedNode {
-  const healthy = { state: "running", leader: "n1#a", waiting: "", commitIndex: 9, lastApplied: 7 };
+  const healthy = { state: "running", leader: "n1#a", waiting: "", commitIndex: 9, lastApplied: 7, storage: {} };
   return { status: () => ({ ...healthy, ...status }), hasCaughtUp } as unknown as ManagedNode;
 }
 
@@ -30,6 +30,7 @@ const healthy: HealthSample = {
   clockOffsetMs: 3,
   clusterTimeAheadMs: 0,
   certificate: null,
+  certificateProblem: null,
   wallMs: 1_000,
   store: null,
   backup: null,
@@ -46,8 +47,10 @@ Deno.test("health: each condition emits its warning, and a healthy node emits no
   assertEquals(eventsOf({ clusterTimeAheadMs: 86_400_000 }), ["clusterTimeAhead"]);
   assertEquals(eventsOf({ certificate: { warnMs: 1_001, expiresMs: 2_000 } }), []);
   assertEquals(eventsOf({ certificate: { warnMs: 1_000, expiresMs: 2_000 } }), ["certificateExpires"]);
-  assertEquals(eventsOf({ store: { quotaBytes: 104, fitBytes: 100 } }), []);
-  assertEquals(eventsOf({ store: { quotaBytes: 200, fitBytes: 100 } }), ["memorySmall"]);
+  assertEquals(eventsOf({ store: { storeBytes: 104, quotaBytes: 104, fitBytes: 100 } }), []);
+  assertEquals(eventsOf({ store: { storeBytes: 0, quotaBytes: 200, fitBytes: 100 } }), ["memorySmall"]);
+  assertEquals(eventsOf({ store: { storeBytes: 101, quotaBytes: 100, fitBytes: 100 } }), ["quotaExceeded"]);
+  assertEquals(eventsOf({ certificateProblem: "the key belongs to another certificate" }), ["certificateProblem"]);
   assertEquals(eventsOf({ backup: { newestMs: 600, everyMs: 200 } }), []);
   assertEquals(eventsOf({ backup: { newestMs: 599, everyMs: 200 } }), ["backupOld"]);
   assertEquals(eventsOf({ backup: { newestMs: 0, everyMs: 200 } }), ["backupOld"]);

@@ -1,7 +1,8 @@
 /** Tests reading certificates and keys that were reformatted by email, web pages or Windows tools. */
-import { assertEquals, assertThrows } from "@std/assert";
+import { assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
 import { TlsFiles, TlsFilesError } from "../../../raft/ports/tls_files.ts";
 import { TestCertificates } from "../../support/certificates.ts";
+import { until } from "../../support/until.ts";
 
 const certificates = await TestCertificates.make();
 const files = certificates.of("node");
@@ -38,4 +39,24 @@ Deno.test("TLS files: one file may hold certificate and key, and a missing key i
   await Deno.writeTextFile(both, await Deno.readTextFile(files.key) + await Deno.readTextFile(files.cert));
   assertEquals(new TlsFiles({ ...files, cert: both, key: both }).contents.cert, originals.cert);
   assertThrows(() => new TlsFiles({ ...files, key: files.cert }), TlsFilesError, "not a private key in PEM format");
+});
+
+Deno.test("TLS files: a failed load is retried, and until then the expiry is that of the certificate in use", async () => {
+  const extensions = "subjectAltName=IP:127.0.0.1";
+  await certificates.add({ name: "renewed", extensions, days: 2 });
+  const problems: string[] = [];
+  const loaded = new TlsFiles(certificates.of("renewed"), (problem) => problems.push(problem));
+  const { expiresMs } = loaded.contents.expiry;
+  await certificates.add({ name: "renewed", extensions, days: 5 });
+  const { now } = Date;
+  try {
+    // The issuer's clock is ahead of this machine's.
+    Date.now = () => now() - 60_000;
+    assertEquals(loaded.contents.expiry.expiresMs, expiresMs);
+  } finally {
+    Date.now = now;
+  }
+  assertStringIncludes(loaded.problem ?? "", "is not valid until");
+  await until("the retry", () => loaded.contents.expiry.expiresMs > expiresMs);
+  assertEquals([loaded.problem, problems.length], [null, 1]);
 });

@@ -294,6 +294,33 @@ Deno.test("tls: certificate and key are reloaded when they change, but not until
   listener.close();
 });
 
+Deno.test("tls: removing an authority closes the connections that it admitted, and no others", async () => {
+  const network = new MemoryNetwork();
+  await certificates.add({ name: "retired", signer: "retired", extensions: authority });
+  await certificates.add({ name: "revoked", signer: "retired", extensions: noHosts });
+  const [kept = "", retired] = ["ca.crt", "retired.crt"].map((file) => Deno.readTextFileSync(certificates.path(file)));
+  const ca = certificates.path("both.crt");
+  await Deno.writeTextFile(ca, kept + retired);
+  const closed: string[] = [];
+  let accepted = 0;
+  const listener = await new TlsNetwork(network, { ...certificates.of("node"), ca }).listen("127.0.0.1:0", (socket) => {
+    accepted++;
+    socket.start({ data() {}, closed: (reason) => void closed.push(reason) });
+  });
+  const open = new Map<string, Socket>();
+  for (const name of ["client", "revoked"]) {
+    const socket = await new TlsNetwork(network, certificates.of(name)).connect(listener.address);
+    socket.start({ data() {}, closed: () => void open.delete(name) });
+    open.set(name, socket);
+  }
+  await until("both handshakes", () => accepted === 2);
+  await Deno.writeTextFile(ca, kept);
+  await until("the revoked client to be disconnected", () => !open.has("revoked"));
+  assertEquals([closed, [...open.keys()]], [['the authority "retired" is no longer trusted'], ["client"]]);
+  open.get("client")?.close("the test is over");
+  listener.close();
+});
+
 Deno.test("tls: a paused receiver applies backpressure to the sender instead of buffering", async () => {
   const network = new TlsNetwork(new DenoNetwork(), certificates.of("node"));
   const { promise, resolve } = Promise.withResolvers<Socket>();

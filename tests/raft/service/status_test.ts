@@ -30,6 +30,7 @@ const status: ServiceStatus = {
   syncP99Ms: 0.5,
   syncMaxMs: 3,
   isDiskFull: true,
+  notReady: "the disk hangs",
   concerns: ["a", "b"],
   figures: { keys: 2, hash: "00112233aabbccdd" },
   peers: [

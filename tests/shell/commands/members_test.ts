@@ -8,7 +8,7 @@ import { LineRunner } from "../../../shell/repl/line_runner.ts";
 import { choosePorts } from "../../../shell/process/local_cluster.ts";
 import { runProgram } from "../../../shell/program.ts";
 import { until } from "../../support/until.ts";
-import { fakeContext, RecordedOutput } from "../fakes.ts";
+import { fakeContext, RecordedOutput, someLeader } from "../fakes.ts";
 
 Deno.test("members: list prints names, addresses, roles, liveness and log positions, as a table or JSON", async () => {
   const { context, output } = fakeContext();
@@ -127,4 +127,24 @@ Deno.test("members: add, move and remove work on real nodes; invalid changes hav
   } finally {
     await Deno.remove(dir, { recursive: true });
   }
+});
+
+Deno.test("status --check: fails for a node that is not ready, and for a member that answers but does not advance", async () => {
+  const { context, output, members } = fakeContext();
+  const runner = new LineRunner(context);
+  const list = await members.list();
+  let matchIndex = 7;
+  members.list = () =>
+    Promise.resolve({
+      ...list,
+      members: list.members.map((member) => member.isLeader ? member : { ...member, isHeard: true, matchIndex }),
+    });
+  Object.assign(context, { timeoutMs: 50 });
+  assertEquals(await runner.run("status --check"), 1);
+  assertStringIncludes(output.notes.at(-1) ?? "", "n2 at 127.0.0.1:7002 did not store entry 12 in time");
+  matchIndex = 12;
+  assertEquals(await runner.run("status --check"), 0);
+  Object.assign(context, { askServers: () => Promise.resolve([{ ...someLeader, notReady: "the disk hangs" }]) });
+  assertEquals(await runner.run("status --check"), 1);
+  assertStringIncludes(output.notes.at(-1) ?? "", "n1 is not ready: the disk hangs.");
 });

@@ -1,0 +1,130 @@
+/** Tests that readiness and warnings follow what a node is doing now, on simulated machines. */
+import { assertEquals, assertStringIncludes } from "@std/assert";
+import { countMemorySince } from "../../../kv/version.ts";
+import type { NodeEvent } from "../../../mod.ts";
+import type { NodeContext } from "../../../raft/node/context.ts";
+import { LeaderContact } from "../../../raft/node/leader_contact.ts";
+import { defaultTiming } from "../../../raft/node/timing.ts";
+import { Simulation } from "../../../raft/testing/mod.ts";
+import { KvCluster } from "../../support/simulated_cluster.ts";
+
+async function inCluster(
+  options: ConstructorParameters<typeof KvCluster>[1],
+  test: (cluster: KvCluster) => Promise<void>,
+): Promise<void> {
+  using simulation = new Simulation({ seed: 1 });
+  const cluster = new KvCluster(simulation, options);
+  await simulation.run(async () => {
+    await cluster.startAll();
+    await cluster.client().put("k", "");
+    await untilReady(cluster);
+    await test(cluster);
+  }, { timeoutMs: 300_000 });
+}
+
+function reasonOf(cluster: KvCluster, id: string): string {
+  return cluster.server(id).status().notReady ?? "no field";
+}
+
+function untilReady(cluster: KvCluster): Promise<void> {
+  return cluster.until("all to be ready", () => cluster.ids.every((id) => reasonOf(cluster, id) === ""), 30_000);
+}
+
+function followersOf(cluster: KvCluster): string[] {
+  return cluster.ids.filter((id) => id !== cluster.leader());
+}
+
+/** Sets the duration of a machine's future fsyncs. */
+function syncIn(cluster: KvCluster, id: string, durationMs: number): void {
+  const { disk } = cluster.simulation.process(id);
+  disk.profile = { ...disk.profile, sync: { minMs: durationMs, maxMs: durationMs } };
+}
+
+Deno.test("readiness: a node is not ready while its disk hangs, and the others are", () =>
+  inCluster({}, async (cluster) => {
+    const hung = cluster.leader() ?? "";
+    syncIn(cluster, hung, 8_000);
+    await cluster.client().put("k", "v");
+    syncIn(cluster, hung, 1);
+    await cluster.until("the report", () => reasonOf(cluster, hung).startsWith("the disk hangs"), 6_000);
+    assertEquals(cluster.ids.filter((id) => reasonOf(cluster, id) !== ""), [hung]);
+    await untilReady(cluster);
+  }));
+
+Deno.test("readiness: a follower that falls behind is not ready, although each of its writes finishes", () =>
+  inCluster({}, async (cluster) => {
+    const [slow = ""] = followersOf(cluster);
+    const clerk = cluster.client();
+    // An entry waits for the write in flight, and then for its own.
+    syncIn(cluster, slow, 4_000);
+    await cluster.until("the report", async () => {
+      await clerk.put("k", "v");
+      await cluster.simulation.sleep(500);
+      return reasonOf(cluster, slow).includes("behind the leader");
+    }, 20_000);
+    syncIn(cluster, slow, 1);
+    await untilReady(cluster);
+  }));
+
+Deno.test("readiness: a constant lag is reported all the time, and ends when the node has caught up", () => {
+  const log = { commitIndex: 0, lastApplied: 0 };
+  const node = {
+    raft: { role: "follower", leader: "n1", ticksSinceLeader: 0, log },
+    timing: { ...defaultTiming, tickMs: 100 },
+  };
+  const contact = new LeaderContact(node as unknown as NodeContext);
+  const lags = new Set<number>();
+  // One entry is committed in each tick, and applied 100 ticks later.
+  for (let tick = 1; tick <= 500; tick++) {
+    contact.heard(tick, 1);
+    log.lastApplied = Math.max(0, tick - 100);
+    contact.tick();
+    if (tick > 200) lags.add(Math.round(contact.lagMs / 1_000));
+  }
+  assertEquals([...lags], [10]);
+  log.lastApplied = 500;
+  contact.tick();
+  contact.tick();
+  assertEquals(contact.lagMs, 0);
+});
+
+Deno.test("readiness: a leader that cannot commit is not ready", () =>
+  inCluster({}, async (cluster) => {
+    const [leader, followers] = [cluster.leader() ?? "", followersOf(cluster)];
+    for (const id of followers) syncIn(cluster, id, 8_000);
+    const put = cluster.client().put("k", "v", { timeoutMs: 60_000 });
+    await cluster.until("the report", () => reasonOf(cluster, leader).startsWith("writes take at least"), 7_000);
+    for (const id of followers) syncIn(cluster, id, 1);
+    await put;
+    await untilReady(cluster);
+  }));
+
+Deno.test("readiness: a store is not ready while it is above its quota, and its warning ends with that", () =>
+  inCluster({ size: 1, version: countMemorySince - 1, quotaBytes: 2 ** 20, upgradeAfterMs: 0 }, async (cluster) => {
+    const clerk = cluster.client();
+    // The size of this value doubles when the quota begins to count memory.
+    await clerk.put("wide", "€".padEnd(600_000, "x"));
+    await cluster.stop("n1");
+    const server = await cluster.start("n1", { version: undefined });
+    await cluster.until("the warning", () => server.status().concerns.length === 1, 20_000);
+    assertStringIncludes(reasonOf(cluster, "n1"), "holds 1.1 MiB, above its quota of 1.0 MiB");
+    await clerk.delete("wide");
+    assertEquals(reasonOf(cluster, "n1"), "");
+    await cluster.until("the warning to end", () => server.status().concerns.length === 0, 6_000);
+  }));
+
+Deno.test("log: a node with a replaced disk does not advise adding the members that exist", () =>
+  inCluster({ maxRaftState: 1_000 }, async (cluster) => {
+    const [replaced = ""] = followersOf(cluster);
+    const clerk = cluster.client();
+    for (let at = 0; at < 20; at++) await clerk.put(`k${at}`, "x".repeat(1_000));
+    cluster.kill(replaced);
+    const events: string[] = [];
+    const onEvent = ({ event }: NodeEvent): void => void events.push(event);
+    await cluster.start(replaced, { dataDir: "/empty", onEvent });
+    // The snapshot, and with it the configuration, arrives long after the first heartbeat.
+    syncIn(cluster, replaced, 700);
+    await untilReady(cluster);
+    await cluster.simulation.sleep(2_000);
+    assertEquals([events.includes("leaderChanged"), events.includes("peersNotMembers")], [true, false]);
+  }));
