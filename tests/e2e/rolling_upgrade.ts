@@ -1,12 +1,13 @@
 /**
  * A rolling upgrade from an earlier release to the current release, while clients write and contend for a lock. One
- * node is rolled back before any new feature is used. The nodes and clients of both releases are real processes.
+ * node is rolled back before the upgrade is finished. The store is at 60 % of its quota, and the current release has too
+ * little memory for it. The nodes and clients of both releases are real processes.
  *
  * @module
  */
-import { assert, assertEquals } from "@std/assert";
-import { lockQueuesSince } from "../../kv/version.ts";
-import { Clerk } from "../../mod.ts";
+import { assert, assertEquals, assertRejects } from "@std/assert";
+import { Clerk, ClerkError, MembersClient } from "../../mod.ts";
+import { currentVersion } from "../../raft/core/version.ts";
 import { unpackBundle } from "../releases/bundle.ts";
 import { until } from "../support/until.ts";
 import { ProcessCluster } from "../support/process_cluster.ts";
@@ -22,12 +23,23 @@ const longestCallMs = 5_000;
 
 const now = new URL("../../mod.ts", import.meta.url).href;
 
+/** A heap with which earlier releases choose a quota of about 6 MiB. */
+const smallHeap = "--v8-flags=--max-old-space-size=64,--max-semi-space-size=4";
+
+/** Imitates a container in which the current release wants a quota of 2 MiB, and turns off the automatic switch. */
+const inContainer = `
+(await import("node:process")).default.constrainedMemory = () => 64 * 2 ** 20;
+options.upgradeAfterMs = Infinity;
+`;
+
 /** The program of a node. Arguments: `ID PEERS DIRECTORY`. */
 const nodeProgram = (release: string): string => `
 import { KvServer } from "${release}";
 const [id, peersText, dataDir] = Deno.args;
 const peers = JSON.parse(peersText);
-const server = await KvServer.start({ id, listen: peers[id], peers, dataDir, maxRaftState: 200_000 });
+const options = { id, listen: peers[id], peers, dataDir, maxRaftState: 200_000 };
+${release === now ? inContainer : ""}
+const server = await KvServer.start(options);
 Deno.addSignalListener("SIGTERM", async () => {
   await server[Symbol.asyncDispose]();
   Deno.exit(0);
@@ -162,10 +174,30 @@ interface EarlierRelease {
   /** Its bundle is `tests/releases/NAME.js.gz`. */
   readonly name: string;
   readonly clusterVersion: number;
-  /**
-   * Whether the test ends by raising the cluster version to the current one, while the clients of both releases run.
-   */
+  /** Whether the test ends by finishing the upgrade, while the clients of both releases contend for the lock. */
   readonly switchesVersion: boolean;
+}
+
+/** Fills the store to 60 % of its quota, and returns the quota. */
+async function fillStore(clerk: Clerk, nodes: ProcessCluster): Promise<number> {
+  let quotaBytes = 0;
+  await until("the leader to set the quota", async () => {
+    quotaBytes = (await nodes.status("n1"))?.quotaBytes ?? 0;
+    return quotaBytes > 0 && quotaBytes < 2 ** 24;
+  });
+  const value = "x".repeat(100_000);
+  for (let at = 0; at * value.length < 0.6 * quotaBytes; at++) await clerk.put(`filler/${at}`, value);
+  return quotaBytes;
+}
+
+/** Switches to the current cluster version, and waits until the quota has dropped. */
+async function finishUpgrade(clerk: Clerk, nodes: ProcessCluster, quotaBytes: number): Promise<void> {
+  await assertRejects(() => clerk.expire("filler/0", 1_000), ClerkError, "balsa upgrade finish");
+  assertEquals(await new MembersClient(nodes.addresses).finishUpgrade(), currentVersion);
+  await until("the switch, and a lower quota", async () => {
+    const statuses = await Promise.all(nodes.ids.map((id) => nodes.status(id)));
+    return statuses.every((one) => one?.clusterVersion === currentVersion && one.quotaBytes < quotaBytes);
+  }, { timeoutMs: 30_000 });
 }
 
 /** Upgrades a cluster. Throws if a call fails or is not applied exactly once, or if the lock has two holders. */
@@ -174,11 +206,14 @@ export async function upgradeUnderLoad(earlier: EarlierRelease): Promise<void> {
   const { directory, ids, addresses: servers } = nodes;
   await writePrograms(directory, earlier.name);
   const start = (id: string, release: "first" | "now"): void => {
-    const args = [...denoRun, `${directory}/${release}_node.ts`, id, JSON.stringify(nodes.peers), nodes.dataDir(id)];
+    const deno = release === "first" ? [...denoRun, smallHeap] : denoRun;
+    const args = [...deno, `${directory}/${release}_node.ts`, id, JSON.stringify(nodes.peers), nodes.dataDir(id)];
     nodes.spawn(id, { args, stderr: "inherit" });
   };
   for (const id of ids) start(id, "first");
   await until("a leader", async () => (await nodes.status("n1"))?.leader != null, { timeoutMs: 30_000 });
+  await using clerk = new Clerk(servers, { timeoutMs: 30_000 });
+  const quotaBytes = await fillStore(clerk, nodes);
 
   await using first = new ClientProcess(`${directory}/first_clients.ts`, "first", servers, `${directory}/holder`);
   await using later = new ClientProcess(`${directory}/now_clients.ts`, "now", servers, `${directory}/holder`);
@@ -210,17 +245,11 @@ export async function upgradeUnderLoad(earlier: EarlierRelease): Promise<void> {
     assertEquals(found, found.map(() => earlier.clusterVersion), "the cluster version must not have been raised");
     return found.length === ids.length;
   }, { timeoutMs: 30_000 });
-  await using clerk = new Clerk(servers, { timeoutMs: 30_000 });
+  assertEquals((await nodes.status("n1"))?.quotaBytes, quotaBytes, "the quota must not have changed");
   if (earlier.switchesVersion) {
-    // The first use of a new feature raises the cluster version, provided that all members are connected to the leader.
-    await until(
-      "a new feature to be accepted",
-      () => clerk.transaction({ compare: [{ lock: "job", token: 1 }] }).then(() => true, () => false),
-      { timeoutMs: 30_000 },
-    );
-    await until("the switch", async () => (await versions()).every((one) => one === lockQueuesSince), {
-      timeoutMs: 30_000,
-    });
+    await finishUpgrade(clerk, nodes, quotaBytes);
+    const { turns } = first.progress;
+    await until("old clients to get the lock", () => first.progress.turns > turns + 3, { timeoutMs: 60_000 });
     await untilProgress();
   }
 

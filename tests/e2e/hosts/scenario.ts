@@ -1,5 +1,5 @@
 /**
- * Takes a cluster on separate hosts through bootstrap, network and DNS faults, and recovery.
+ * Takes a cluster on separate hosts through bootstrap, network, disk and DNS faults, and recovery.
  * `separate_hosts_long_test.ts` runs this program in a sandbox. Its arguments are a directory with certificates,
  * followed by Deno's arguments for running `balsa`.
  *
@@ -32,13 +32,21 @@ const logs = { n1: "", n2: "", n3: "" };
 /** The expected value of the key "journal". */
 let journal = "";
 
+/** The flags of each host's latest node. */
+const lastFlags = new Map<Host, readonly string[]>();
+/** Returns the file whose existence makes the disk of a host hang. */
+const hangFileOf = (host: Host): string => `${directory}/${host}.hangs`;
+
 /** Starts the node of a host. `permissions` replaces Deno's `-A`. */
 function start(host: Host, flags: readonly string[], permissions = ["-A"]): void {
-  const deno = [Deno.execPath(), ...balsaArguments.flatMap((word) => word === "-A" ? permissions : word)];
+  const options = [...permissions, "--preload", import.meta.resolve("./hanging_disk.ts")];
+  const deno = [Deno.execPath(), ...balsaArguments.flatMap((word) => word === "-A" ? options : word)];
   const settings = ["--id", host, "--listen", "0.0.0.0:7001", "--data", `${directory}/${host}`, ...tlsFlags(host)];
-  const [program = "", ...args] = onHost(host, ...deno, "node", ...settings, ...flags);
-  const node = new Deno.Command(program, { args, stdin: "null", stdout: "piped", stderr: "piped" }).spawn();
+  const [program = "", ...args] = onHost(host, ...deno, "node", ...settings, "--http", "0.0.0.0:7080", ...flags);
+  const env = { HANG_FILE: hangFileOf(host) };
+  const node = new Deno.Command(program, { args, env, stdin: "null", stdout: "piped", stderr: "piped" }).spawn();
   nodes.set(host, node);
+  lastFlags.set(host, flags);
   logs[host] = "";
   for (const output of [node.stdout, node.stderr]) {
     void output.pipeThrough(new TextDecoderStream()).pipeTo(
@@ -95,12 +103,51 @@ async function untilCaughtUp(...expected: Host[]): Promise<void> {
   }
 }
 
+async function isReady(host: Host): Promise<boolean> {
+  try {
+    const response = await fetch(`http://${hostIps[host]}:7080/readyz`, { signal: AbortSignal.timeout(5_000) });
+    await response.text();
+    return response.ok;
+  } catch {
+    return false;
+  }
+}
+
+/**
+ * One step of a rolling restart that knows only `/readyz`: restarts a node if all others are ready, and returns whether
+ * it did. Throws unless the others accept a write while the node is down.
+ */
+async function restartIfSafe(host: Host): Promise<boolean> {
+  const others = await Promise.all(hosts.filter((other) => other !== host).map(isReady));
+  if (others.includes(false)) return false;
+  await stop(host);
+  await append(`without ${host}`);
+  start(host, lastFlags.get(host) ?? []);
+  return true;
+}
+
 const steps: Record<string, () => Promise<void>> = {
   async "two nodes bootstrap, and a third joins"() {
     for (const host of ["n1", "n2"] as const) start(host, ["--peers", `n1=${addressOf("n1")},n2=${addressOf("n2")}`]);
     start("n3", [...joining("n1", "n2"), "--advertise", addressOf("n3")]);
     await append("bootstrapped");
     await balsa(["n1", "n2"], "member", "add", "n3", addressOf("n3"));
+    await untilCaughtUp(...hosts);
+  },
+
+  async "a rolling restart that follows /readyz keeps a majority while a disk hangs"() {
+    await Deno.writeTextFile(hangFileOf("n3"), "");
+    await append("the disk hangs");
+    await until("n3 to log its disk", () => logs.n3.includes("has not finished after"));
+    assertEquals([await restartIfSafe("n1"), await restartIfSafe("n2")], [false, false]);
+    await until("the restart of n3", () => restartIfSafe("n3"), { intervalMs: 200 });
+    await until("n3 to serve HTTP", () => logs.n3.includes("httpListening"));
+    await append("the disk still hangs");
+    assertEquals([await restartIfSafe("n1"), await restartIfSafe("n2")], [false, false]);
+    await Deno.remove(hangFileOf("n3"));
+    for (const host of ["n1", "n2"] as const) {
+      await until(`the restart of ${host}`, () => restartIfSafe(host), { intervalMs: 200 });
+    }
     await untilCaughtUp(...hosts);
   },
 
