@@ -587,14 +587,19 @@ export abstract class KeyCalls {
    * Returns the value and version of up to 1,000 keys, in the order of `keys`, all from one state of the store. A
    * missing key has the value "" and version 0. Fails with "resultTooLarge" if the values exceed 4 MiB.
    */
-  async getMany(keys: readonly string[], options: GetOptions = {}): Promise<ReadResult[]> {
+  async getMany<const Keys extends readonly string[]>(
+    keys: Keys,
+    options: GetOptions = {},
+  ): Promise<{ -readonly [At in keyof Keys]: ReadResult }> {
     checks.get.assert("getMany()", options, { keys: [keys, "strings"] });
-    if (keys.length === 0) return [];
-    return await this.ask({ kind: "getMany", keys: keys.map((key) => ({ key })) }, options, (answer) => {
-      const { values } = expectAnswer("values", answer);
-      if (values.length === keys.length) return [...values];
-      throw new ClerkError("resultTooLarge", "Cannot get the keys: their values exceed 4 MiB; get fewer at a time");
-    });
+    const found = keys.length === 0
+      ? []
+      : await this.ask({ kind: "getMany", keys: keys.map((key) => ({ key })) }, options, (answer) => {
+        const { values } = expectAnswer("values", answer);
+        if (values.length === keys.length) return [...values];
+        throw new ClerkError("resultTooLarge", "Cannot get the keys: their values exceed 4 MiB; get fewer at a time");
+      });
+    return found as { [At in keyof Keys]: ReadResult };
   }
 
   /** Returns the string value of a key, or "" if it is missing. Fails with "wrongType" if the key holds bytes. */

@@ -214,7 +214,10 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
   }
 
   /** See {@link KeyCalls.getMany}. The keys of each shard come from one state of that shard. */
-  override async getMany(keys: readonly string[], options: GetOptions = {}): Promise<ReadResult[]> {
+  override async getMany<const Keys extends readonly string[]>(
+    keys: Keys,
+    options: GetOptions = {},
+  ): Promise<{ -readonly [At in keyof Keys]: ReadResult }> {
     checks.get.assert("getMany()", options, { keys: [keys, "strings"] });
     if (keys.length > maxManyKeys) {
       throw new ClerkError(
@@ -229,7 +232,7 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
       const values = await super.getMany(some, rest);
       some.forEach((key, at) => found.set(key, values[at]));
     }));
-    return keys.flatMap((key) => found.get(key) ?? []);
+    return keys.flatMap((key) => found.get(key) ?? []) as { [At in keyof Keys]: ReadResult };
   }
 
   /** @internal */
