@@ -155,3 +155,6 @@ export const snapshotThresholds = defineThresholds("kvSnapshot", {
   /** Maximum leases per frame. Each lease is three CBOR items. */
   frameLeases: { normal: 4096, tiny: 1 },
 });
+
+/** Maximum number of shards. */
+export const maxShardCount = 4096;

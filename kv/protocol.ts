@@ -115,6 +115,7 @@
  * | lease | `[5, lease]` | as for `leases`, with at most one lease |
  * | leases | `[6, after, limit]` | `[4, [[lease, ttlMs, remainingMs, keys], …]]` |
  * | watch | `[7, isPrefix, key, index, offset, maxBytes]` | `[5, [[index, key, version, value], …], index, offset, isAll]`, or `[6, firstIndex]` |
+ * | watchShards | `[16, prefix, [[shard, index, offset], …], maxBytes]`; see `shards/protocol.ts` | `[12, [[shard, [change, …], index, offset], …]]` |
  * | connect | `[8, [range, …], [[key, version], …]]` | `[7, [[[entry, …]], …]]` |
  *
  * The table of `Deno.openKv` is separate from the store's keys. `kv/state/open_kv/messages.ts` defines its mutations,

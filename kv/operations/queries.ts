@@ -5,7 +5,15 @@
  *
  * @module
  */
-import { keyOverheadBytes, maxManyKeys, maxPageBytes, maxPageKeys, maxPageLeases, maxSizedKeys } from "../limits.ts";
+import {
+  keyOverheadBytes,
+  maxManyKeys,
+  maxPageBytes,
+  maxPageKeys,
+  maxPageLeases,
+  maxShardCount,
+  maxSizedKeys,
+} from "../limits.ts";
 import { remainingMsOf } from "../state/expiries.ts";
 import type { Lease } from "../state/leases.ts";
 import type { LockEntry } from "../state/locks.ts";
@@ -367,6 +375,39 @@ const watch: QueryDefinition<WatchQuery> = {
   },
 };
 
+/** Like a {@link WatchQuery} for a prefix, but for several shards of a group; see `shards/server/prefix_poll.ts`. */
+export interface WatchShardsQuery {
+  /** The kind of query. */
+  readonly kind: "watchShards";
+  /** The prefix of the watched keys. */
+  readonly prefix: string;
+  /** The position in each shard. */
+  readonly positions: readonly (WatchPosition & { readonly shard: number })[];
+  /** No further shard is read once the answer has this many bytes. */
+  readonly maxBytes: number;
+}
+
+const shardPosition = record<WatchShardsQuery["positions"][0]>((io, it) => ({
+  shard: io.integer(it.shard, { name: "shard", least: 0, most: maxCounter }),
+  index: io.integer(it.index, { name: "fromIndex", least: 1, most: maxCounter }),
+  offset: io.integer(it.offset, { name: "offset", least: 0, most: maxCounter }),
+}));
+
+const watchShards: QueryDefinition<WatchShardsQuery> = {
+  kind: "watchShards",
+  code: 16,
+  verb: "watch",
+  names: "prefix",
+  fields: (io, it) => ({
+    kind: "watchShards",
+    prefix: io.text(it.prefix, prefix),
+    positions: io.list(it.positions, shardPosition, { name: "positions", item: "position", most: maxShardCount }),
+    maxBytes: io.integer(it.maxBytes, { name: "maxBytes", least: 1, most: maxPageBytes }),
+  }),
+  // A store serves no other shard. Only a group's server has an answer, and only to a long poll.
+  answer: () => ({ kind: "shardChanges", shards: [] }),
+};
+
 const connect: QueryDefinition<ConnectQuery> = {
   ...connectQuery,
   answer: ({ table }, it) => ({ kind: "connect", ...table.read(it) }),
@@ -386,6 +427,7 @@ const all = {
   lease,
   leases,
   watch,
+  watchShards,
   connect,
 };
 

@@ -23,6 +23,7 @@
  *
  * @module
  */
+import { maxShardCount } from "../limits.ts";
 import { continueHash, emptyHash } from "../values.ts";
 import { tagOf } from "./hash_tags.ts";
 import type { CborValue } from "../../raft/encoding/cbor.ts";
@@ -66,8 +67,7 @@ export const backupGroup: GroupId = maxGroupId;
 /** Default number of shards. */
 export const defaultShardCount = 256;
 
-/** Maximum number of shards. */
-export const maxShardCount = 4096;
+export { maxShardCount };
 
 /** Limits on the number of groups, the servers per group, and the characters in a server's address. */
 const maxGroups = 1024;

@@ -49,6 +49,9 @@
  * at the new owner with the same index. The order matters because the new owner does not have the changes from before
  * the move. If a client asks the new owner for those changes, it gets the answer `[6, firstIndex]` ("compacted").
  *
+ * From version 8 on, the long poll `watchShards` watches a prefix in several shards of a group; the shard that the
+ * request names is irrelevant. A shard that the answer omits needs a `watch` of its own.
+ *
  * The requests to a group's server:
  *
  * ```text

@@ -90,6 +90,12 @@ export const nodeMetrics = {
   overdueSeconds: ["gauge", "balsa_expiry_overdue_seconds", "How long ago the oldest of them expired."],
   sessions: ["gauge", "balsa_sessions", "Client sessions in the replicated state."],
   sessionBytes: ["gauge", "balsa_sessions_size_bytes", "Memory that client sessions and their stored results use."],
+  shards: ["gauge", "balsa_shards", "Shards of a group, by state: serving, arriving or leaving."],
+  shardConfiguration: [
+    "gauge",
+    "balsa_shard_configuration",
+    "Number of the last configuration that a group has applied.",
+  ],
 
   connections: ["gauge", "balsa_connections", "Inbound connections to the node, by role."],
   maxConnections: ["gauge", "balsa_connections_limit", "Maximum number of client connections."],

@@ -36,6 +36,10 @@ export interface StateFigures {
   readonly sessions?: number;
   /** Estimated memory use of the sessions and their results, in bytes. */
   readonly sessionBytes?: number;
+  /** Numbers of the shards that a group owns and serves, has yet to receive, and has yet to hand over. */
+  readonly shards?: Readonly<Record<"serving" | "arriving" | "leaving", number>>;
+  /** Number of a shard group's configuration. */
+  readonly shardConfiguration?: number;
 }
 
 /** Sets the gauge of each statistic that is present. */
@@ -54,4 +58,6 @@ export function setStateGauges(instruments: NodeInstruments, statistics: StateFi
   instruments.overdueSeconds.set(statistics?.overdueMs === undefined ? undefined : statistics.overdueMs / 1000);
   instruments.sessions.set(statistics?.sessions);
   instruments.sessionBytes.set(statistics?.sessionBytes);
+  for (const [state, count] of Object.entries(statistics?.shards ?? {})) instruments.shards.set(count, { state });
+  instruments.shardConfiguration.set(statistics?.shardConfiguration);
 }

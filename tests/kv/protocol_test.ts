@@ -190,6 +190,11 @@ const queryTable: Table<KvQuery> = [
   [{ kind: "leases", after: 0, limit: 1000 }, [6, 0, 1000]],
   [{ kind: "watch", isPrefix: true, key: "", index: 0, offset: 0, maxBytes: 1 }, [7, true, "", 0, 0, 1]],
   [{ kind: "watch", isPrefix: false, key: "k", index: 7, offset: 3, maxBytes: 99 }, [7, false, "k", 7, 3, 99]],
+  [{ kind: "watchShards", prefix: "p", positions: [{ shard: 2, index: 7, offset: 3 }], maxBytes: 99 }, [16, "p", [[
+    2,
+    7,
+    3,
+  ]], 99]],
   [
     { kind: "connect", ranges: [{ start: "a", end: "b", limit: 7, reverse: true }], unless: [] },
     [8, [[Uint8Array.of(0x61), Uint8Array.of(0x62), 7, true]], []],
@@ -219,6 +224,7 @@ const answerTable: Table<KvAnswer> = [
     [5, [[3, "a", 0, ""]], 5, 4, false],
   ],
   [{ kind: "compacted", firstIndex: 7 }, [6, 7]],
+  [{ kind: "shardChanges", shards: [{ shard: 2, changes: [], index: 7, offset: 3 }] }, [12, [[2, [], 7, 3]]]],
   [
     { kind: "connect", ranges: [{ values: [{ key: "a", value: bytes, encoding: 3, version: 9 }] }] },
     [7, [[[[Uint8Array.of(0x61), bytes, 3, 9]]]]],
@@ -360,6 +366,7 @@ Deno.test("protocol: the keys of an operation select its shard; a transaction ha
     "",
     "",
     "k",
+    "",
     "",
   ]);
 });

@@ -51,11 +51,13 @@ import { Connections } from "../connections.ts";
 import { ConfigurationReader } from "../controller/configurations.ts";
 import { ControllerChoice } from "./controller_choice.ts";
 import { type ShardConfiguration, shardIn, shardOf, shardsWithPrefix } from "../config.ts";
+import { tagOf } from "../hash_tags.ts";
 import { leasesOf, ShardsLease, withLeases } from "./lease.ts";
 import { ShardRouter } from "./router.ts";
 import { filledPage, limitPerShard, mergedPage } from "./pages.ts";
+import { SharedPolls } from "./shared_polls.ts";
 import { SingleShardClient } from "./single_shard.ts";
-import { ShardsWatch } from "./watch.ts";
+import { severalShardsError, ShardsWatch } from "./watch.ts";
 import { integerProblem, maxCounter } from "../../../raft/encoding/fields.ts";
 import { realPlatform } from "../../../raft/embed/open.ts";
 import { type Clock, type Random, realClock, realRandom } from "../../../raft/ports/clock.ts";
@@ -245,17 +247,18 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
   /**
    * See {@link KeyCalls.watch}. The changes of one shard arrive in order, exactly once; changes of different shards are
    * unordered. The watch continues when a shard moves, but the new owner does not have the changes from before the
-   * move. The watch must read those changes from the old owner soon after the move, or it fails with a
+   * move. The watch must read those changes from the old owner within a minute, or it fails with a
    * `CompactedError`. It also fails with that error if a group fails permanently and the shard's data is lost. If the
    * options request a snapshot, the watch yields a snapshot instead of failing.
    *
-   * A watch on one key uses the indexes of that key's shard. For a prefix, each shard has its own indexes, so
-   * `fromIndex` is invalid, and a snapshot may show each shard at a different point in time.
+   * A watch on one key, or on a prefix with a hash tag, uses the indexes of that shard. For any other prefix, each
+   * shard has its own indexes, so `fromIndex` is invalid, and a snapshot may show each shard at a different point in
+   * time.
    */
   override watch(target: WatchTarget, options: WatchOptions = {}): Watch {
-    if (options?.fromIndex !== undefined && "prefix" in Object(target)) {
-      const problem = "Cannot watch a prefix from an index: each shard has its own indexes; request a snapshot";
-      throw new ClerkError("invalid", problem);
+    const { prefix } = Object(target);
+    if (options?.fromIndex !== undefined && typeof prefix === "string" && tagOf(prefix) === null) {
+      throw severalShardsError();
     }
     return super.watch(target, options);
   }
@@ -359,7 +362,10 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
     return new ShardsWatch(async (signal) => {
       const { configuration } = await this.#ready({ timeoutMs: Infinity, signal });
       const shards = isPrefix ? shardsWithPrefix(configuration, key) : [shardIn(configuration, key)];
-      return shards.map((shard) => this.#shard(shard).watchSource(selection));
+      const clients = shards.map((shard) => this.#shard(shard));
+      if (clients.length === 1) return clients.map((client) => client.watchSource(selection));
+      const polls = new SharedPolls(key, this.clock, (shard) => this.#router.lastGroupOf(shard));
+      return clients.map((client) => polls.sourceOf(client));
     });
   }
 

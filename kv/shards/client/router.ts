@@ -46,6 +46,12 @@ interface ShardRouterOptions {
 /** Minimum time between two reads of the newest configuration, in milliseconds. */
 const refreshPauseMs = 20;
 
+/**
+ * How long a hint at a group that has refused the shard is ignored, in milliseconds. The new owner names the former one
+ * until the first chunk has arrived, and each detour would double the client's backoff.
+ */
+const staleHintMs = 1_000;
+
 /** Tracks which group owns each shard, and connects the shard's client to that group. */
 export class ShardRouter {
   readonly #options: ShardRouterOptions;
@@ -68,8 +74,12 @@ export class ShardRouter {
    * server in round-robin order.
    */
   readonly #turns = new Map<GroupId, number>();
+  /** For each shard, the group that last answered one of its calls. */
+  readonly #answering: GroupId[] = [];
   /** For each shard that is about to move, the former owner that the new owner has named. */
   readonly #formerOwners = new Map<number, GroupId>();
+  /** For each shard, the group that last refused it without a hint, and until when hints at that group are ignored. */
+  readonly #refusals = new Map<number, { readonly group: GroupId; readonly untilMs: number }>();
 
   constructor(options: ShardRouterOptions) {
     this.#options = options;
@@ -97,8 +107,13 @@ export class ShardRouter {
     });
   }
 
+  /** Returns the group that last answered a call for a shard. It may differ from the owner during a move. */
+  lastGroupOf(shard: number): GroupId {
+    return this.#answering[shard] ?? this.#groupOf(shard);
+  }
+
   /** Returns the group that most likely serves a shard. */
-  groupOf(shard: number): GroupId {
+  #groupOf(shard: number): GroupId {
     const configuration = this.#configuration;
     if (configuration === null) return noGroup;
     const former = this.#formerOwners.get(shard) ?? noGroup;
@@ -114,7 +129,7 @@ export class ShardRouter {
   connector(shard: number, connections: Connections): Connect {
     return async (address, { onClosed }) => {
       await this.#refreshIfSuspect();
-      const group = this.groupOf(shard);
+      const group = this.#groupOf(shard);
       const servers = this.#configuration?.known[group]?.servers ?? [];
       if (servers.length === 0) {
         this.#freshness = "stale";
@@ -130,7 +145,7 @@ export class ShardRouter {
         });
         return new ShardConnection(shard, { server: target, servers }, shared, this.#options.clock, {
           onReply: (reply) => {
-            this.#observeOwner(shard, reply);
+            this.#observeOwner(shard, group, reply);
             this.#observeReply(group, servers, target, reply);
           },
           onLost: () => this.#failed(shard, group, target),
@@ -144,11 +159,15 @@ export class ShardRouter {
   }
 
   /** Follows a hint at a shard's former owner, and forgets that group once it no longer serves the shard. */
-  #observeOwner(shard: number, reply: Reply<unknown>): void {
-    if (reply.kind === "elsewhere" && reply.group !== undefined) this.#formerOwners.set(shard, reply.group);
-    else if (reply.kind !== "done" && !(reply.kind === "notLeader" && reply.leader !== null)) {
-      this.#formerOwners.delete(shard);
-    }
+  #observeOwner(shard: number, group: GroupId, reply: Reply<unknown>): void {
+    if (reply.kind === "done") return void (this.#answering[shard] = group);
+    if (reply.kind === "notLeader" && reply.leader !== null) return;
+    this.#formerOwners.delete(shard);
+    if (reply.kind !== "elsewhere") return;
+    const nowMs = this.#options.clock.monotonicMs();
+    if (reply.group === undefined) return void this.#refusals.set(shard, { group, untilMs: nowMs + staleHintMs });
+    const refusal = this.#refusals.get(shard);
+    if (refusal?.group !== reply.group || refusal.untilMs <= nowMs) this.#formerOwners.set(shard, reply.group);
   }
 
   /** Updates the known leader and the freshness of the configuration from a reply. */

@@ -6,16 +6,16 @@
  * watch needs. The watch then restarts with a new snapshot of all shards, not just of that shard, because a snapshot
  * must contain all watched keys.
  *
- * When a shard moves to another group, its history of changes stays with the former owner. The former owner keeps a
- * copy of the shard until the new owner has the data. As long as the copy exists, the former owner serves the changes
- * from before the move. The watch reads those changes first, and then continues at the new owner without a gap. If the
- * copy has already been dropped, the watch gets the reply "compacted".
+ * When a shard moves to another group, its history of changes stays with the former owner. For a minute after the move,
+ * the former owner serves the changes from before it. The watch reads those changes first, and then continues at the
+ * new owner without a gap. Later, the watch gets the reply "compacted".
  *
  * Each shard numbers its commands separately. The watch reports the sum of the shards' indexes as its index, as a range
  * read across shards does.
  *
  * @module
  */
+import { ClerkError } from "../../client/errors.ts";
 import { anyOf } from "../../client/options.ts";
 import { fromNow, type WatchedState, type WatchProgress, type WatchSource } from "../../client/watch.ts";
 import { clerkWatchWaitMs } from "../../limits.ts";
@@ -44,6 +44,12 @@ type Received =
  */
 export class StoreReplacedError extends Error {
   override readonly name = "StoreReplacedError";
+}
+
+/** Returns the error for a watch of several shards that has a `fromIndex`. */
+export function severalShardsError(): ClerkError {
+  const problem = "each shard has its own indexes; request a snapshot, or watch a prefix with a hash tag";
+  return new ClerkError("invalid", `Cannot watch a prefix from an index: ${problem}`);
 }
 
 /** The source of a watch over several shards. */
@@ -94,10 +100,19 @@ export class ShardsWatch implements WatchSource {
   async #ask(from: WatchPosition, signal: AbortSignal): Promise<WatchReading> {
     if (this.#cursors.length === 0) {
       const sources = this.#sources = await this.#open(signal);
-      const positions = from.index > 0 ? sources.map(() => from) : await Promise.all(
+      if (from.index > 0 && sources.length > 1) throw severalShardsError();
+      const current = await Promise.all(
         sources.map(async (source) => positionOf(await source.ask(fromNow, 0, signal))),
       );
-      this.#start(sources, positions);
+      const [{ index: next } = fromNow] = current;
+      if (from.index > next) {
+        const advice = "the index of a page is a sum over all shards; use the index of an event, or request a snapshot";
+        throw new ClerkError(
+          "invalid",
+          `Cannot watch from index ${from.index}: the shard is at ${next - 1}; ${advice}`,
+        );
+      }
+      this.#start(sources, from.index > 0 ? [from] : current);
       if (from.index === 0) return this.#reading([]);
     }
     for (const cursor of this.#cursors) if (!cursor.isBusy) void this.#follow(cursor, signal);

@@ -82,7 +82,7 @@
  * @module
  */
 import { sessionLimitsSince, timeStepsSince } from "../../../raft/core/version.ts";
-import type { Outcome } from "../../state/store.ts";
+import { historiesPerGroup } from "../../state/watches.ts";
 import type { KvAnswer } from "../../operations/answers.ts";
 import { type KvQuery } from "../../operations/queries.ts";
 import type { KvMachineOptions } from "../../machine/machine.ts";
@@ -95,6 +95,8 @@ import {
   groupCommandCodec,
   isReplacement,
 } from "../commands.ts";
+import { type GroupResult, refusals } from "./results.ts";
+import { figuresOf } from "./statistics.ts";
 import { FormerHistories } from "./former_histories.ts";
 import { groupSlices, GroupSnapshotReader } from "./snapshot.ts";
 import {
@@ -126,43 +128,11 @@ import {
   sourceOf,
   type StateMachine,
 } from "../../../raft/node/state_machine.ts";
+import type { StateFigures } from "../../../raft/mod.ts";
 import { realClock } from "../../../raft/ports/clock.ts";
 import { defineThresholds } from "../../../raft/ports/thresholds.ts";
-import type { SessionResult } from "../../../raft/service/protocol.ts";
-import type { Refusal } from "../../../raft/service/replies.ts";
 
-/** The result of a command that was not executed, because the group does not currently serve the command's shard. */
-export type Elsewhere = Extract<Refusal, { readonly kind: "elsewhere" }>;
-
-/** The result of a group's command. */
-export type GroupResult =
-  | SessionResult<Outcome>
-  | Elsewhere
-  /** The step has been done, by this command or an earlier one. */
-  | { readonly kind: "accepted" }
-  /** The step is not valid in the group's state, and has changed nothing. */
-  | { readonly kind: "refused"; readonly reason: GroupRefusal };
-
-/** The reasons for refusing a step. Digests depend on each reason's position in this list, so only append to it. */
-const refusals = [
-  /** The configuration is not the next one. */
-  "notNext",
-  /** The configuration belongs to another store. */
-  "otherStore",
-  /** The group is not fetching this shard, or expects a different copy or chunk. */
-  "notExpected",
-  /** The bytes are not a valid shard. */
-  "damaged",
-  /** The group has not yet applied the configuration that the step depends on. */
-  "behind",
-  /** The copy was meant for a group that was given up. */
-  "givenUp",
-  /** The "open" command was created in an earlier term. */
-  "late",
-] as const;
-
-/** Why a step was refused. */
-type GroupRefusal = typeof refusals[number];
+export type { GroupResult };
 
 /** Queries for the store of one shard. */
 export interface GroupQuery {
@@ -441,6 +411,12 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
       default:
         return this.#blank.digestOfResult(result);
     }
+  }
+
+  /** See `StateMachine.figures`. The option `fitBytes` is the share of one history. */
+  figures(): StateFigures {
+    const { fitBytes } = this.#options;
+    return figuresOf(this.#state, this.#storeBytes, fitBytes && historiesPerGroup * fitBytes);
   }
 
   /** Answers queries from the current state. */

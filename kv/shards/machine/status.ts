@@ -4,8 +4,6 @@
  *
  * @module
  */
-import { totalActivity } from "../../machine/activity.ts";
-import type { KvMachine } from "../../machine/machine.ts";
 import type { Connections } from "../connections.ts";
 import {
   backupGroup,
@@ -18,7 +16,7 @@ import {
   type ShardConfiguration,
   type ShardCopy,
 } from "../config.ts";
-import { type ConfigurationAt, type Gain, gainOf, type GroupState } from "./state.ts";
+import { type ConfigurationAt, type Gain, gainOf } from "./state.ts";
 import type { ShardGroupMachine } from "./machine.ts";
 import { type GroupStatus, groupStatusFromReply, groupStatusRequest, type ShardStatus } from "../protocol.ts";
 import { CborError } from "../../../raft/encoding/cbor.ts";
@@ -322,23 +320,4 @@ export function groupStatusOf(
     snapshotBytes: node.storage.snapshotBytes,
     shards: shards.sort((left, right) => left.shard - right.shard),
   };
-}
-
-/** Returns the summed statistics of all served shards. The hash combines the hashes of the shards. */
-export function sumOfStatistics(state: Readonly<GroupState>): ReturnType<KvMachine["figures"]> {
-  const { serving, quotaBytes } = state;
-  const sum = { keys: 0, storeBytes: 0 };
-  let [high, low] = [0, 0];
-  for (const [shard, hosted] of serving) {
-    const { keys, hash } = hosted.store.figures();
-    sum.keys += keys;
-    sum.storeBytes += hosted.bytesIn(state);
-    // A sum does not depend on the order of the shards. Each hash is multiplied by a factor that depends on the shard
-    // number, so that the sum changes if two shards swap their contents.
-    high = (high + Math.imul(Number.parseInt(hash.slice(0, 8), 16) | 0, 2 * shard + 1)) | 0;
-    low = (low + Math.imul(Number.parseInt(hash.slice(8), 16) | 0, 2 * shard + 1)) | 0;
-  }
-  const activity = totalActivity([...serving.values()].map(({ store }) => store.activity()));
-  const hex = (word: number): string => (word >>> 0).toString(16).padStart(8, "0");
-  return { ...sum, ...activity, quotaBytes, hash: hex(high) + hex(low) };
 }

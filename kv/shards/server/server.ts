@@ -15,6 +15,7 @@ import { ConfigurationWatch, ConfigurationWriter } from "./configuration_watch.t
 import { AddressWatch } from "./address_watch.ts";
 import { type GroupReplica, GroupService } from "./service.ts";
 import { GroupLeader, Mover } from "./mover.ts";
+import { SourceWatch } from "./source_watch.ts";
 import { clusterNameOf, type GroupId, maxGroupId } from "../config.ts";
 import { copyThresholds } from "../machine/state.ts";
 import type { GroupCommand } from "../commands.ts";
@@ -115,6 +116,7 @@ export class ShardServer implements AsyncDisposable {
   readonly #leader: GroupLeader;
   readonly #watch: ConfigurationWatch;
   readonly #addresses: AddressWatch;
+  readonly #sources: SourceWatch;
   readonly #mover: Mover;
   readonly #leaseExpirer: LeaseExpirer;
   readonly #versions: VersionUpgrader;
@@ -154,6 +156,7 @@ export class ShardServer implements AsyncDisposable {
     const watching = { ...common, id: this.id, controller, members, quota, askTimeoutMs, tell };
     this.#watch = new ConfigurationWatch(watching);
     this.#addresses = new AddressWatch(watching);
+    this.#sources = new SourceWatch(watching);
     this.#mover = new Mover({ ...common, configurations: controller, askTimeoutMs, onFailed });
     this.#leaseExpirer = startLeaseExpirer(machine, replica, opened.clock);
     this.#versions = new VersionUpgrader({
@@ -183,7 +186,8 @@ export class ShardServer implements AsyncDisposable {
       connections,
       askTimeoutMs,
     });
-    this.#running = Promise.all([this.#watch.run(), this.#addresses.run(), this.#mover.run()]).then(() => {}, onFailed);
+    const tasks = [this.#watch, this.#addresses, this.#sources, this.#mover];
+    this.#running = Promise.all(tasks.map((task) => task.run())).then(() => {}, onFailed);
   }
 
   /**
@@ -224,6 +228,7 @@ export class ShardServer implements AsyncDisposable {
       authorizeOperator: (caller) => service.authorizeOperator(caller),
       figures: () => service.figures(),
       onStatus: () => this.wake(),
+      whyNotReady: () => this.#sources.problem ?? (this.#mover.problem || null),
     };
   }
 

@@ -10,11 +10,14 @@ import { type KvQuery, queries } from "../../operations/queries.ts";
 import { kvProtocol } from "../../protocol.ts";
 import { gradualMovesSince } from "../../version.ts";
 import type { Connections } from "../connections.ts";
+import { prefixPoll } from "./prefix_poll.ts";
 import { encodeForShard, type GroupCommand } from "../commands.ts";
-import { groupStatusOf, sumOfStatistics } from "../machine/status.ts";
+import type { Elsewhere } from "../machine/results.ts";
+import { sumOfSessions, sumOfStatistics } from "../machine/statistics.ts";
+import { groupStatusOf } from "../machine/status.ts";
 import { backupGroup, clusterNameOf, isGivenUp, type ShardConfiguration, shardIn, tokensElsewhere } from "../config.ts";
 import { CopyReaders, type HostedShard } from "../machine/state.ts";
-import type { Elsewhere, GroupAnswer, GroupQuery, GroupResult, ShardGroupMachine } from "../machine/machine.ts";
+import type { GroupAnswer, GroupQuery, GroupResult, ShardGroupMachine } from "../machine/machine.ts";
 import {
   chunkReply,
   fetchToCbor,
@@ -117,8 +120,7 @@ export class GroupService {
    */
   figures(): Pick<ServiceStatus, "sessions" | "figures"> {
     const { state } = this.#options.machine;
-    const sessions = [...state.serving.values()].reduce((sum, { size }) => sum + size, 0);
-    return { sessions, figures: sumOfStatistics(state) };
+    return { sessions: sumOfSessions(state).sessions, figures: sumOfStatistics(state) };
   }
 
   /** Returns the group's status, as seen by this server. */
@@ -153,6 +155,11 @@ export class GroupService {
     const { machine } = this.#options;
     const problem = rejectInternalOperation(request) ?? misplacedIn(shard, request, machine.state.configuration);
     if (problem !== null) return respond(refusalReply({ kind: "badRequest", message: problem }));
+    if (request.kind === "wait" && request.query.kind === "watchShards") {
+      const polled = { protocol: kvProtocol, waiting: prefixPoll(machine, request.query) };
+      const access = this.#access(client.caller, { ...this.#wholeGroup, machine: polled });
+      return answerRequest(access, request, respond, client, hold);
+    }
     const hosted = machine.state.serving.get(shard);
     if (request.kind === "wait" && hosted === undefined) {
       const refusal = this.#access(client.caller).authorize("read", [request.query]);

@@ -68,6 +68,15 @@ export const transferMutants: readonly Omit<Mutant, "swarm">[] = [
     focus: "transfers",
   },
   {
+    name: "prefix-watch-polls-each-shard",
+    origin: "a past failure: 100 idle watches of 256 shards took 16 % of a core",
+    file: "kv/shards/client/clerk.ts",
+    find: "if (clients.length === 1) return",
+    replace: "if (clients.length >= 1) return",
+    whyItMatters: "the traffic of a watch grows with the number of shards",
+    focus: "transfers",
+  },
+  {
     name: "pages-cut-short-by-a-tag",
     origin: "a past failure: 1,000 keys under two hash tags took 49 pages",
     file: "kv/shards/client/pages.ts",

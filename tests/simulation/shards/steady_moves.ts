@@ -4,11 +4,12 @@
  *
  * - "backlog": the moves end, in about the time that the links need for the data.
  * - "cost": little more than the data is sent; a key is unavailable for about as long as its own shard's transfer takes,
- *   also for a client that connects during the move; no lock is lost; a page of a range is full.
- * - "exactly-once": each counter has counted every increment once.
+ *   also for a client that connects during the move; no lock is lost; a page of a range is full; an idle prefix watch polls each group once.
+ * - "exactly-once": each counter has counted every increment once, and a prefix watch has seen each of them.
  *
  * @module
  */
+import type { Watch } from "../../../kv/client/watch.ts";
 import type { ShardClerk } from "../../../kv/shards/client/clerk.ts";
 import { type GroupId, shardOf } from "../../../kv/shards/config.ts";
 import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
@@ -26,6 +27,8 @@ const shardBytes = keysPerShard * valueBytes;
 const groups = [1, 2];
 /** What an election in a group, and the timeouts that it causes, may add to any wait. */
 const electionMs = 5_000;
+/** How much later than a client the new owner may learn of a configuration. */
+const pollMs = 100;
 
 /** A hash tag for each shard. */
 const tags = Array.from({ length: shardCount }, (_, shard) => {
@@ -45,6 +48,8 @@ export class SteadyMoves implements Scenario {
   /** The number of acknowledged increments in each shard, and the longest time that one of them took. */
   readonly #counts = tags.map(() => 0);
   #longestMs = 0;
+  /** The last value of each counter that the watch has yielded. */
+  readonly #seen = new Map<string, number>();
 
   constructor(seed: number, { record = false }: RunOptions) {
     // Without framing, a chunk arrives bit by bit, as on a real link.
@@ -55,7 +60,7 @@ export class SteadyMoves implements Scenario {
       network: { framing: false },
     });
     const random = this.#random = this.simulation.random.stream("plan");
-    this.#transferMs = random.between(550, 900);
+    this.#transferMs = random.chance(0.5) ? random.between(120, 300) : random.between(550, 900);
     const sizes = { shardCount, maxRaftState: 1_000_000, pieceBytes: random.pick([20_000, 100_000, 100_000]) };
     this.#world = new ShardedWorld(this.simulation, { groups, hashTags: true, servers: random.pick([1, 3]), ...sizes });
     for (const [from, to] of this.#links) {
@@ -77,6 +82,10 @@ export class SteadyMoves implements Scenario {
     await this.#fill(clerk);
     const locks = await Promise.all(tags.map((tag) => clerk.lock(tag)));
 
+    const watch = world.clerk().watch({ prefix: "count/" });
+    await watch.started;
+    this.#follow(watch).catch((error) => simulation.scheduler.fail(error));
+
     const loads = [this.#startLoad("before", clerk)];
     const sentBefore = this.#sentBytes;
     await (isJoin ? controller.join(world.groups(2)) : controller.leave([2]));
@@ -95,7 +104,7 @@ export class SteadyMoves implements Scenario {
     if (sentBytes > 1.5 * moving * shardBytes) {
       throw new Violation("cost", `${sentBytes} bytes were sent to move ${moving * shardBytes}`);
     }
-    if (this.#longestMs > 3 * this.#transferMs + extraMs) {
+    if (this.#longestMs > 3 * this.#transferMs + pollMs + extraMs) {
       const [longest, transfer] = [this.#longestMs, this.#transferMs].map(Math.round);
       throw new Violation("cost", `a key was unavailable for ${longest} ms, and its shard moves in ${transfer} ms`);
     }
@@ -106,7 +115,36 @@ export class SteadyMoves implements Scenario {
       if (found !== count) {
         throw new Violation("exactly-once", `shard ${shard} counted ${found} of ${count} increments`);
       }
+      const seen = this.#seen.get(`count/${tags[shard]}`) ?? 0;
+      if (seen !== count) throw new Violation("exactly-once", `a watch saw ${seen} of ${count} increments`);
     }
+    await this.#checkIdleWatch();
+  }
+
+  async #follow(watch: Watch): Promise<void> {
+    for await (const event of watch) {
+      const next = event.kind === "put" ? (this.#seen.get(event.key) ?? 0) + 1 : 0;
+      if (event.kind !== "put" || event.value !== `${next}`) {
+        throw new Violation("exactly-once", `a watch yielded ${JSON.stringify(event)} instead of ${next}`);
+      }
+      this.#seen.set(event.key, next);
+    }
+  }
+
+  /** Each poll carries the long prefix, so the bytes that the client sends show how many polls there are. */
+  async #checkIdleWatch(): Promise<void> {
+    const [{ simulation }, world] = [this, this.#world];
+    const prefix = "x".repeat(4_000);
+    await using watch = world.clerk().watch({ prefix });
+    const client = world.clientNames.at(-1) ?? "";
+    const sent = (): number => world.groupNames.reduce((sum, to) => sum + simulation.network.bytesSent(client, to), 0);
+    await watch.started;
+    const before = sent();
+    watch.next().catch((error) => simulation.scheduler.fail(error));
+    await simulation.sleep(1_000);
+    const polls = Math.floor((sent() - before) / prefix.length);
+    // A snapshot ends a poll early.
+    if (polls > 2 * groups.length) throw new Violation("cost", `an idle watch has sent ${polls} polls`);
   }
 
   async #fill(clerk: ShardClerk): Promise<void> {

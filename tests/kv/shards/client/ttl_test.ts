@@ -1,5 +1,5 @@
 /** Keys with a TTL in a sharded store, in virtual time. */
-import { assertEquals, assertStringIncludes } from "@std/assert";
+import { assertAlmostEquals, assertEquals, assertStringIncludes } from "@std/assert";
 import { entriesOfShards } from "../../../../kv/shards/client/backup.ts";
 import { firstConfiguration } from "../../../../kv/shards/config.ts";
 import { inWorld, numberOf } from "../in_world.ts";
@@ -64,5 +64,30 @@ Deno.test("shards: a shard with a TTL waits for a group that runs an older relea
     world.turnOn(2);
     await world.settled(number, [1, 2]);
     assertEquals([await clerk.get("k"), Math.ceil((await clerk.ttl("k") ?? 0) / 10_000)], ["v", 6]);
+  });
+});
+
+Deno.test("shards: ttl(), exports and backups give the true remainder for an idle shard, and after its move", async () => {
+  await inWorld({ groups: [1, 2], servers: 1, shardCount: 2 }, async (world, simulation) => {
+    const [controller, clerk] = [world.controller(), world.clerk()];
+    await controller.join(world.groups(1));
+    // "a" and "b" belong to different shards.
+    await clerk.put("b", "", { ttlMs: 200_000 });
+    const endMs = simulation.nowMs + 200_000;
+    const assertRemainders = async (): Promise<void> => {
+      const saved = await Array.fromAsync(entriesOfShards(await world.saveShards(), { prefix: "b", ttls: true }));
+      const { entries: [exported] } = await clerk.rangeWithTtls({ prefix: "b" });
+      for (const ttlMs of [await clerk.ttl("b"), exported?.ttlMs, saved[0]?.ttlMs]) {
+        assertAlmostEquals(ttlMs ?? 0, endMs - simulation.nowMs, 1_000);
+      }
+    };
+    for (let turn = 0; turn < 3; turn++) {
+      await simulation.sleep(15_000);
+      await clerk.put("a", "");
+    }
+    await assertRemainders();
+    await simulation.sleep(15_000);
+    await world.settled(numberOf(await controller.join(world.groups(2))), [1, 2]);
+    await assertRemainders();
   });
 });

@@ -1,7 +1,7 @@
 /** The quota of a shard group. The groups of `some_groups.ts` have a quota of 10,000 bytes. */
 import { assertEquals } from "@std/assert";
 import { firstConfiguration } from "../../../../kv/shards/config.ts";
-import { sumOfStatistics } from "../../../../kv/shards/machine/status.ts";
+import { sumOfStatistics } from "../../../../kv/shards/machine/statistics.ts";
 import { configuration, configureAll, Group, transfer } from "../some_groups.ts";
 
 const wide = `€${"x".repeat(3_999)}`;

@@ -1,0 +1,77 @@
+/** A prefix watch has one long poll per group. */
+import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
+import { ClerkError } from "../../../../kv/client/errors.ts";
+import type { Watch } from "../../../../kv/client/watch.ts";
+import { inWorld, numberOf } from "../in_world.ts";
+
+async function nextKeys(watch: Watch, count: number): Promise<string[]> {
+  const keys: string[] = [];
+  while (keys.length < count) {
+    const { value } = await watch.next();
+    keys.push(value?.kind === "put" ? value.key : "");
+  }
+  return keys;
+}
+
+Deno.test("shards: an idle prefix watch sends one request per group and period, also after shards have moved", async () => {
+  await inWorld({ groups: [1, 2], servers: 1, shardCount: 32, maxRaftState: 2 ** 20 }, async (world, simulation) => {
+    const controller = world.controller();
+    await world.settled(numberOf(await controller.join(world.groups(1))), [1]);
+    const watch = world.clerk().watch({ prefix: "k" });
+    const watcher = world.clientNames.at(-1);
+    const keys = Array.from({ length: 64 }, (_, at) => `k${at}`);
+    const seen = nextKeys(watch, keys.length);
+    await watch.started;
+    await world.settled(numberOf(await controller.join(world.groups(2))), [1, 2]);
+    await simulation.sleep(6_000);
+    let requests = 0;
+    simulation.network.intercept(({ from, kind }) => {
+      if (from === watcher && kind === "request") requests++;
+      return null;
+    });
+    await simulation.sleep(10_000);
+    assertEquals(requests, 2 * 2);
+    const clerk = world.clerk();
+    for (const key of keys) await clerk.put(key, "");
+    assertEquals((await seen).sort(), keys.sort());
+    assert(requests <= 2 * 2 + keys.length + 2, `${requests} requests`);
+  });
+});
+
+Deno.test("shards: a prefix watch gets all changes when they exceed one answer, and ends with its Clerk", async () => {
+  await inWorld({ groups: [1], servers: 1, shardCount: 4, maxRaftState: 2 ** 30 }, async (world) => {
+    await world.controller().join(world.groups(1));
+    const clerk = world.clerk();
+    const watch = clerk.watch({ prefix: "" });
+    await watch.started;
+    const keys = Array.from({ length: 12 }, (_, at) => `k${at}`);
+    for (const key of keys) await clerk.put(key, "x".repeat(400_000));
+    assertEquals((await nextKeys(watch, keys.length)).sort(), keys.sort());
+    const failure = assertRejects(() => watch.next(), ClerkError);
+    await clerk.close();
+    assertEquals((await failure).code, "closed");
+  });
+});
+
+Deno.test("shards: a watch resumes within one hash tag, and refuses the index of a page of all shards", async () => {
+  await inWorld({ groups: [1], servers: 1, shardCount: 4, hashTags: true }, async (world) => {
+    await world.controller().join(world.groups(1));
+    const clerk = world.clerk();
+    await clerk.put("{ada}/1", "");
+    const [own, all] = [await clerk.range({ prefix: "{ada}/" }), await clerk.range()];
+    await clerk.put("{ada}/2", "");
+    assertEquals(await nextKeys(world.clerk().watch({ prefix: "{ada}/" }, { fromIndex: own.index + 1 }), 1), [
+      "{ada}/2",
+    ]);
+    const watch = clerk.watch({ key: "{ada}/2" }, { fromIndex: all.index + 1 });
+    assertStringIncludes((await assertRejects(() => watch.next(), ClerkError)).message, "a sum over all shards");
+  });
+});
+
+Deno.test("shards: without hash tags, a prefix that looks like a tag cannot be watched from an index", async () => {
+  await inWorld({ groups: [1], servers: 1, shardCount: 4 }, async (world) => {
+    await world.controller().join(world.groups(1));
+    const watch = world.clerk().watch({ prefix: "{ada}/" }, { fromIndex: 1 });
+    await assertRejects(() => watch.next(), ClerkError, "each shard has its own indexes");
+  });
+});
