@@ -6,6 +6,7 @@
 import type { Clerk, TlsOptions } from "../../mod.ts";
 import { ProcessCluster } from "../support/process_cluster.ts";
 import { measure, type Measurement, type Operation } from "./measure.ts";
+import type { ProbeStatistics } from "./probe.ts";
 
 /** The value that most puts write. */
 export const value = "v".repeat(100);
@@ -162,5 +163,19 @@ export function residentBytes(pid: number): number {
     return 1024 * Number(line?.[1] ?? NaN);
   } catch {
     return NaN;
+  }
+}
+
+/** Probes a server from a separate thread, so that pauses of the load generator do not count. */
+export async function probe(address: string, seconds: number): Promise<ProbeStatistics> {
+  const worker = new Worker(new URL("probe.ts", import.meta.url), { type: "module" });
+  const { promise, resolve, reject } = Promise.withResolvers<ProbeStatistics>();
+  worker.addEventListener("message", ({ data }) => resolve(data));
+  worker.addEventListener("error", ({ message }) => reject(new Error(message)));
+  worker.postMessage({ address, seconds });
+  try {
+    return await promise;
+  } finally {
+    worker.terminate();
   }
 }

@@ -9,7 +9,7 @@ import { pageHtml } from "./page.ts";
 import { type Findings, tableText } from "./report.ts";
 import { against } from "./sections/against.ts";
 import { concurrency } from "./sections/concurrency.ts";
-import { expiry } from "./sections/expiry.ts";
+import { expiry, steadyExpiry } from "./sections/expiry.ts";
 import { failover } from "./sections/failover.ts";
 import { clerkCount, keyCount, logLength, memberCount, oneKey, valueSizes } from "./sections/growth.ts";
 import { distance } from "./sections/distance.ts";
@@ -23,7 +23,7 @@ import { releases } from "./sections/releases.ts";
 import { slowCatchUp } from "./sections/slow_catch_up.ts";
 import { shardJoin } from "./sections/shard_join.ts";
 import { tls } from "./sections/tls.ts";
-import { watches } from "./sections/watches.ts";
+import { idleWatches, watches } from "./sections/watches.ts";
 import { type BenchArguments, benchArguments, type Sizes, usage } from "./sizes.ts";
 
 const sections: Readonly<Record<string, (sizes: Sizes) => Promise<Findings>>> = {
@@ -31,9 +31,11 @@ const sections: Readonly<Record<string, (sizes: Sizes) => Promise<Findings>>> = 
   "reads": reads,
   "tls": tls,
   "watches": watches,
+  "idle-watches": idleWatches,
   "locks": locks,
   "http": http,
   "expiry": expiry,
+  "steady-expiry": steadyExpiry,
   "log-length": logLength,
   "keys": keyCount,
   "clerks": clerkCount,

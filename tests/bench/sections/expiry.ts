@@ -1,10 +1,11 @@
 /**
- * Measures how long a put waits while many keys expire at once.
+ * Measures how long a put waits while many keys expire at once, and whether expiry keeps pace with puts.
  *
  * @module
  */
 import { setTimeout as delay } from "node:timers/promises";
 import { fail, LoadedCluster, runCount } from "../load.ts";
+import { measure } from "../measure.ts";
 import type { Findings } from "../report.ts";
 import type { Sizes } from "../sizes.ts";
 
@@ -66,6 +67,40 @@ export async function expiry({ puts: keys, seconds }: Sizes): Promise<Findings> 
       note: `${concurrency} puts in flight`,
       columns: ["written/s", "expired/s"],
       rows: [[1_000 * keys / fillMs, 1_000 * keys / expiryMs]],
+    }],
+    charts: [],
+  };
+}
+
+/** Writes new keys with a TTL as fast as possible, for 20 times `seconds`, and samples how overdue the oldest key is. */
+export async function steadyExpiry({ seconds }: Sizes): Promise<Findings> {
+  await using cluster = await LoadedCluster.start();
+  await using reader = cluster.nodes.client();
+  const [ttlMs, totalSeconds] = [1_000, 20 * seconds];
+  let serial = 0;
+  let isWriting = true;
+  const writing = measure(concurrency, totalSeconds, (done) => {
+    // The value is the time of the call, so the lateness includes the time that the put took.
+    cluster.clerk.put(`s/${1e9 + serial++}`, String(Math.floor(performance.now())), { ttlMs }).then(done, fail);
+  }).finally(() => isWriting = false);
+  let [overdueMs, keys] = [0, 0];
+  while (isWriting) {
+    await delay(100);
+    const askedMs = performance.now();
+    const [{ entries }, count] = await Promise.all([
+      reader.range({ prefix: "s/", limit: 1 }),
+      reader.count({ prefix: "s/" }),
+    ]);
+    overdueMs = Math.max(overdueMs, askedMs - ttlMs - Number(entries[0]?.value ?? askedMs));
+    keys = Math.max(keys, count);
+  }
+  const { perSecond, p99Ms } = await writing;
+  return {
+    tables: [{
+      title: `Puts of new keys with a TTL of ${ttlMs} ms, for ${totalSeconds} s`,
+      note: `three nodes; ${concurrency} puts in flight; the goal is that no key is more than 1000 ms overdue`,
+      columns: ["puts/s", "p99 ms", "maximum keys", "maximum overdue ms"],
+      rows: [[perSecond, p99Ms, keys, overdueMs]],
     }],
     charts: [],
   };

@@ -5,9 +5,8 @@
  */
 import { KvServer } from "../../../kv/mod.ts";
 import type { NodeSettings } from "../../../shell/process/node_settings.ts";
-import { fail, LoadedCluster, residentBytes, runCount, value } from "../load.ts";
+import { fail, LoadedCluster, probe, residentBytes, runCount, value } from "../load.ts";
 import { measure, type Operation } from "../measure.ts";
-import type { ProbeStatistics } from "../probe.ts";
 import type { Findings } from "../report.ts";
 import type { Sizes } from "../sizes.ts";
 import { until } from "../../support/until.ts";
@@ -134,18 +133,4 @@ export async function pauses({ seconds }: Sizes): Promise<Findings> {
     }],
     charts: [],
   };
-}
-
-/** Probes a server from a separate thread, so that pauses of the load generator do not count. */
-async function probe(address: string, seconds: number): Promise<ProbeStatistics> {
-  const worker = new Worker(new URL("../probe.ts", import.meta.url), { type: "module" });
-  const { promise, resolve, reject } = Promise.withResolvers<ProbeStatistics>();
-  worker.addEventListener("message", ({ data }) => resolve(data));
-  worker.addEventListener("error", ({ message }) => reject(new Error(message)));
-  worker.postMessage({ address, seconds });
-  try {
-    return await promise;
-  } finally {
-    worker.terminate();
-  }
 }
