@@ -24,11 +24,17 @@ const reportsAtOnce = 32;
 const changeCost = 1 / 4;
 
 /**
- * If watches arrive faster than `calmWatchesPerMs`, and more than `burstWatches` do, their timeouts are spread out.
- * Otherwise they would time out together and return together for ever.
+ * While more than `fewWatches` wait, long timeouts are rounded down to multiples of `timeoutStepMs`. The answers and
+ * the next requests then share their timers, packets and read confirmations.
  */
-const calmWatchesPerMs = 4;
-const burstWatches = 128;
+const fewWatches = 128;
+const timeoutStepMs = 200;
+
+/**
+ * If more watches arrive in one step than this rate allows, the timeouts of the rest are spread out. Otherwise they
+ * would time out together and return together for ever.
+ */
+const calmWatchesPerMs = 3;
 
 /** A watch that waits for changes. */
 export interface WaitingWatch {
@@ -57,11 +63,18 @@ interface WatchRegistryOptions {
 
 interface Waiter extends Linked<Waiter> {
   readonly watch: WaitingWatch;
-  readonly timer: Timer;
+  readonly timeout: Timeout;
   /** The client has seen all changes before this position. */
   from: WatchPosition;
   /** The waiter's group in the tree; null while the waiter is affected, and after it was removed. */
   group: Group | null;
+}
+
+/** The waiters that time out together; never empty. */
+interface Timeout {
+  readonly atMs: number;
+  readonly timer: Timer;
+  readonly waiters: Set<Waiter>;
 }
 
 /** The waiters that watch the same string, as a key or as a prefix. At least one of the sets is not empty. */
@@ -75,8 +88,8 @@ interface Group {
  * Holds watches on a server until one of their keys changes, they time out, or the server stops.
  *
  * A change costs nothing for watches of other keys: the registry finds the affected watches by walking a prefix tree
- * along the changed key. All changes from one turn of the event loop are sent together. A waiting watch costs a timer
- * and about a kilobyte, so the number of watches is limited.
+ * along the changed key. All changes from one turn of the event loop are sent together. A waiting watch costs
+ * about a kilobyte, so the number of watches is limited.
  *
  * If only unwatched keys change, the registry sends a *progress report* from time to time: an answer that has the
  * current position, but no changes. This keeps the client's position recent. If this node dies, the client can resume
@@ -94,6 +107,8 @@ export class WatchRegistry implements WatchListener {
   readonly #groups = new PrefixTree<Group>();
   /** The waiters whose keys have changed, and that have not been answered yet. */
   readonly #affected = new Set<Waiter>();
+  /** By monotonic time. */
+  readonly #timeouts = new Map<number, Timeout>();
   #isAnswerScheduled = false;
   /** The waiters whose position is at most this index are due for a progress report. */
   #reportUpTo = 0;
@@ -124,8 +139,9 @@ export class WatchRegistry implements WatchListener {
   wait(watch: WaitingWatch): boolean {
     if (this.#size >= this.#maxWaiting) this.#removeAbandoned();
     if (this.#size >= this.#maxWaiting) return false;
-    const timer = this.#clock.after(this.#timeoutOf(watch), () => this.#answer(waiter));
-    const waiter: Waiter = { watch, timer, from: watch.from, group: null, previous: null, next: null };
+    const timeout = this.#timeoutOf(watch);
+    const waiter: Waiter = { watch, timeout, from: watch.from, group: null, previous: null, next: null };
+    timeout.waiters.add(waiter);
     this.#waiters.add(waiter);
     this.#size++;
     this.#enter(waiter);
@@ -166,12 +182,19 @@ export class WatchRegistry implements WatchListener {
     for (const waiter of [...this.#waiters]) this.#answer(waiter);
   }
 
-  #timeoutOf({ waitMs }: WaitingWatch): number {
+  #timeoutOf({ waitMs }: WaitingWatch): Timeout {
     const nowMs = this.#clock.monotonicMs();
-    this.#calmAtMs = Math.min(Math.max(this.#calmAtMs, nowMs) + 1 / calmWatchesPerMs, nowMs + burstWatches);
-    if ((this.#calmAtMs - nowMs) * calmWatchesPerMs <= burstWatches) return waitMs;
-    this.#spread = (this.#spread + 0.618) % 1;
-    return waitMs * (1 - this.#spread / 2);
+    this.#calmAtMs = Math.min(Math.max(this.#calmAtMs, nowMs) + 1 / calmWatchesPerMs, nowMs + 2 * timeoutStepMs);
+    let atMs = nowMs + waitMs;
+    if (this.#calmAtMs > nowMs + timeoutStepMs) atMs -= waitMs / 2 * (this.#spread = (this.#spread + 0.618) % 1);
+    if (this.#size > fewWatches && waitMs > 10 * timeoutStepMs) atMs -= atMs % timeoutStepMs;
+    let timeout = this.#timeouts.get(atMs);
+    if (timeout === undefined) {
+      const waiters = new Set<Waiter>();
+      const timer = this.#clock.after(atMs - nowMs, () => waiters.forEach((waiter) => this.#answer(waiter)));
+      this.#timeouts.set(atMs, timeout = { atMs, timer, waiters });
+    }
+    return timeout;
   }
 
   #report(): void {
@@ -267,7 +290,12 @@ export class WatchRegistry implements WatchListener {
     if (waiter.group === null && !this.#affected.delete(waiter)) return false;
     countWork();
     this.#leave(waiter);
-    waiter.timer.cancel();
+    const { timeout } = waiter;
+    timeout.waiters.delete(waiter);
+    if (timeout.waiters.size === 0) {
+      timeout.timer.cancel();
+      this.#timeouts.delete(timeout.atMs);
+    }
     this.#waiters.remove(waiter);
     if (--this.#size > 0) return true;
     this.#history.listener = null;

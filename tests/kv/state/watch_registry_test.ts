@@ -98,10 +98,10 @@ Deno.test("WatchRegistry: progress reports go to one watch per millisecond, olde
 
 Deno.test("WatchRegistry: thousands of watches neither time out together nor are answered in one turn", async () => {
   const { registry, clock, wait, change } = registryWith(4_000);
-  for (let at = 0; at < 4_000; at++) wait("", key("a"));
-  for (let passedMs = 0; passedMs < 700; passedMs += 50) {
+  for (let at = 0; at < 4_000; at++) wait("", key("a"), { waitMs: 5_000 });
+  for (let passedMs = 0; passedMs < 3_600; passedMs += 200) {
     const before = registry.size;
-    await clock.advance(50);
+    await clock.advance(200);
     assert(before - registry.size < 500, `${before - registry.size} timed out after ${passedMs} ms`);
   }
   const before = registry.size;
