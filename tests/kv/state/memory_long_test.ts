@@ -7,12 +7,21 @@ import { dataKinds } from "../../support/data_kinds.ts";
 import { configFlags } from "../../support/deno_config.ts";
 import type { Probe } from "./memory_probe.ts";
 
-Deno.test("memory: a full store of any kind takes about its quota, also during and after a restore", async () => {
+async function measured<Found>(...what: string[]): Promise<Found> {
   const program = new URL("memory_probe.ts", import.meta.url).href;
-  const args = ["run", ...await configFlags(), "--no-check", "--v8-flags=--expose-gc", program];
+  const args = ["run", ...await configFlags(), "--no-check", "--v8-flags=--expose-gc", program, ...what];
   const { success, stdout } = await new Deno.Command(Deno.execPath(), { args, stderr: "inherit" }).output();
   assert(success);
-  const probes: Probe[] = JSON.parse(new TextDecoder().decode(stdout));
+  return JSON.parse(new TextDecoder().decode(stdout));
+}
+
+Deno.test("memory: locks, waiters and leases take about their charge", async () => {
+  const shares = await measured<number[]>("coordination");
+  assert(shares.length > 0 && shares.every((share) => share > 0.4 && share < 1.25), `${shares}`);
+});
+
+Deno.test("memory: a full store of any kind takes about its quota, also during and after a restore", async () => {
+  const probes = await measured<Probe[]>();
   assertEquals(probes.map(({ name }) => name), Object.keys(dataKinds));
   for (const probe of probes) {
     const { name, written, restored, restoring, pinned } = probe;

@@ -8,6 +8,7 @@ import { KvMachine } from "../../../kv/machine/machine.ts";
 import type { Operation } from "../../../kv/operations/mod.ts";
 import type { KvAnswer } from "../../../kv/operations/answers.ts";
 import type { KvQuery } from "../../../kv/operations/queries.ts";
+import { leaseMemory } from "../../../kv/state/memory.ts";
 import type { Outcome } from "../../../kv/state/store.ts";
 import { Sessions } from "../../../raft/service/server/sessions.ts";
 import { reachableBytes } from "../../lab/memory/reachable_bytes.ts";
@@ -87,7 +88,32 @@ function restore(
   return halfway;
 }
 
-if (import.meta.main) {
+/** Returns the reachable memory of locks, waiters and leases, each as a fraction of their charge. */
+function probeCoordination(): number[] {
+  const nameOf = (at: number, length: number): string => String(at).padStart(length, "x");
+  const kinds: ((at: number) => Operation)[] = [
+    (at) => ({ kind: "acquireLock", name: nameOf(at, 16), leaseMs: 60_000 }),
+    (at) => ({ kind: "enqueueLock", name: nameOf(at >>> 1, 16), leaseMs: 60_000 }),
+    (at) => ({ kind: "enqueueLock", name: nameOf(at >>> 1, 500), leaseMs: 60_000 }),
+    () => ({ kind: "grantLease", ttlMs: 60_000 }),
+  ];
+  return kinds.map((kind) => {
+    const machine = new KvMachine();
+    const sessions = new Sessions(machine);
+    const codec = sessions.commandCodec;
+    sessions.bootstrapped(2 ** 41);
+    const emptyBytes = reachableBytes();
+    for (let at = 0; at < 10_000; at++) {
+      sessions.apply(codec.decode(codec.encode({ kind: "plain", commands: [kind(at)] })), { clusterTimeMs: 2 ** 41 });
+    }
+    const bytes = reachableBytes() - emptyBytes;
+    return bytes / (machine.state.locks.memoryBytes + machine.state.leases.size * leaseMemory);
+  });
+}
+
+if (import.meta.main && Deno.args[0] === "coordination") {
+  console.log(JSON.stringify(probeCoordination()));
+} else if (import.meta.main) {
   // Warm up: the first run allocates buffers that are never freed, and they would distort the first measurement.
   probe("", dataKinds["wide text"]);
   console.log(JSON.stringify(Object.entries(dataKinds).map(([name, kind]) => probe(name, kind))));
