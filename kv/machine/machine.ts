@@ -155,9 +155,11 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
     if (state.clusterVersion < ttlsCountDowntimeSince) state.expiries.postpone(byMs);
   }
 
-  /** See {@link ServedMachine}. Without this, an idle shard would report remaining times as of its last command. */
+  /**
+   * Advances the time without a command. Otherwise an idle shard would report remaining times as of its last command.
+   */
   timeAdvanced(clusterTimeMs: number): void {
-    if (this.#state.clusterVersion < ttlsCountDowntimeSince) return;
+    if (this.#state.clusterVersion < ttlsCountDowntimeSince || clusterTimeMs <= this.#state.clusterTimeMs) return;
     this.#state.clusterTimeMs = clusterTimeMs;
     this.#state.noteApplied();
   }

@@ -228,12 +228,6 @@ export interface ServedMachine<Command, Result, Query, Answer> {
   /** Postpones the expiry of all leases by `byMs` milliseconds, because cluster time has jumped by that much. */
   postpone?(byMs: number): void;
   /**
-   * Called when cluster time has advanced without a command, after {@link postpone} if it has jumped.
-   *
-   * @internal
-   */
-  timeAdvanced?(clusterTimeMs: number): void;
-  /**
    * See `StateMachine.usesVersion`.
    *
    * @internal

@@ -76,6 +76,12 @@ export class HostedShard extends Sessions<Operation, Outcome, KvQuery, KvAnswer>
     return this.sessionAllowance;
   }
 
+  /** See `Sessions.timeStepped`. */
+  override timeStepped(fromMs: number, toMs: number): void {
+    super.timeStepped(fromMs, toMs);
+    this.store.timeAdvanced(this.clusterTimeMs);
+  }
+
   /** Returns the shard's size as the group's quota counts it, in bytes. */
   bytesIn({ countsMemory }: Accounting): number {
     const { store } = this.store.state;

@@ -153,7 +153,6 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
     if (this.inner.postpone === undefined || toMs <= this.#clusterTimeMs) return;
     const byMs = toMs - Math.max(fromMs, this.#clusterTimeMs);
     if (byMs > 0) this.inner.postpone(byMs);
-    this.inner.timeAdvanced?.(toMs);
     this.#clusterTimeMs = toMs;
   }
 
