@@ -11,6 +11,8 @@ const putsPerCall = 50;
 
 /** The work that a watch may cost in a few seconds: a few requests, which visit a few blocks of the history. */
 const unitsPerWatch = 150;
+/** The size of those requests. */
+const bytesPerWatch = 200;
 /** What a write may cost besides, however many watches there are: the history indexes each change at most once. */
 const unitsPerPut = 16;
 
@@ -54,6 +56,10 @@ export const idleWatches: SteadyCase = {
       throw new Violation("cost", `${watchCount} idle watches cost ${extra} units during ${puts} puts, ${what}`);
     };
     await expectCheap("with progress reports", () => simulation.sleep(3_000));
+    const bytes = world.bytesSent("watcher", "n1");
+    if (bytes > bytesPerWatch * watchCount) {
+      throw new Violation("cost", `${watchCount} idle watches sent ${bytes} bytes of requests in 3 s`);
+    }
     await expectCheap("with a reconnect", async () => {
       cluster.kill("n1");
       await simulation.sleep(1_500);
