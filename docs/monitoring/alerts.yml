@@ -72,6 +72,31 @@ groups:
           summary: "{{ $labels.member }} lacks {{ $value }} entries"
           description: Until it has caught up, one more failure may stop the cluster.
 
+      - alert: BalsaCatchUpFailing
+        expr: >-
+          balsa_member_snapshot_remaining_bytes >= 0
+          and balsa_member_lag_entries >= balsa_member_lag_entries offset 5m
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.member }} does not catch up"
+          description: Its link or its disk is slower than the writes. See the leader's log; reduce the writes, or move the member.
+
+      - alert: BalsaSnapshotsResent
+        expr: increase(balsa_snapshot_transfers_total[1h]) > 5
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} keeps sending snapshots"
+          description: A member falls behind again and again, or its transfers restart. See the catch-up events in this node's log.
+
+      - alert: BalsaDiskHangs
+        expr: balsa_log_write_age_seconds > 5
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} hangs"
+          description: The node acknowledges nothing, so one more failure may stop the cluster. Do not restart another node.
+
       - alert: BalsaSlowDisk
         expr: histogram_quantile(0.99, rate(balsa_log_write_duration_seconds_bucket[5m])) > 0.25
         for: 5m
@@ -110,6 +135,38 @@ groups:
         annotations:
           summary: "The store of {{ $labels.job }} is nearly full"
           description: When it is full, keys can only be read and deleted.
+
+      - alert: BalsaExpiryOverdue
+        expr: max by (job) (balsa_expiry_overdue_seconds and balsa_is_leader == 1) > 5
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Expiry is {{ $value }} s behind in {{ $labels.job }}"
+          description: Keys, leases or locks expire faster than the leader removes them.
+
+      - alert: BalsaJobsOverdue
+        expr: max by (job) (balsa_jobs_overdue_seconds and balsa_is_leader == 1) > 60
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A timer or effect of {{ $labels.job }} is {{ $value }} s overdue"
+          description: Jobs become due faster than they finish, or the leader's program lacks them. See the leader's log.
+
+      - alert: BalsaJobsFailed
+        expr: max by (job) (balsa_jobs{kind="failed"}) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} jobs of {{ $labels.job }} have failed"
+          description: They are not retried automatically. The leader's log has their errors.
+
+      - alert: BalsaShardsStuck
+        expr: max by (job) (balsa_shards{state="arriving"}) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }} is still waiting for {{ $value }} shards"
+          description: "`balsa shards status` says what the move is waiting for."
 
       - alert: BalsaMemorySmall
         expr: balsa_store_quota_bytes > 1.05 * balsa_store_memory_bytes

@@ -1,7 +1,10 @@
 /** The alerts and the dashboard use only metrics that exist, and docs/monitoring.md lists all metrics and events. */
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import { fileURLToPath } from "node:url";
+import { KvServer, MemoryPlatform, replicate, ShardClerk, ShardController, ShardServer } from "../../../mod.ts";
 import { nodeEvents, nodeMetrics } from "../../../raft/mod.ts";
+import { freePorts } from "../../support/free_ports.ts";
+import { until } from "../../support/until.ts";
 
 const docs = new URL("../../../docs/", import.meta.url);
 
@@ -20,6 +23,69 @@ for (const file of ["alerts.yml", "dashboard.json"]) {
     assertEquals([...named].filter((name) => !known.includes(name)), []);
   });
 }
+
+/** Metrics that a node exports only with TLS, with backups, or during a catch-up. */
+const conditional = /^balsa_(?:certificate_|backup_|member_snapshot_)/;
+
+/** Returns the options of two nodes in memory. Only their HTTP ports are real. */
+function twoNodes(memory: MemoryPlatform) {
+  const room = () => Promise.resolve({ freeBytes: 2 ** 29, totalBytes: 2 ** 30 });
+  const { clock, random, network } = memory;
+  const fileSystem = (directory: string) => Object.assign(memory.fileSystem(directory), { room });
+  const peers = { n1: "127.0.0.1:1", n2: "127.0.0.1:2" };
+  const ports = freePorts(2);
+  return Object.entries(peers).map(([id, listen], at) => {
+    const platform = { clock, random, network, fileSystem };
+    return { id, listen, peers, dataDir: id, platform, http: `127.0.0.1:${ports[at]}`, onEvent() {} };
+  });
+}
+
+/** Waits until the nodes export every metric of the alerts and the dashboard, except those that match `absent`. */
+async function untilExported(nodes: readonly { readonly http: string }[], absent: RegExp): Promise<void> {
+  const files = ["alerts.yml", "dashboard.json"].map((file) =>
+    Deno.readTextFileSync(new URL(`monitoring/${file}`, docs))
+  );
+  let missing = [...metricsIn(files.join())].filter((name) => !conditional.test(name) && !absent.test(name));
+  await until("all metrics to be exported", async () => {
+    const pages = await Promise.all(
+      nodes.map(async ({ http }) => await (await fetch(`http://${http}/metrics`)).text()),
+    );
+    const exported = metricsIn(pages.join("").replace(/^#.*/gm, ""));
+    missing = missing.filter((name) => !exported.has(name));
+    return missing.length === 0;
+  }, { timeoutMs: 20_000, details: () => `missing: ${missing.join(", ")}` });
+}
+
+Deno.test("the nodes of a store export the metrics of the alerts and the dashboard", async () => {
+  const nodes = twoNodes(new MemoryPlatform());
+  await using running = new AsyncDisposableStack();
+  for (const node of nodes) running.use(await KvServer.start(node));
+  await untilExported(nodes, /^balsa_(?:jobs|shard)/);
+});
+
+Deno.test("the nodes of a shard group export the metrics of the alerts and the dashboard", async () => {
+  const platform = new MemoryPlatform();
+  const nodes = twoNodes(platform);
+  const listen = "127.0.0.1:9";
+  const controllers = [listen];
+  await using running = new AsyncDisposableStack();
+  const own = { id: "c", listen, peers: { c: listen }, dataDir: "c", clusterName: "shard-controller", platform };
+  running.use(await KvServer.start(own));
+  for (const node of nodes) running.use(await ShardServer.start({ ...node, group: 1, controllers }));
+  const { clock, random, network } = platform;
+  const controller = running.use(new ShardController(controllers, { clock, random, network, shardCount: 2 }));
+  await controller.join({ 1: nodes.map((node) => node.listen) });
+  await running.use(new ShardClerk(controllers, { clock, random, network })).put("k", "v");
+  await untilExported(nodes, /^balsa_jobs/);
+});
+
+Deno.test("the nodes of a program export the metrics of its jobs that the alerts and the dashboard use", async () => {
+  const nodes = twoNodes(new MemoryPlatform());
+  await using running = new AsyncDisposableStack();
+  const program = { state: () => ({}), commands: {} };
+  for (const node of await Promise.all(nodes.map((node) => replicate({ ...node, ...program })))) running.use(node);
+  await untilExported(nodes, /^(?!balsa_jobs)/);
+});
 
 Deno.test("docs/monitoring/dashboard.json: each panel has a unique position and id", async () => {
   const { panels } = JSON.parse(await Deno.readTextFile(new URL("monitoring/dashboard.json", docs)));
@@ -70,7 +136,7 @@ Deno.test({
 });
 
 Deno.test({
-  name: "docs/monitoring/alerts.yml: the alerts for dead nodes fire in the scenarios of outages.yml, and only then",
+  name: "docs/monitoring/alerts.yml: the alerts fire in the scenarios of outages.yml, and only then",
   ignore: !hasPromtool,
   async fn() {
     const command = new Deno.Command("promtool", {

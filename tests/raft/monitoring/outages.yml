@@ -67,3 +67,34 @@ tests:
         exp_samples:
           - { labels: '{alertname="BalsaNodeDown",severity="warning"}', value: 1 }
           - { labels: '{alertname="BalsaNoLeader",severity="critical"}', value: 1 }
+
+  - name: one member falls further behind during its catch-up, and another one gains
+    interval: 1m
+    input_series:
+      - {
+          series: 'balsa_member_snapshot_remaining_bytes{job="balsa",instance="n1",member="n2"}',
+          values: "9000-100x40",
+        }
+      - { series: 'balsa_member_lag_entries{job="balsa",instance="n1",member="n2"}', values: "100+10x40" }
+      - { series: 'balsa_member_snapshot_remaining_bytes{job="balsa",instance="n1",member="n3"}', values: "0x40" }
+      - { series: 'balsa_member_lag_entries{job="balsa",instance="n1",member="n3"}', values: "900-10x40" }
+    promql_expr_test:
+      - eval_time: 30m
+        expr: count by (alertname, member) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - { labels: '{alertname="BalsaCatchUpFailing",member="n2"}', value: 1 }
+
+  - name: work is overdue on the leader of one cluster, and only on a follower of another
+    interval: 1m
+    input_series:
+      - { series: 'balsa_is_leader{job="balsa",instance="n1"}', values: "1x20" }
+      - { series: 'balsa_expiry_overdue_seconds{job="balsa",instance="n1"}', values: "10x20" }
+      - { series: 'balsa_jobs_overdue_seconds{job="balsa",instance="n1"}', values: "100x20" }
+      - { series: 'balsa_is_leader{job="balsa-other",instance="n2"}', values: "0x20" }
+      - { series: 'balsa_expiry_overdue_seconds{job="balsa-other",instance="n2"}', values: "10x20" }
+    promql_expr_test:
+      - eval_time: 10m
+        expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - { labels: '{alertname="BalsaExpiryOverdue",job="balsa"}', value: 1 }
+          - { labels: '{alertname="BalsaJobsOverdue",job="balsa"}', value: 1 }
