@@ -5,6 +5,7 @@
  */
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { StateError } from "../../../raft/replicate/replicate.ts";
+import { jobHistorySince } from "../../../raft/core/version.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { AppCluster } from "./app_cluster.ts";
 
@@ -202,5 +203,25 @@ Deno.test("upgrade: a leader makes progress even if it is the only node that rep
       await simulation.sleep(500);
     }
     assertEquals(await shops.server("n1").call.sell(1), 3);
+  });
+});
+
+Deno.test("upgrade: with a delay, a program keeps version 7 until it ends, and refuses a call that needs more", async () => {
+  using simulation = new Simulation({ seed: 1 });
+  await simulation.run(async () => {
+    const shops = new Shops(simulation);
+    for (const id of ids) await shops.deploy(id, jobHistorySince - 1, first);
+    await shops.server("n1").call.sell(1);
+    for (const id of ids) await shops.deploy(id, jobHistorySince, first, 20_000);
+    const shop = shops.server("n1");
+    const sellFor = async (seconds: number): Promise<void> => {
+      for (let second = 0; second < seconds; second++) await Promise.all([shop.call.sell(1), simulation.sleep(1_000)]);
+    };
+    await sellFor(15);
+    await assertRejects(() => shop.jobs.cancel("none"), Error, "balsa upgrade finish");
+    assertEquals(shops.version("n1"), jobHistorySince - 1);
+    await sellFor(15);
+    assertEquals(shops.version("n1"), jobHistorySince);
+    await shop.jobs.cancel("none");
   });
 });
