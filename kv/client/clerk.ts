@@ -132,7 +132,7 @@ export class StoreCalls extends KeyCalls {
   /** Renews a lease. Fails with "unknownLease" if it does not exist, has expired or was revoked. */
   keepLeaseAlive(lease: number, options: WriteOptions = {}): Promise<void> {
     return checks.keyed.rejection("keepLeaseAlive()", options) ??
-      this.execute({ kind: "keepLeaseAlive", lease }, options, done);
+      this.executeRepeatable({ kind: "keepLeaseAlive", lease }, options, done);
   }
 
   /**

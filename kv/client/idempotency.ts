@@ -59,6 +59,10 @@ export class IdempotencyKeys {
       const problem = `the idempotency key ${key} was used for another request; use a new key for each request`;
       throw new ClerkError("idempotencyKeyReused", `Cannot ${operationText(operation)}: ${problem}`);
     }
+    if (outcome.kind === "failed" && outcome.reason === "storeFull" && hasOnly(deletions, operation)) {
+      const problem = "the store is too full to record the idempotency key; delete without one";
+      throw new ClerkError("storeFull", `Cannot ${operationText(operation)}: ${problem}`);
+    }
     if (outcome.kind !== "replayed") return toResult(outcome, operation, false);
     options.onReplay?.();
     return toResult(resultIn(outcome.record, outcomeShape), operation, false);
@@ -83,12 +87,14 @@ export class IdempotencyKeys {
       id: fingerprintOf(`${idempotencyPart} ${idempotencyKey}`),
       fingerprint: fingerprintOf(attemptOf ?? encoded.view()),
       retentionMs: this.#retentionMs,
-      usesReserve: storesNoValue(operation),
+      usesReserve: hasOnly(cleanupKinds, operation),
       isAttempt: attemptOf !== undefined,
       operations: [operation],
     };
   }
 }
+
+const deletions: ReadonlySet<string> = new Set<Operation["kind"]>(["delete", "deletePrefix", "revokeLease"]);
 
 /** The operations that must work in a full store, because clients use them to make space. */
 const cleanupKinds: ReadonlySet<string> = new Set<Operation["kind"]>([
@@ -96,7 +102,8 @@ const cleanupKinds: ReadonlySet<string> = new Set<Operation["kind"]>([
   ...["acquireLock", "renewLock", "releaseLock", "enqueueLock", "renewLockWaiter", "dequeueLock"] as const,
 ]);
 
-function storesNoValue(operation: Operation): boolean {
+/** Returns whether an operation, or each step of a transaction, is of one of these kinds. */
+function hasOnly(kinds: ReadonlySet<string>, operation: Operation): boolean {
   const steps = stepsOf(operation);
-  return (steps.length > 0 ? steps : [operation]).every(({ kind }) => cleanupKinds.has(kind));
+  return (steps.length > 0 ? steps : [operation]).every(({ kind }) => kinds.has(kind));
 }

@@ -6,7 +6,7 @@
 import { checks } from "./checks.ts";
 import { ClerkError, needsNewerCluster } from "./errors.ts";
 import { follow } from "./follow.ts";
-import { hasKey } from "./idempotency.ts";
+import { hasKey, withoutKey } from "./idempotency.ts";
 import { fromJson, toJson } from "./json.ts";
 import { LockQueue } from "./lock_queue.ts";
 import { Mirror, type MirrorOptions } from "./mirror.ts";
@@ -47,7 +47,7 @@ import {
   type ToResult,
   transactionResult,
 } from "./results.ts";
-import { branchesOf, onlyWrites, stepOf, transactionOf } from "./transaction.ts";
+import { branchesOf, hasOlderSteps, stepOf, transactionOf } from "./transaction.ts";
 import { update } from "./update.ts";
 import { Watch, type WatchOptions, type WatchSource, type WatchTarget } from "./watch.ts";
 import { defaultPageKeys, deletedKeysPerCommand } from "../limits.ts";
@@ -103,6 +103,25 @@ export abstract class KeyCalls {
     options: WriteOptions,
     toResult: ToResult<Result>,
   ): Promise<Result>;
+
+  /**
+   * Executes a renewal or a release. Repeating those is harmless, so they run without their idempotency key if the
+   * store has no space for it. A full store must not cost a client its locks and leases.
+   *
+   * @internal
+   */
+  protected executeRepeatable<Result>(
+    operation: Operation,
+    options: WriteOptions,
+    toResult: ToResult<Result>,
+  ): Promise<Result> {
+    if (!hasKey(options)) return this.execute(operation, options, toResult);
+    const limits = { ...options, sinceMs: options.sinceMs ?? this.clock.monotonicMs() };
+    return this.execute(operation, limits, toResult).catch((error) => {
+      if (!(error instanceof ClerkError && error.code === "storeFull")) throw error;
+      return this.execute(operation, withoutKey(limits), toResult);
+    });
+  }
 
   /**
    * Sends a query. All reads except watches use this method.
@@ -358,11 +377,15 @@ export abstract class KeyCalls {
     if (rejection !== null) return rejection;
     const { ttlMs = null } = options;
     // As in `put`, a `ttlMs` beside `lease` belongs to the lease. The check has warned about those options.
-    const isPlain = ttlMs === null || (options as PutOptions).lease !== undefined;
-    const operation: Operation = isPlain
-      ? { kind: "increment", key, by }
-      : { kind: "incrementWithTtl", key, by, ttlMs };
-    return this.execute(operation, options, numberOf);
+    const plain = { kind: "increment", key, by } as const;
+    if (ttlMs === null || (options as PutOptions).lease !== undefined) return this.execute(plain, options, numberOf);
+    const limits = { ...options, sinceMs: options.sinceMs ?? this.clock.monotonicMs() };
+    return this.execute({ kind: "incrementWithTtl", key, by, ttlMs }, limits, numberOf).catch((error) => {
+      if (!needsNewerCluster(error) || hasKey(options)) throw error;
+      // Release 0.2.0 ignored the option, and its programs must keep working during an upgrade.
+      warnAbout("increment with ttlMs", `increment() ignores "ttlMs" below cluster version 8. ${error.message}`);
+      return this.execute(plain, limits, numberOf);
+    });
   }
 
   /**
@@ -437,7 +460,7 @@ export abstract class KeyCalls {
     const branches = branchesOf("txn()", transaction);
     const run = (hasFallback: boolean): Promise<TransactionResult> =>
       this.execute({ kind: "txn", ...branches, hasFallback }, options, transactionResult);
-    if (!options.fallback || hasKey(options) || !onlyWrites(branches)) return await run(false);
+    if (!options.fallback || hasKey(options) || !hasOlderSteps(branches)) return await run(false);
     try {
       if (this.clock.monotonicMs() >= this.#fallbackUntilMs) return await run(true);
     } catch (error) {
@@ -552,13 +575,13 @@ export abstract class KeyCalls {
   /** Renews a lock's lease; returns false if the lock is not held under this token. */
   renewLock(name: string, token: number, options: WriteOptions = {}): Promise<boolean> {
     return checks.keyed.rejection("renewLock()", options) ??
-      this.execute({ kind: "renewLock", name, token }, options, isHeld);
+      this.executeRepeatable({ kind: "renewLock", name, token }, options, isHeld);
   }
 
   /** Releases a lock; returns false if it is not held under this token. */
   releaseLock(name: string, token: number, options: WriteOptions = {}): Promise<boolean> {
     return checks.keyed.rejection("releaseLock()", options) ??
-      this.execute({ kind: "releaseLock", name, token }, options, isHeld);
+      this.executeRepeatable({ kind: "releaseLock", name, token }, options, isHeld);
   }
 
   /** Returns the state of the lock `name`. */

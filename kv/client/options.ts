@@ -129,7 +129,7 @@ export interface WriteOptions extends CallOptions {
 /** Settings of `Clerk.txn`. */
 export interface TxnOptions extends WriteOptions {
   /**
-   * Below cluster version 8, runs a transaction without reads as `transaction` does, and returns no results. The
+   * Below cluster version 8, runs a transaction of older steps as `transaction` does, and returns no results. The
    * cluster version is then not raised, so a downgrade stays possible. A function is called in place of `transaction`.
    *
    * @internal
@@ -141,7 +141,7 @@ export interface TxnOptions extends WriteOptions {
 export interface IncrementOptions extends WriteOptions {
   /**
    * If the call creates the key, the key is deleted after this many milliseconds. An existing key keeps its TTL, or
-   * stays without one. Needs cluster version 8.
+   * stays without one. Below cluster version 8, the option is ignored with a warning.
    */
   readonly ttlMs?: number | undefined;
 }

@@ -7,9 +7,11 @@ import { Buffer } from "node:buffer";
 import { checkOf } from "./checks.ts";
 import { ClerkError } from "./errors.ts";
 import { selectionOf, type Transaction, type TransactionComparison, type TransactionStep } from "./options.ts";
+import { operations } from "../operations/mod.ts";
 import { isRead, type Step, type WriteStep } from "../operations/steps.ts";
 import type { Branches, Comparison, Transaction as TransactionOperation } from "../operations/transaction.ts";
 import type { Value } from "../values.ts";
+import { txnSince } from "../version.ts";
 import { type Kinds, type OptionsCheck, warnAbout } from "../../raft/encoding/arguments.ts";
 import { describeType, formatValue } from "../../raft/encoding/fields.ts";
 import { quote } from "../../raft/encoding/truncate.ts";
@@ -77,8 +79,14 @@ export function transactionOf(transaction: Transaction): TransactionOperation {
 }
 
 /** Returns whether no step of a transaction reads. */
-export function onlyWrites(branches: Branches<Step>): branches is Branches<WriteStep> {
+function onlyWrites(branches: Branches<Step>): branches is Branches<WriteStep> {
   return !branches.then.some(isRead) && !branches.else.some(isRead);
+}
+
+/** Returns whether all steps of a transaction are older than `txn`, so that an older cluster can run them. */
+export function hasOlderSteps(branches: Branches<Step>): branches is Branches<WriteStep> {
+  return onlyWrites(branches) &&
+    [...branches.then, ...branches.else].every((step) => operations.sinceOf(step) < txnSince);
 }
 
 /** Converts a transaction to the parts of its operation. Throws a {@link ClerkError} if it is malformed. */

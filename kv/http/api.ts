@@ -34,10 +34,11 @@ import { decode, idempotencyKeyOf, type Incoming, incomingOf, invalid, type Quer
 import { type Route, routes } from "./routes.ts";
 import { checkOf, clerkKinds } from "../client/checks.ts";
 import { Clerk } from "../client/clerk.ts";
-import { ClerkError } from "../client/errors.ts";
+import { ClerkError, needsNewerCluster } from "../client/errors.ts";
 import { type ClerkOptions, defaultTimeoutMs } from "../client/options.ts";
 import { maxValueBytes } from "../limits.ts";
 import { ShardClerk } from "../shards/client/clerk.ts";
+import { warnAbout } from "../../raft/encoding/arguments.ts";
 import { quote } from "../../raft/encoding/truncate.ts";
 import { isLoopback } from "../../raft/ports/network.ts";
 
@@ -293,14 +294,14 @@ export class HttpApi implements AsyncDisposable {
       }
       const { timeoutMs = defaultTimeoutMs } = this.#options;
       const call = { request, caller, clerk: caller.clerk, name, query, body, timeoutMs, health: this.#health, once };
-      const reply = await (route.isHeavy ? this.#runHeavy(route, call) : route.run(call));
+      const reply = await (route.isHeavy ? this.#runHeavy(route, call) : run(route, call));
       caller.isProven = true;
-      if (!(reply instanceof Response)) return isReplayed ? replayed(reply) : reply;
+      if (!(reply instanceof Response)) return isReplayed ? withHeader(reply, "idempotent-replayed") : reply;
       if (request.method !== "HEAD") return reply;
       await reply.body?.cancel();
       return new Response(null, reply);
     } catch (error) {
-      if (isReplayed) return replayed(failure(error, token !== ""));
+      if (isReplayed) return withHeader(failure(error, token !== ""), "idempotent-replayed");
       throw error;
     } finally {
       upload?.release();
@@ -377,8 +378,24 @@ function tokenOf(request: Incoming): string {
   );
 }
 
-function replayed(reply: Reply): Reply {
-  return { ...reply, headers: { ...reply.headers, "idempotent-replayed": "true" } };
+/**
+ * Runs a route. Below cluster version 8, it runs again without its idempotency key, which the cluster has refused:
+ * release 0.2.0 ignored the header, and its clients must keep working during an upgrade. The refusal is not cached,
+ * because another node may honour the same key a moment later.
+ */
+function run(route: Route, call: Call): Promise<Reply | Response> {
+  if (call.once === noKey) return route.run(call);
+  return route.run(call).catch(async (error) => {
+    if (!needsNewerCluster(error)) throw error;
+    warnAbout("Idempotency-Key", `the HTTP API ignores Idempotency-Key below cluster version 8. ${error.message}`);
+    const hasToken = call.request.header("authorization") !== null;
+    const reply = await route.run({ ...call, once: noKey }).catch((error) => failure(error, hasToken));
+    return reply instanceof Response ? reply : withHeader(reply, "idempotency-key-ignored");
+  });
+}
+
+function withHeader(reply: Reply, name: "idempotent-replayed" | "idempotency-key-ignored"): Reply {
+  return { ...reply, headers: { ...reply.headers, [name]: "true" } };
 }
 
 const preflight: Reply = {
@@ -394,7 +411,7 @@ const preflight: Reply = {
 function withCors(reply: Reply | Response, origin: string): Reply | Response {
   const cors = {
     "access-control-allow-origin": origin,
-    "access-control-expose-headers": "etag, idempotent-replayed, retry-after",
+    "access-control-expose-headers": "etag, idempotency-key-ignored, idempotent-replayed, retry-after",
     vary: "origin",
   };
   if (!(reply instanceof Response)) return { ...reply, headers: { ...reply.headers, ...cors } };

@@ -136,8 +136,10 @@ function operationOf(route: Route): object {
     description: "Done",
     headers: {
       ...(hasEtag && { ETag: { description: "The key's version", schema: string } }),
-      ...(method !== "GET" &&
-        { "Idempotent-Replayed": { description: "Set in the response to a repeat", schema: boolean } }),
+      ...(method !== "GET" && {
+        "Idempotent-Replayed": { description: "Set in the response to a repeat", schema: boolean },
+        "Idempotency-Key-Ignored": { description: "Set below cluster version 8", schema: boolean },
+      }),
     },
   };
   return {

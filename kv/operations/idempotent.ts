@@ -105,11 +105,11 @@ function executeOnce<Inner>(
   return outcome ?? 0;
 }
 
-/** Whether an outcome is the answer to its request. After "storeFull", a retry may succeed. */
+/** Whether an outcome is the answer to its request. After "storeFull" or "refused", a retry may succeed. */
 function isFinal(outcome: Outcome, isAttempt: boolean): boolean {
   if (typeof outcome === "number") return true;
   if (outcome.kind === "results") return outcome.succeeded || !isAttempt;
-  return !("reason" in outcome && outcome.reason === "storeFull");
+  return outcome.kind !== "refused" && !("reason" in outcome && outcome.reason === "storeFull");
 }
 
 /** Removes up to `limit` idempotency keys whose retention time has ended. Returns their number. */

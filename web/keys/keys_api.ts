@@ -90,10 +90,10 @@ function versionOf(response: Response): number {
   return Number(/\d+/.exec(response.headers.get("etag") ?? "")?.[0]);
 }
 
-/** Sends a request that needs cluster version 8. An older cluster refuses it with 400, and gets the simpler request. */
-function orSimpler(request: Promise<Response>, simpler: () => Promise<Response>): Promise<Response> {
+/** Sends a request, and a simpler one if that is refused with this status. */
+function orSimpler(request: Promise<Response>, status: number, simpler: () => Promise<Response>): Promise<Response> {
   return request.catch((error) =>
-    error instanceof ApiError && error.status === 400 ? simpler() : Promise.reject(error)
+    error instanceof ApiError && error.status === status ? simpler() : Promise.reject(error)
   );
 }
 
@@ -101,7 +101,8 @@ function orSimpler(request: Promise<Response>, simpler: () => Promise<Response>)
 export async function listKeys(prefix: string, cursor: string | null, signal: AbortSignal): Promise<KeyPage> {
   const query = { prefix, limit: String(pageKeys), values: "false", ...(cursor !== null && { cursor }) };
   const list = (more = {}): Promise<Response> => send("keys", { ...query, ...more }, { signal });
-  return await (await orSimpler(list({ separator: "/" }), list)).json();
+  // Folders need cluster version 8.
+  return await (await orSimpler(list({ separator: "/" }), 400, list)).json();
 }
 
 /**
@@ -147,7 +148,8 @@ async function write(key: string, body: string | null, version: number, signal: 
       { method: body === null ? "DELETE" : "PUT", body, headers: { ...condition, ...more }, signal },
       412,
     );
-  const response = await orSimpler(attempt({ "idempotency-key": `"${idempotencyKey}"` }), attempt);
+  // A full store may have no space for the idempotency key, and must still allow deletes.
+  const response = await orSimpler(attempt({ "idempotency-key": `"${idempotencyKey}"` }), 507, attempt);
   unanswered = null;
   return response;
 }

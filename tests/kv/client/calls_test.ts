@@ -93,6 +93,19 @@ Deno.test("txn and getMany: results are bounded, and a transaction whose reads d
     assertEquals(many.flat().length, 40_000);
   }));
 
+Deno.test("list and range steps: no cursor leads outside the prefix", () =>
+  withClerk(async (clerk) => {
+    for (const key of ["a", "a/secret", "b/1", "b/folder/1", "c"]) await clerk.put(key, "");
+    for (const cursor of ["", "a", "b", "b/", "b0", "z"]) {
+      const { entries, folders } = await clerk.list({ prefix: "b/", cursor });
+      assertEquals([...entries.map(({ key }) => key), ...folders], cursor <= "b/" ? ["b/1", "b/folder/"] : [], cursor);
+      for (const reverse of [false, true]) {
+        const { results: [page] } = await clerk.txn({ then: [{ kind: "range", prefix: "b/", cursor, reverse }] });
+        assertEquals(page?.kind === "range" && page.entries.length, cursor <= "b/" === reverse ? 0 : 2, cursor);
+      }
+    }
+  }));
+
 Deno.test("update: concurrent calls take effect once each; null deletes; a mistake writes nothing", () =>
   withClerk(async (clerk) => {
     await clerk.putJson("n", 0, { ttlMs: 60_000 });

@@ -75,6 +75,11 @@ Deno.test("idempotency keys: another request with the same key is refused, and a
     const error = await assertRejects(() => clerk.increment("n", 2, options), ClerkError, '"order 7" was used');
     assertEquals(error.code, "idempotencyKeyReused");
     assertEquals(await clerk.update("n", () => "5", options).catch(codeOf), "idempotencyKeyReused");
+    assertEquals(await clerk.update("a", () => "5", { idempotencyKey: "update" }), "5");
+    assertEquals(
+      await clerk.update("b", () => "5", { idempotencyKey: "update" }).catch(codeOf),
+      "idempotencyKeyReused",
+    );
     for (const idempotencyKey of ["", "k".repeat(257), "\ud83d", 7 as never]) {
       await assertRejects(() => clerk.increment("n", 1, { idempotencyKey }), ClerkError, "1 to 256 characters");
     }
@@ -168,3 +173,20 @@ Deno.test("idempotency keys: below cluster version 8 they are refused, and txn c
     assertEquals(cluster.server(cluster.leader() ?? "").service.node.clusterVersion, 7);
     assertEquals((await clerk.txn({ then })).results, [{ kind: "increment", value: 2, version: 2 }]);
   }, { version: 7 }));
+
+Deno.test("idempotency keys: without space for them, renewals and releases work, and a delete says what to do", () =>
+  inCluster(async (cluster) => {
+    await using clerk = cluster.client();
+    const lease = await clerk.grantLease(60_000);
+    const lock = await clerk.acquireLock("lock", 60_000);
+    assert(lock.kind === "acquired");
+    await clerk.put("large", "x".repeat(600_000));
+    // The stored result takes the store beyond its quota and the reserve.
+    const get = { kind: "get", key: "large" } as const;
+    await clerk.txn({ then: [get, get, get] }, { idempotencyKey: "read" });
+    await clerk.keepLeaseAlive(lease, { idempotencyKey: "a" });
+    assert(await clerk.renewLock("lock", lock.token, { idempotencyKey: "b" }));
+    assert(await clerk.releaseLock("lock", lock.token, { idempotencyKey: "c" }));
+    await assertRejects(() => clerk.delete("large", { idempotencyKey: "d" }), ClerkError, "delete without one");
+    assert(await clerk.delete("large"));
+  }, { size: 1, quotaBytes: 1024 * 1024 }));

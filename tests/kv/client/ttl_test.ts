@@ -4,6 +4,7 @@ import { ClerkError } from "../../../kv/client/errors.ts";
 import { maxKeyTtlMs } from "../../../kv/limits.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
+import { captureWarnings } from "../../support/warnings.ts";
 
 async function inCluster(test: (cluster: KvCluster, simulation: Simulation) => Promise<void>): Promise<void> {
   using simulation = new Simulation({ seed: 1 });
@@ -81,4 +82,23 @@ Deno.test("Clerk: a TTL is refused while a member runs an older release, and wor
     await cluster.start("n3");
     await cluster.until("the put to succeed", () => clerk.put("k", "", { ttlMs: 100 }).then(() => true, () => false));
     await cluster.until("the key to expire", async () => await clerk.count() === 1);
+  }));
+
+Deno.test("Clerk: below cluster version 8, increment ignores its TTL with one warning, as release 0.2.0 did", () =>
+  inCluster(async (cluster) => {
+    using warnings = captureWarnings();
+    await Promise.all([cluster.start("n1"), cluster.start("n2"), cluster.start("n3", { version: 7 })]);
+    await using clerk = cluster.client();
+    const hit = (key: string): Promise<number> => clerk.increment(key, 1, { ttlMs: 60_000 });
+    assertEquals(await hit("old"), 1);
+    await cluster.stop("n3");
+    await Promise.all(Array.from({ length: 50 }, () => hit("old")));
+    assertEquals([await clerk.get("old"), await clerk.ttl("old")], ["51", null]);
+    assertEquals(warnings.lines.map((line) => line.includes('ignores "ttlMs"')), [true]);
+    await cluster.start("n3");
+    let count = 0;
+    await cluster.until(
+      "a key with a TTL",
+      () => hit(`new/${++count}`).then(() => clerk.ttl(`new/${count}`)).then(Boolean),
+    );
   }));

@@ -4,7 +4,7 @@ import { ExpiryBudget } from "../../../kv/machine/expiry.ts";
 import { KvMachine } from "../../../kv/machine/machine.ts";
 import { entriesIn } from "../../../kv/machine/snapshot.ts";
 import type { Operation } from "../../../kv/operations/mod.ts";
-import type { KeyWrite } from "../../../kv/operations/transaction.ts";
+import type { KeyWrite } from "../../../kv/operations/steps.ts";
 import type { Outcome } from "../../../kv/state/store.ts";
 import { ShapeError } from "../../../raft/encoding/fields.ts";
 import { SeededRandom } from "../../../raft/testing/mod.ts";
@@ -178,4 +178,26 @@ Deno.test("TTL: the export of a snapshot counts the time since it was taken", as
   const { machine, nowMs } = new Replica(put("a", 10), put("b", 500));
   const entries = entriesIn(ReadableStream.from(machine.snapshot()), undefined, true, nowMs + 100);
   assertEquals((await Array.fromAsync(entries)).map(({ ttlMs }) => ttlMs), [1, 400]);
+});
+
+Deno.test("TTL: in a new term, every form of a call that could see an expired key waits for its deletion", () => {
+  const replica = new Replica({ kind: "putWithTtl", key: "codes/1", value: "", ttlMs: 10 });
+  replica.nowMs += 10;
+  replica.run({ kind: "put", key: "other", value: "" });
+  const revive = { kind: "expire", key: "codes/1", ttlMs: 60_000 } as const;
+  const keyed = { owner: "", id: "", fingerprint: "", retentionMs: 1, usesReserve: false, isAttempt: false };
+  const page = { prefix: "codes/", cursor: null, limit: 1, keysOnly: false };
+  const range = { kind: "range", ...page, from: "", to: null, reverse: false } as const;
+  const items = [
+    revive,
+    { kind: "idempotent", ...keyed, operations: [revive] },
+    { kind: "txn", comparisons: [], then: [], else: [range], hasFallback: false },
+    { kind: "getMany", keys: [{ key: "other" }, { key: "codes/1" }] },
+    { kind: "list", ...page, separator: "/" },
+  ] as const;
+  const { preflight } = replica.machine;
+  for (const item of items) assert(preflight.withholds(item, 1), item.kind);
+  assert(!preflight.withholds({ kind: "get", key: "other" }, 1));
+  replica.expireAfter(0);
+  for (const item of items) assert(!preflight.withholds(item, 1), item.kind);
 });

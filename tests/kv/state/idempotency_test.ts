@@ -3,6 +3,7 @@ import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import { idempotencyReserveBytes } from "../../../kv/limits.ts";
 import { KvMachine } from "../../../kv/machine/machine.ts";
 import type { BareOperation } from "../../../kv/operations/mod.ts";
+import { setMutationOf } from "../../../kv/state/open_kv/table.ts";
 import type { Outcome } from "../../../kv/state/store.ts";
 
 const storeFull = { kind: "failed", reason: "storeFull" } as const;
@@ -56,4 +57,29 @@ Deno.test("idempotency keys: a snapshot keeps their results, expiry times, charg
   const stateOf = (one: KvMachine): unknown[] => [one.digest(), one.figures(), one.nextExpiryMs(0)];
   assertEquals(stateOf(restored), stateOf(machine));
   assertEquals(restored.apply({ kind: "expireIdempotencyKeys", limit: 9 }, { sequence: 9, clusterTimeMs: 119 }), 2);
+});
+
+Deno.test("idempotency keys: a write and its record fit into the quota together", () => {
+  for (let length = 500; length < 1_000; length += 50) {
+    const { machine, run } = storeOf(1_000);
+    run(0, { kind: "put", key: "k", value: "v".repeat(length) });
+    assert(machine.state.store.bytes <= 1_000, `a value of ${length} bytes`);
+  }
+});
+
+Deno.test("idempotency keys: no form of a refusal for lack of space is stored", () => {
+  const put = { kind: "put", key: "k", value: "v".repeat(3_000) } as const;
+  const entry = { key: "\x02k\0", data: new Uint8Array(3_000), encoding: "bytes", expiresAtMs: 0 } as const;
+  const operations: BareOperation[] = [
+    { kind: "transaction", comparisons: [], then: [put], else: [] },
+    { kind: "connectWrite", checks: [], mutations: [setMutationOf(entry)] },
+  ];
+  for (const operation of operations) {
+    const { machine, run } = storeOf(6_000);
+    run(0, { ...put, key: "other" });
+    assertNotEquals(typeof run(1, operation), "number");
+    assertEquals(machine.state.idempotency.size, 1, operation.kind);
+    run(2, { kind: "delete", key: "other" });
+    assertEquals(typeof run(1, operation), "number");
+  }
 });

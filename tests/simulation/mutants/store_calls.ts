@@ -13,7 +13,7 @@ const mutants: readonly Mutant[] = [
     name: "keyed-failure-not-stored",
     origin: "an error is the result of its idempotency key",
     file: idempotent,
-    find: 'return !("reason" in outcome && outcome.reason === "storeFull");',
+    find: 'return outcome.kind !== "refused" && !("reason" in outcome && outcome.reason === "storeFull");',
     replace: "return false;",
     whyItMatters: "a request that has failed takes effect when it is repeated",
   },

@@ -77,7 +77,7 @@ Deno.test("shards: before cluster version 8, a group refuses a shard with an ide
   for (const operation of operations) {
     const [one, two] = [new Group(1), new Group(2)];
     configureAll([one, two], firstConfiguration(1), configuration(1, 1));
-    const batch = { session: one.openSession(0), firstSerial: 1, lowestSerial: 1, commands: [operation] };
+    const batch = { session: one.openSession(0), firstSerial: 1, lowestSerial: 1, commands: [operation, put] };
     one.run({ kind: "shard", shard: 0, command: { kind: "batch", ...batch } });
     configureAll([one, two], configuration(2, 2));
     two.machine.usesVersion(7);
