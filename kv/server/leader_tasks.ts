@@ -18,7 +18,7 @@ const backlogIntervalMs = 1;
  * the leader, locks and leases are in effect extended by that time. So while anything can expire, an idle leader logs
  * the time before it stops, and also at intervals: this fraction of the time to the next expiry, within these limits.
  */
-const checkpoints = { share: 1 / 30, minMs: 1_000, maxMs: 60_000 };
+const checkpoints = { share: 1 / 30, minMs: 0.9 * maxCheckIntervalMs, maxMs: 60_000 };
 /** How long a stopping leader waits for its last entry, in milliseconds. */
 const lastEntryTimeoutMs = 250;
 

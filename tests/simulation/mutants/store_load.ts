@@ -67,7 +67,7 @@ const mutants: readonly Mutant[] = [
     name: "time-logged-once-a-minute",
     origin: "a restarted leader measures time only from the next entry on",
     file: "kv/server/leader_tasks.ts",
-    find: "minMs: 1_000, maxMs: 60_000",
+    find: "minMs: 0.9 * maxCheckIntervalMs, maxMs: 60_000",
     replace: "minMs: 60_000, maxMs: 60_000",
     whyItMatters: "a rolling restart extends the lock of a dead holder",
   },

@@ -103,7 +103,8 @@ export const expiryAcrossRestarts: SteadyCase = {
   async run(world) {
     const { cluster, simulation, random, names } = world;
     const clerk = cluster.client("user");
-    const stop = random.pick([(name: string) => cluster.stop(name), (name: string) => cluster.kill(name)]);
+    const isGraceful = random.chance(0.5);
+    const stop = async (name: string): Promise<void> => isGraceful ? await cluster.stop(name) : cluster.kill(name);
     const keys = Array.from({ length: 40 }, (_, at) => `codes/${at}`);
     const [shortMs, longMs, downMs] = [2_000, 60_000, random.between(3_000, 20_000)];
     await Promise.all(keys.map((key) => clerk.put(key, "1", { ttlMs: shortMs })));
@@ -139,7 +140,8 @@ export const expiryAcrossRestarts: SteadyCase = {
       await stop(name);
       await cluster.start(name);
     }
-    await simulation.sleep(endMs + 300 - simulation.nowMs);
+    // A leader that crashes and is elected again cannot know how long it ran after its last entry: up to a second.
+    await simulation.sleep(endMs + (isGraceful ? 300 : 1_300) - simulation.nowMs);
     const state = await clerk.lockState("dead");
     if (state.token !== 0) throw new Violation("lease", `a rolling restart extended a lock: ${JSON.stringify(state)}`);
   },

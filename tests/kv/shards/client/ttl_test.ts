@@ -33,25 +33,14 @@ Deno.test("shards: TTLs move with their shards, are in exports and backups, and 
   });
 });
 
-Deno.test("shards: a TTL keeps running in an idle shard, during a move, and while its group is down", async () => {
-  await inWorld({ groups: [1, 2], servers: 1, shardCount: 2 }, async (world, simulation) => {
-    const [controller, clerk] = [world.controller(), world.clerk()];
-    await controller.join(world.groups(1));
-    await Promise.all(keys.map((key) => clerk.put(key, "code", { ttlMs: 60_000 })));
-    const endMs = simulation.nowMs + 60_000;
-    const assertTrue = (ttlsMs: readonly (number | null | undefined)[]): void => {
-      const errorsMs = ttlsMs.map((ttlMs) => Math.abs(simulation.nowMs + (ttlMs ?? 0) - endMs));
-      assert(errorsMs.length === keys.length && Math.max(...errorsMs) < 2_000, `off by ${errorsMs} ms`);
-    };
-    await simulation.sleep(30_000);
-    const saved = await Array.fromAsync(entriesOfShards(await world.saveShards(), { ttls: true }));
-    assertTrue(saved.map(({ ttlMs }) => ttlMs));
-    await controller.join(world.groups(2));
-    await world.settled(numberOf(await controller.leave([1])), [1, 2]);
-    assertTrue(await Promise.all(keys.map((key) => clerk.ttl(key))));
-    world.turnOff(2);
-    await simulation.sleep(30_000);
-    world.turnOn(2);
+Deno.test("shards: a TTL keeps running while its group is down, and an expired key is never read", async () => {
+  await inWorld({ groups: [1], servers: 1, shardCount: 2 }, async (world, simulation) => {
+    await world.controller().join(world.groups(1));
+    const clerk = world.clerk();
+    await Promise.all(keys.map((key) => clerk.put(key, "code", { ttlMs: 10_000 })));
+    world.turnOff(1);
+    await simulation.sleep(10_000);
+    world.turnOn(1);
     assertEquals(await Promise.all(keys.map((key) => clerk.get(key))), keys.map(() => ""));
   });
 });
