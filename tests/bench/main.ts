@@ -18,6 +18,8 @@ import { idle } from "./sections/idle.ts";
 import { locks } from "./sections/locks.ts";
 import { mapReduce } from "./sections/mapreduce.ts";
 import { catchUp, pauses, start } from "./sections/nodes.ts";
+import { overload } from "./sections/overload.ts";
+import { reconnects } from "./sections/reconnects.ts";
 import { reads } from "./sections/reads.ts";
 import { releases } from "./sections/releases.ts";
 import { slowCatchUp } from "./sections/slow_catch_up.ts";
@@ -48,6 +50,8 @@ const sections: Readonly<Record<string, (sizes: Sizes) => Promise<Findings>>> = 
   "slow-catch-up": slowCatchUp,
   "pauses": pauses,
   "failover": failover,
+  "overload": overload,
+  "reconnects": reconnects,
   "distance": distance,
   "shard-join": shardJoin,
   "mapreduce": mapReduce,

@@ -18,6 +18,12 @@ export interface Measurement {
   readonly maxMs: number;
 }
 
+/** Returns the median: the middle number, or the mean of the two in the middle. Returns NaN for an empty array. */
+export function median(numbers: readonly number[]): number {
+  const sorted = Float64Array.from(numbers).sort();
+  return ((sorted[(sorted.length - 1) >> 1] ?? NaN) + (sorted[sorted.length >> 1] ?? NaN)) / 2;
+}
+
 /** Starts one call, and must call `done` exactly once when the call has finished. */
 export type Operation = (done: () => void) => void;
 
@@ -32,7 +38,7 @@ export async function measure(concurrency: number, seconds: number, operation: O
   return {
     concurrency,
     perSecond: sorted.length / elapsedMs * 1000,
-    p50Ms: at(0.5),
+    p50Ms: median(durations),
     p99Ms: at(0.99),
     maxMs: at(1),
   };

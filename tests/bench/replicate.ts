@@ -8,6 +8,7 @@
  */
 import { connect } from "../../raft/mod.ts";
 import { ProcessCluster } from "../support/process_cluster.ts";
+import { median } from "./measure.ts";
 
 interface Calls {
   readonly call: {
@@ -97,9 +98,6 @@ async function measure(cluster: Cluster, callers: number, isLong: boolean): Prom
   const cpuUs = cpuMs(cluster).map((ms, at) => 1000 * (ms - (before[at] ?? 0)) / calls);
   return { rate: calls / Number(seconds), cpuUs };
 }
-
-const median = (numbers: readonly number[]): number =>
-  numbers.toSorted((one, other) => one - other)[numbers.length >> 1] ?? 0;
 
 try {
   const clusters: Cluster[] = [];

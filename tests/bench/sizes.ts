@@ -15,7 +15,7 @@ export interface Sizes {
   readonly entries: number;
   /** The maximum number of keys in a store. */
   readonly keys: number;
-  /** The maximum number of concurrent Clerks. */
+  /** The maximum number of concurrent Clerks. The part "reconnects" has twice as many. */
   readonly clerks: number;
   /** The number of ten-byte appends to one key. The maximum is 100,000. */
   readonly appends: number;
@@ -75,7 +75,7 @@ export const usage = `deno task bench [--quick] [--only PART,PART…] [--json FI
                 [--seconds N] [--puts N] [--entries N] [--keys N] [--clerks N] [--appends N] [--members 3,5,7]
                 [--missed-mebibytes N] [--text-mebibytes N] [--sharded-mebibytes N] [--trials N]
 deno task bench --against PEER,PEER… [--seconds N] [--trials N] [--json FILE] [--html FILE] [--chart FILE]
-Peers: ${peerNames.join(", ")}, or all`;
+Peers: ${peerNames.join(", ")}, or all. The variable ETCD names another etcd than the one on the path.`;
 
 /** The parsed command line. */
 export interface BenchArguments {

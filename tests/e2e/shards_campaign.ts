@@ -12,7 +12,8 @@ import { ShardClerk } from "../../kv/shards/client/clerk.ts";
 import { shardOf } from "../../kv/shards/config.ts";
 import { checkLinearizability, HistoryRecorder } from "../../raft/testing/mod.ts";
 import { LocalShards, type NodeChild, startNode } from "../../shell/process/local_cluster.ts";
-import { median, waitMs } from "../bench/shards_load.ts";
+import { median } from "../bench/measure.ts";
+import { waitMs } from "../bench/shards_load.ts";
 import { Ledger } from "../simulation/ledger.ts";
 
 const [groupCount, shardCount, clientCount] = [3, 12, 16];

@@ -57,7 +57,8 @@ static void measure_next(void) {
 
 static void report(uint64_t now_ns) {
     qsort(durations_ms, count, sizeof *durations_ms, by_size);
-    printf("%d %.1f %.4f\n", in_flight, count / ((now_ns - from_ns) / 1e9), count == 0 ? 0 : durations_ms[count / 2]);
+    printf("%d %.1f %.4f\n", in_flight, count / ((now_ns - from_ns) / 1e9),
+           count == 0 ? 0 : (durations_ms[(count - 1) / 2] + durations_ms[count / 2]) / 2);
     fflush(stdout);
 }
 

@@ -1,65 +1,82 @@
 /**
- * A cluster of etcd processes and its client, for comparison.
- *
- * The client speaks gRPC. Each call is a `POST /etcdserverpb.KV/Put` on its own HTTP/2 stream, with one message as its
- * body:
- *
- * ```text
- * 0 (not compressed), length (4 bytes, big-endian), protobuf
- * ```
- *
- * etcd's JSON gateway would be simpler to use, but it makes etcd handle a second, internal request for each call.
+ * A cluster of etcd processes, for comparison. The load comes from etcd's own Go client; see `etcd.go`. The server is
+ * the program that the environment variable `ETCD` names, or else the `etcd` on the path.
  *
  * @module
  */
-import { Buffer } from "node:buffer";
-import { type ClientHttp2Session, connect } from "node:http2";
+import { fileURLToPath } from "node:url";
 import { freePorts } from "../../support/free_ports.ts";
 import { until } from "../../support/until.ts";
-import { fail, value } from "../load.ts";
-import type { Operation } from "../measure.ts";
-import { PeerProcesses } from "./processes.ts";
+import { outputOf, type Packages, PeerProcesses } from "./processes.ts";
+import { compileGo } from "./programs.ts";
 
-const frameHeaderBytes = 5;
+const etcd = Deno.env.get("ETCD") ?? "etcd";
 
-/** Three etcd nodes with their default settings. */
+/** What {@link EtcdCluster.start} needs. */
+export const etcdServer: Packages = { "etcd-server": etcd };
+
+/** What {@link EtcdCluster.load} needs. */
+export const etcdWithClient: Packages = {
+  ...etcdServer,
+  "golang": "go",
+  "golang-etcd-server-dev": "/usr/share/gocode/src/go.etcd.io/etcd/clientv3",
+};
+
+/** What each task of `etcd.go` prints. */
+interface Results {
+  readonly put: Readonly<Record<"calls" | "perSecond" | "p50Ms", number>>;
+  readonly get: Results["put"];
+  readonly lock: Readonly<Record<"perSecond" | "p50Ms" | "minTurns" | "maxTurns", number>>;
+  readonly offer: Readonly<Record<"offered" | "completed" | "recoveryMs", number>>;
+}
+
+interface Member {
+  readonly name: string;
+  readonly clientUrl: string;
+  readonly peerUrl: string;
+  process?: Deno.ChildProcess;
+}
+
+/** A member's status, as the JSON gateway reports it. */
+interface Status {
+  readonly header: { readonly member_id: string };
+  readonly leader?: string;
+  readonly raftTerm?: string;
+  readonly version: string;
+}
+
+/** The path of the compiled `etcd.go`. */
+let loadProgram: Promise<string> | undefined;
+
+async function compileLoadProgram(): Promise<string> {
+  const program = `${await Deno.makeTempDir({ prefix: "balsa-peer-" })}/etcd-load`;
+  await compileGo(fileURLToPath(new URL("etcd.go", import.meta.url)), program);
+  return program;
+}
+
+/** Three etcd nodes with their default settings, except for a larger quota. */
 export class EtcdCluster implements AsyncDisposable {
+  /** The name and version of the server, such as "etcd 3.5.16". */
+  name = "etcd";
   readonly #nodes: PeerProcesses;
-  #leader: ClientHttp2Session | null = null;
-  #leaderUrl = "";
-  readonly #contenders: ClientHttp2Session[] = [];
+  readonly #members: readonly Member[];
 
   private constructor(nodes: PeerProcesses) {
     this.#nodes = nodes;
+    const ports = freePorts(6);
+    this.#members = [0, 1, 2].map((at) => ({
+      name: `n${at + 1}`,
+      clientUrl: `http://127.0.0.1:${ports[2 * at]}`,
+      peerUrl: `http://127.0.0.1:${ports[2 * at + 1]}`,
+    }));
   }
 
-  /** Starts the nodes and connects to their leader. */
+  /** Starts the nodes and waits for a leader. */
   static async start(): Promise<EtcdCluster> {
-    const nodes = await PeerProcesses.create();
-    const names = ["n1", "n2", "n3"];
-    const ports = freePorts(2 * names.length);
-    const urlAt = (port: number | undefined): string => `http://127.0.0.1:${port}`;
-    const members = names.map((name, at) => ({
-      name,
-      clientUrl: urlAt(ports[2 * at]),
-      peerUrl: urlAt(ports[2 * at + 1]),
-    }));
-    const initialCluster = members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(",");
-    for (const { name, clientUrl, peerUrl } of members) {
-      const settings = {
-        "name": name,
-        "data-dir": `${nodes.directory}/${name}`,
-        "listen-client-urls": clientUrl,
-        "advertise-client-urls": clientUrl,
-        "listen-peer-urls": peerUrl,
-        "initial-advertise-peer-urls": peerUrl,
-        "initial-cluster": initialCluster,
-      };
-      nodes.start("etcd", Object.entries(settings).map(([flag, text]) => `--${flag}=${text}`));
-    }
-    const cluster = new EtcdCluster(nodes);
+    const cluster = new EtcdCluster(await PeerProcesses.create());
     try {
-      await until("etcd has a leader", () => cluster.#findLeader(members.map(({ clientUrl }) => clientUrl)));
+      for (const member of cluster.#members) cluster.#start(member, "new");
+      cluster.name = `etcd ${(await cluster.#leader()).status.version}`;
     } catch (error) {
       await cluster[Symbol.asyncDispose]();
       throw error;
@@ -67,138 +84,106 @@ export class EtcdCluster implements AsyncDisposable {
     return cluster;
   }
 
-  /** The leader's client URL, which also serves the JSON gateway. */
-  get leaderUrl(): string {
-    return this.#leaderUrl;
-  }
-
   /** Process ids of the nodes. */
   get pids(): readonly number[] {
-    return this.#nodes.pids;
+    return this.#members.flatMap(({ process }) => process?.pid ?? []);
   }
 
-  /** Returns an operation that puts to `keys` keys in round-robin order. */
-  puts(keys: number): Operation {
-    let serial = 0;
-    const encodedValue = field(2, value);
-    return (done) => void this.#call("KV/Put", [field(1, `key${serial++ % keys}`), encodedValue]).then(done, fail);
+  /** The client URLs of all nodes, separated by commas. */
+  get urls(): string {
+    return this.#members.map(({ clientUrl }) => clientUrl).join();
   }
 
-  /**
-   * Returns an operation that reads `keys` keys in round-robin order. The reads are linearizable, which is etcd's
-   * default.
-   */
-  gets(keys: number): Operation {
-    let serial = 0;
-    return (done) => {
-      const key = `key${serial++ % keys}`;
-      void this.#call("KV/Range", [field(1, key)]).then((reply) => {
-        if (!reply.includes(value)) throw new Error(`etcd has no value for ${key}`);
-        done();
-      }).catch(fail);
-    };
+  /** Returns the leader's client URL, which also serves the JSON gateway. */
+  async leaderUrl(): Promise<string> {
+    return (await this.#leader()).member.clientUrl;
   }
 
-  /**
-   * Creates a client of etcd's lock service, with its own connection and lease. Returns a function that acquires the
-   * lock `name` and resolves to a second function, which releases the lock.
-   */
-  async contender(name: string): Promise<() => Promise<() => Promise<unknown>>> {
-    const session = connect(this.#leaderUrl);
-    session.on("error", () => {});
-    const lease = this.#contenders.push(session);
-    await callOn(session, "etcdserverpb.Lease/LeaseGrant", [integerField(1, 3_600), integerField(2, lease)]);
-    return async () => {
-      const reply = await callOn(session, "v3lockpb.Lock/Lock", [field(1, name), integerField(2, lease)]);
-      return () => callOn(session, "v3lockpb.Lock/Unlock", [field(1, String(fieldsOf(reply).get(2)))]);
-    };
+  /** Returns the leader's term. */
+  async term(): Promise<number> {
+    return Number((await this.#leader()).status.raftTerm);
+  }
+
+  /** Runs a task of `etcd.go` with its flags. By default it calls the leader, which saves etcd a hop. */
+  async load<Task extends keyof Results>(
+    task: Task,
+    flags: Readonly<Record<string, string | number>>,
+  ): Promise<Results[Task]> {
+    const program = await (loadProgram ??= compileLoadProgram());
+    const all = Object.entries({ urls: await this.leaderUrl(), ...flags });
+    return JSON.parse(await outputOf(program, [...all.map(([flag, value]) => `-${flag}=${value}`), task]));
+  }
+
+  /** Kills the leader, and starts it again. */
+  async crashLeader(): Promise<void> {
+    const { member } = await this.#leader();
+    await this.#kill(member);
+    this.#start(member, "existing");
+  }
+
+  /** Kills a follower, and replaces it with a member that has no data. Waits until that has caught up. */
+  async replaceFollower(): Promise<void> {
+    const { member: leader } = await this.#leader();
+    const member = this.#members.find((one) => one !== leader) ?? leader;
+    const { header } = await post<Status>(member, "maintenance/status", {});
+    await this.#kill(member);
+    await Deno.remove(`${this.#nodes.directory}/${member.name}`, { recursive: true });
+    // An overloaded etcd may refuse a change, or make it without answering in time.
+    const change = (path: string, body: object, ifDone: RegExp): Promise<void> =>
+      until(`etcd's ${path}`, () => post(leader, path, body).then(() => true, (error) => ifDone.test(`${error}`)), {
+        timeoutMs: 60_000,
+      });
+    await change("cluster/member/remove", { ID: header.member_id }, /member not found/);
+    await change("cluster/member/add", { peerURLs: [member.peerUrl] }, /already exist/);
+    this.#start(member, "existing");
+    const answersReads = (): Promise<boolean> =>
+      post(member, "kv/range", { key: "AA==" }).then(() => true, () => false);
+    await until("etcd's new follower", answersReads, { timeoutMs: 60_000 });
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    for (const session of this.#contenders) session.close();
-    this.#leader?.close();
     await this.#nodes[Symbol.asyncDispose]();
   }
 
-  async #findLeader(urls: readonly string[]): Promise<boolean> {
-    for (const url of urls) {
-      const session = connect(url);
-      session.on("error", () => {});
-      try {
-        const status = fieldsOf(await callOn(session, "etcdserverpb.Maintenance/Status", []));
-        const member = fieldsOf(status.get(1) as Buffer).get(2);
-        if (member !== undefined && member === status.get(4)) {
-          this.#leader = session;
-          this.#leaderUrl = url;
-          return true;
-        }
-      } catch {
-        // The node is not listening yet.
-      }
-      session.destroy();
-    }
-    return false;
+  #start(member: Member, state: "new" | "existing"): void {
+    const { name, clientUrl, peerUrl } = member;
+    const settings = {
+      "name": name,
+      "data-dir": `${this.#nodes.directory}/${name}`,
+      "listen-client-urls": clientUrl,
+      "advertise-client-urls": clientUrl,
+      "listen-peer-urls": peerUrl,
+      "initial-advertise-peer-urls": peerUrl,
+      "initial-cluster": this.#members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(),
+      "initial-cluster-state": state,
+      // etcd keeps every old value until it is told to compact them.
+      "quota-backend-bytes": 8 * 1024 ** 3,
+    };
+    member.process = this.#nodes.start(etcd, Object.entries(settings).map(([flag, text]) => `--${flag}=${text}`));
   }
 
-  #call(method: string, fields: readonly Buffer[]): Promise<Buffer> {
-    if (this.#leader === null) throw new Error("etcd has no leader");
-    return callOn(this.#leader, `etcdserverpb.${method}`, fields);
+  async #kill({ process }: Member): Promise<void> {
+    process?.kill("SIGKILL");
+    await process?.status;
+  }
+
+  async #leader(): Promise<{ readonly member: Member; readonly status: Status }> {
+    const found: { readonly member: Member; readonly status: Status }[] = [];
+    await until("etcd has a leader", async () => {
+      await Promise.all(this.#members.map(async (member) => {
+        const status = await post<Status>(member, "maintenance/status", {}).catch(() => null);
+        if (status !== null && status.leader === status.header.member_id) found.push({ member, status });
+      }));
+      return found.length > 0;
+    }, { timeoutMs: 60_000 });
+    return found[0] as typeof found[number];
   }
 }
 
-/** Calls a method and returns the reply's protobuf. Rejects when the call fails. */
-function callOn(session: ClientHttp2Session, method: string, fields: readonly Buffer[]): Promise<Buffer> {
-  const { promise, resolve, reject } = Promise.withResolvers<Buffer>();
-  const message = Buffer.concat([Buffer.alloc(frameHeaderBytes), ...fields]);
-  message.writeUInt32BE(message.length - frameHeaderBytes, 1);
-  const stream = session.request({
-    ":method": "POST",
-    ":path": `/${method}`,
-    "content-type": "application/grpc",
-    "te": "trailers",
-  });
-  const parts: Buffer[] = [];
-  let status: unknown;
-  stream.on("response", (headers) => status = headers["grpc-status"]);
-  stream.on("trailers", (headers) => status = headers["grpc-status"]);
-  stream.on("data", (part: Buffer) => void parts.push(part));
-  stream.on("error", reject);
-  stream.on("close", () => {
-    if (Number(status) === 0) resolve(Buffer.concat(parts).subarray(frameHeaderBytes));
-    else reject(new Error(`etcd's ${method} failed with status ${status}`));
-  });
-  stream.end(message);
-  return promise;
-}
-
-/** Encodes a protobuf field of type `bytes`. The value must be shorter than 128 bytes. */
-function field(number: number, text: string): Buffer {
-  const bytes = Buffer.from(text);
-  return Buffer.concat([Buffer.from([number << 3 | 2, bytes.length]), bytes]);
-}
-
-/** Encodes a protobuf field of an integer type. The value must be below 16,384. */
-function integerField(number: number, integer: number): Buffer {
-  return Buffer.from([number << 3, integer & 0x7f | 0x80, integer >> 7]);
-}
-
-/** Decodes a protobuf message that contains only integers and bytes. Returns the values by field number. */
-function fieldsOf(message: Buffer): Map<number, bigint | Buffer> {
-  const fields = new Map<number, bigint | Buffer>();
-  let at = 0;
-  const varint = (): bigint => {
-    let [result, shift] = [0n, 0n];
-    for (;; shift += 7n) {
-      const byte = message[at++] ?? 0;
-      result |= BigInt(byte & 0x7f) << shift;
-      if (byte < 0x80) return result;
-    }
-  };
-  while (at < message.length) {
-    const tag = Number(varint());
-    const integer = varint();
-    if ((tag & 7) === 0) fields.set(tag >> 3, integer);
-    else fields.set(tag >> 3, message.subarray(at, at += Number(integer)));
-  }
-  return fields;
+/** Calls a member's JSON gateway. */
+async function post<Reply>({ clientUrl }: Member, path: string, body: object): Promise<Reply> {
+  const request = { method: "POST", body: JSON.stringify(body), signal: AbortSignal.timeout(10_000) };
+  const response = await fetch(`${clientUrl}/v3/${path}`, request);
+  if (!response.ok) throw new Error(`Cannot call etcd's ${path}: ${await response.text()}`);
+  return await response.json();
 }

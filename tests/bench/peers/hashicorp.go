@@ -107,7 +107,7 @@ func measure(server *raft.Raft, inFlight int, duration time.Duration) {
 	sort.Float64s(all)
 	median := 0.0
 	if len(all) > 0 {
-		median = all[len(all)/2]
+		median = (all[(len(all)-1)/2] + all[len(all)/2]) / 2
 	}
 	fmt.Printf("%d %.1f %.4f\n", inFlight, float64(len(all))/elapsed, median)
 }

@@ -2,18 +2,17 @@
  * Compares Balsa with other systems (its "peers") by running the same durable puts on one machine. The drivers are in
  * `tests/bench/peers/`.
  *
- * Each trial starts every system from scratch and runs it alone. This process calls Balsa and etcd directly, so for
- * those two it also measures linearizable gets and the nodes' CPU time per put.
+ * Each trial starts every system from scratch and runs it alone. Balsa and etcd are each called by their own client. For
+ * those two, it also measures linearizable gets and the nodes' CPU time per put.
  *
  * @module
  */
-import { Clerks, LoadedCluster, measureCost, runCount } from "../load.ts";
-import { measure } from "../measure.ts";
-import { EtcdCluster } from "../peers/etcd.ts";
+import { Clerks, cpuMsOf, LoadedCluster, measureCost, runCount, value } from "../load.ts";
+import { measure, type Measurement, median } from "../measure.ts";
+import { EtcdCluster, etcdWithClient } from "../peers/etcd.ts";
 import { missingPackages, type Packages } from "../peers/processes.ts";
 import { compileC, compileGo, measureLibrary, measureRedis } from "../peers/programs.ts";
 import { type Findings, shownNumber, type Table } from "../report.ts";
-import { median } from "../shards_load.ts";
 import type { PeerName, Sizes } from "../sizes.ts";
 
 const levels = [1, 16, 64, 256, 1000];
@@ -62,13 +61,7 @@ const peers: Readonly<Record<PeerName, Peer>> = {
       ),
     ],
   },
-  etcd: {
-    packages: { "etcd-server": "etcd" },
-    run: async (seconds) => {
-      await using cluster = await EtcdCluster.start();
-      return await measureCluster("etcd", cluster, seconds, true);
-    },
-  },
+  etcd: { packages: etcdWithClient, run: measureEtcd },
   redis: {
     packages: { "redis-server": "redis-server", "redis-tools": "redis-benchmark" },
     run: async (seconds) => [
@@ -131,36 +124,57 @@ function tableOf(kind: keyof typeof titles, found: readonly Series[], trials: nu
   return { title: titles[kind], note, columns: ["", ...levels.map((level) => shownNumber(level))], rows };
 }
 
-function putSeries(title: string, points: readonly { readonly perSecond: number; readonly p50Ms: number }[]): Series {
+type Rate = Pick<Measurement, "perSecond" | "p50Ms">;
+
+function putSeries(title: string, points: readonly Rate[]): Series {
   return { table: "puts", title, points: points.map(({ perSecond, p50Ms }) => ({ value: perSecond, ms: p50Ms })) };
 }
 
 async function measureBalsa(seconds: number, withGetsAndCpu: boolean): Promise<Series[]> {
   await using cluster = await LoadedCluster.start();
-  const found = await measureCluster("Balsa", cluster, seconds, withGetsAndCpu);
+  // Give every key a value before the first get.
+  await runCount(256, keys, cluster.puts(keys));
+  const found = await measureCluster("Balsa", seconds, {
+    put: (level, seconds) => measureCost(cluster.pids, level, seconds, cluster.puts(keys)),
+    get: withGetsAndCpu ? (level, seconds) => measure(level, seconds, cluster.gets(keys)) : null,
+  });
   await using clerks = new Clerks(cluster);
   const points = [];
   for (const level of levels) points.push(await measure(level, seconds, await clerks.puts(level, keys)));
   return [...found, putSeries("Balsa, one client per call", points)];
 }
 
-/** Measures puts on a cluster that this process calls directly. Optionally also measures gets and CPU time. */
+async function measureEtcd(seconds: number): Promise<Series[]> {
+  await using cluster = await EtcdCluster.start();
+  const flags = { keys, "value-bytes": value.length };
+  await cluster.load("put", { ...flags, "in-flight": 256, "seconds": 0, "min-calls": keys });
+  return await measureCluster(cluster.name, seconds, {
+    async put(level, seconds) {
+      const beforeMs = cpuMsOf(cluster.pids);
+      const rate = await cluster.load("put", { ...flags, "in-flight": level, seconds });
+      return { ...rate, cpuMicroseconds: 1000 * (cpuMsOf(cluster.pids) - beforeMs) / rate.calls };
+    },
+    get: (level, seconds) => cluster.load("get", { ...flags, "in-flight": level, seconds }),
+  });
+}
+
+/** Measures a store with `level` calls in flight. */
+type Measure<More = unknown> = (level: number, seconds: number) => Promise<Rate & More>;
+
+/** Measures a store's puts. If `get` is given, also reports gets and CPU time. */
 async function measureCluster(
   name: string,
-  cluster: Pick<LoadedCluster, "puts" | "gets" | "pids">,
   seconds: number,
-  withGetsAndCpu: boolean,
+  { put, get }: { readonly put: Measure<{ readonly cpuMicroseconds: number }>; readonly get: Measure | null },
 ): Promise<Series[]> {
-  // Give every key a value before the first get.
-  await runCount(256, keys, cluster.puts(keys));
   // Warm up first. Real nodes run for months, so JIT compilation should not count.
-  await measure(16, 2 * seconds, cluster.puts(keys));
+  await put(16, 2 * seconds);
   const costs = [];
-  for (const level of levels) costs.push(await measureCost(cluster.pids, level, seconds, cluster.puts(keys)));
+  for (const level of levels) costs.push(await put(level, seconds));
   const puts = putSeries(`${name}, one client`, costs);
-  if (!withGetsAndCpu) return [puts];
+  if (get === null) return [puts];
   const gets = [];
-  for (const level of levels) gets.push(await measure(level, seconds, cluster.gets(keys)));
+  for (const level of levels) gets.push(await get(level, seconds));
   return [
     puts,
     { ...putSeries(name, gets), table: "gets" },

@@ -4,6 +4,7 @@
  * @module
  */
 import { Clerk, KvServer } from "../../../kv/mod.ts";
+import { median } from "../measure.ts";
 import type { Findings } from "../report.ts";
 import type { Sizes } from "../sizes.ts";
 import { type LinkProfile, SlowLink } from "../slow_link.ts";
@@ -90,7 +91,7 @@ async function row(roundTripMs: number, megabits: number, trials: number): Promi
   const elections = servers.term - term;
   servers.cutLeaderOff();
   const lostS = await seconds(() => clerk.put("k", "after"));
-  const medianMs = 1_000 * (puts.toSorted((one, other) => one - other)[Math.floor(trials / 2)] ?? 0);
+  const medianMs = 1_000 * median(puts);
   return [roundTripMs, megabits, startS, medianMs, largeS, elections, lostS];
 }
 

@@ -6,10 +6,10 @@
  */
 import { startApiCluster } from "../../support/api_cluster.ts";
 import { value } from "../load.ts";
-import { EtcdCluster } from "../peers/etcd.ts";
+import { EtcdCluster, etcdServer } from "../peers/etcd.ts";
 import { missingPackages, outputOf } from "../peers/processes.ts";
 import type { Findings } from "../report.ts";
-import { median } from "../shards_load.ts";
+import { median } from "../measure.ts";
 import type { Sizes } from "../sizes.ts";
 
 const keys = 1_000;
@@ -65,7 +65,7 @@ async function prepare(target: Target, seconds: number): Promise<void> {
 }
 
 export async function http({ seconds, trials: wanted }: Sizes): Promise<Findings> {
-  const missing = await missingPackages({ "wrk": "wrk", "etcd-server": "etcd" });
+  const missing = await missingPackages({ "wrk": "wrk", ...etcdServer });
   if (missing.length > 0) {
     console.error(`Skipping http; on Debian: apt-get install ${missing.join(" ")}`);
     return { tables: [], charts: [] };
@@ -73,7 +73,7 @@ export async function http({ seconds, trials: wanted }: Sizes): Promise<Findings
   await using cleanup = new AsyncDisposableStack();
   const { cluster, apis } = await startApiCluster(cleanup);
   const balsa = { url: `http://${apis[await cluster.leader()]}`, requestOf: balsaRequest };
-  const etcd = { url: cleanup.use(await EtcdCluster.start()).leaderUrl, requestOf: etcdRequest };
+  const etcd = { url: await cleanup.use(await EtcdCluster.start()).leaderUrl(), requestOf: etcdRequest };
   for (const target of [balsa, etcd]) await prepare(target, seconds);
   const trials = Math.min(wanted, maxTrials);
   const results = cases.map((one) => ({ ...one, own: [] as number[], other: [] as number[] }));

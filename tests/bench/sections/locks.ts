@@ -6,10 +6,10 @@
  */
 import { Lock } from "../../../mod.ts";
 import { LoadedCluster } from "../load.ts";
-import { EtcdCluster } from "../peers/etcd.ts";
+import { EtcdCluster, etcdWithClient } from "../peers/etcd.ts";
 import { missingPackages } from "../peers/processes.ts";
 import type { Findings } from "../report.ts";
-import { median } from "../shards_load.ts";
+import { median } from "../measure.ts";
 import type { Sizes } from "../sizes.ts";
 
 const levels = [2, 8, 200];
@@ -19,13 +19,13 @@ type Contender = () => Promise<() => Promise<unknown>>;
 
 export async function locks({ seconds }: Sizes): Promise<Findings> {
   const rows = await balsaRows(seconds);
-  const hasEtcd = (await missingPackages({ "etcd-server": "etcd" })).length === 0;
-  if (hasEtcd) rows.push(...await etcdRows(seconds));
+  const missing = await missingPackages(etcdWithClient);
+  if (missing.length === 0) rows.push(...await etcdRows(seconds));
   return {
     tables: [{
       title: "Handovers of one lock",
       note: "three nodes; each contender has its own connection, releases at once and asks again" +
-        (hasEtcd ? "" : "; install etcd-server to compare"),
+        (missing.length === 0 ? "" : `; install ${missing.join(" ")} to compare`),
       columns: ["system", "contenders", "handovers/s", "release to acquire, p50 ms", "fewest turns", "most turns"],
       rows,
     }],
@@ -54,8 +54,8 @@ async function etcdRows(seconds: number): Promise<(string | number)[][]> {
   await using cluster = await EtcdCluster.start();
   const rows = [];
   for (const count of levels) {
-    const contenders = await Promise.all(Array.from({ length: count }, () => cluster.contender("contended")));
-    rows.push(["etcd", count, ...await contend(contenders, seconds)]);
+    const { perSecond, p50Ms, minTurns, maxTurns } = await cluster.load("lock", { clients: count, seconds });
+    rows.push([cluster.name, count, perSecond, p50Ms, minTurns, maxTurns]);
   }
   return rows;
 }

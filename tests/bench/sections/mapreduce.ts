@@ -7,7 +7,7 @@
  */
 import { LocalJob } from "../../../shell/mapreduce/local_job.ts";
 import type { Findings } from "../report.ts";
-import { median } from "../shards_load.ts";
+import { median } from "../measure.ts";
 import type { Sizes } from "../sizes.ts";
 import { JobDirectory, moduleOf } from "../../mapreduce/job_runs.ts";
 import { runLargeReduce } from "../../mapreduce/reduce_memory.ts";

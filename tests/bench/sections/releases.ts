@@ -12,9 +12,8 @@ import { comparedReleases } from "../../releases/releases.ts";
 import { ProcessCluster } from "../../support/process_cluster.ts";
 import { until } from "../../support/until.ts";
 import { fail, measureCost, value } from "../load.ts";
-import { measure, type Operation } from "../measure.ts";
+import { measure, median, type Operation } from "../measure.ts";
 import type { Findings } from "../report.ts";
-import { median } from "../shards_load.ts";
 import type { Sizes } from "../sizes.ts";
 
 const root = fileURLToPath(new URL("../../..", import.meta.url));

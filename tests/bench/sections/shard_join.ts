@@ -8,7 +8,8 @@ import { ShardController } from "../../../kv/shards/client/controller.ts";
 import { defaultShardCount as shardCount, shardOf } from "../../../kv/shards/config.ts";
 import { LocalShards } from "../../../shell/process/local_cluster.ts";
 import type { Findings } from "../report.ts";
-import { median, serversOf, waitMs } from "../shards_load.ts";
+import { median } from "../measure.ts";
+import { serversOf, waitMs } from "../shards_load.ts";
 import type { Sizes } from "../sizes.ts";
 
 const valueBytes = 16 * 1024;

@@ -1,0 +1,57 @@
+/**
+ * One process of clients for `sections/reconnects.ts`. Prints "ready" when each client has a lease and a watch. The end
+ * of its input means that the leader was killed. When the leases would have run out, it prints a {@link ClientsReport}.
+ *
+ * @module
+ */
+import { Clerk, realPlatform, type TlsOptions } from "../../mod.ts";
+import type { Network } from "../../raft/ports/network.ts";
+import { fail, runCount } from "./load.ts";
+import { waitMs } from "./shards_load.ts";
+
+/** What the clients went through. */
+export interface ClientsReport {
+  /** How many connections each client has opened since "ready". */
+  readonly connections: readonly number[];
+  readonly lostLeases: number;
+  /** When the last watch reported the key "go", in milliseconds since the Unix epoch; null if one never did. */
+  readonly servedAtMs: number | null;
+}
+
+const ttlMs = 10_000;
+
+const { addresses, tls, count }: { addresses: string[]; tls: TlsOptions; count: number } = JSON.parse(
+  Deno.args[0] ?? "",
+);
+const connections: number[] = [];
+const leases: { readonly isHeld: boolean }[] = [];
+const servedAtMs: number[] = [];
+
+async function addClient(): Promise<void> {
+  const at = connections.push(0) - 1;
+  const network: Network = {
+    listen: (address, accept) => realPlatform.network.listen(address, accept),
+    async connect(address, options) {
+      const socket = await realPlatform.network.connect(address, options);
+      connections[at] = (connections[at] ?? 0) + 1;
+      return socket;
+    },
+  };
+  const clerk = new Clerk(addresses, { tls, network, timeoutMs: 60_000 });
+  leases.push(await clerk.lease({ ttlMs }));
+  const watch = clerk.watch({ key: "go" });
+  await watch.started;
+  watch.next().then(() => servedAtMs.push(Date.now()), fail);
+}
+
+await runCount(4, count, (done) => void addClient().then(done, fail));
+console.log("ready");
+connections.fill(0);
+await Deno.stdin.readable.pipeTo(new WritableStream());
+await waitMs(1.5 * ttlMs);
+const report: ClientsReport = {
+  connections,
+  lostLeases: leases.filter(({ isHeld }) => !isHeld).length,
+  servedAtMs: servedAtMs[count - 1] ?? null,
+};
+console.log(JSON.stringify(report));
