@@ -90,13 +90,16 @@ export class FakeCluster implements AsyncDisposable {
   named: readonly string[] = [];
   readonly #listeners = new Map<string, WireListener>();
   readonly #servers: RpcServer<Request>[] = [];
+  readonly #version: number;
 
-  private constructor(count: number) {
+  private constructor(count: number, version: number) {
+    this.#version = version;
     this.addresses = Array.from({ length: count }, (_, at) => `10.0.0.${at + 1}:7000`);
   }
 
-  static async start(count: number): Promise<FakeCluster> {
-    const cluster = new FakeCluster(count);
+  /** Starts `count` servers that announce `version` in the handshake. */
+  static async start(count: number, version = currentVersion): Promise<FakeCluster> {
+    const cluster = new FakeCluster(count, version);
     for (const address of cluster.addresses) await cluster.startServer(address);
     return cluster;
   }
@@ -118,6 +121,7 @@ export class FakeCluster implements AsyncDisposable {
     const listener = await WireListener.listen(this.network, address, {
       clusterName: "fake",
       nodeId: address,
+      version: this.#version,
       clock,
       clusterId: () => clusterId,
       addresses: () => this.named,

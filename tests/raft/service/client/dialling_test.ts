@@ -39,7 +39,7 @@ Deno.test("service client: finds the leader behind one name, at any position, ev
   });
 });
 
-Deno.test("service client: the dial timeout grows if every server takes 5 s to connect to", async () => {
+Deno.test("service client: connects although every server takes 5 s to connect to", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
     const cluster = new LineCluster(simulation);
@@ -59,5 +59,29 @@ Deno.test("service client: the dial timeout grows if every server takes 5 s to c
     const startedMs = simulation.clock.monotonicMs();
     assertEquals(await cluster.client("client", { network: slow }).execute("word", { timeoutMs: 60_000 }), "1");
     assertLess(simulation.clock.monotonicMs() - startedMs, 35_000);
+  });
+});
+
+Deno.test("service client: a slow handshake is neither restarted nor duplicated while other servers are tried", async () => {
+  using simulation = new Simulation({ seed: 1 });
+  await simulation.run(async () => {
+    const cluster = new LineCluster(simulation);
+    await cluster.startAll();
+    const { network } = cluster.platform();
+    const dialled: string[] = [];
+    const slow: Network = {
+      listen: (address, accept) => network.listen(address, accept),
+      async connect(address, options) {
+        dialled.push(address);
+        options?.onReached?.();
+        await simulation.sleep(5_000);
+        return await network.connect(address, options);
+      },
+    };
+    const executed = cluster.client("client", { network: slow }).execute("word", { timeoutMs: 60_000 });
+    await simulation.sleep(1_900);
+    assertEquals(dialled.length, 1);
+    assertEquals(await executed, "1");
+    assertEquals(dialled.toSorted(), cluster.addresses);
   });
 });

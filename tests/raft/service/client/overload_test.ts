@@ -1,0 +1,72 @@
+/** A client of an overloaded cluster: what it sends, and how its calls fail. */
+import { assert, assertEquals, assertLess } from "@std/assert";
+import type { ClerkError } from "../../../../kv/mod.ts";
+import { currentVersion, requestTimeoutsSince } from "../../../../raft/core/version.ts";
+import { type Action, FakeCluster, operationsIn } from "../../../kv/fake_cluster.ts";
+import { setThresholds } from "../../../support/thresholds.ts";
+
+const refuse: Action = { kind: "refuse", reply: { kind: "overloaded", message: "" } };
+
+const codeOf = (call: Promise<unknown>): Promise<string> => call.then(() => "done", ({ code }: ClerkError) => code);
+
+Deno.test("overload: a request carries the earliest deadline of its calls, unless the server is too old for that", async () => {
+  for (const [version, timeoutMs] of [[currentVersion, 300], [requestTimeoutsSince - 1, undefined]] as const) {
+    await using cluster = await FakeCluster.start(1, version);
+    await using clerk = cluster.clerk();
+    await Promise.all([clerk.put("a", "", { timeoutMs: 900 }), clerk.put("b", "", { timeoutMs: 300 })]);
+    await clerk.get("a", { timeoutMs: 300 });
+    const timeouts = cluster.seen.slice(1).map(({ request }) => "timeoutMs" in request ? request.timeoutMs : undefined);
+    assertEquals(timeouts, [timeoutMs, timeoutMs]);
+  }
+});
+
+Deno.test("overload: refused calls are retried with backoff, and one that may have run ends as unknown", async () => {
+  await using cluster = await FakeCluster.start(1);
+  await using clerk = cluster.clerk({ timeoutMs: 2_000 });
+  await clerk.put("k", "");
+  cluster.script = () => refuse;
+  assertEquals(await cluster.after(2_000, codeOf(clerk.append("k", "refused"))), "overloaded");
+  assertLess(cluster.seen.length, 20);
+  const actions: Action[] = [{ kind: "serveAndHangUp" }];
+  cluster.script = () => actions.pop() ?? refuse;
+  assertEquals(await cluster.after(2_000, codeOf(clerk.append("k", "lost"))), "unknown");
+  assertEquals(cluster.value("k"), "lost");
+});
+
+Deno.test("overload: a renewal is sent while other calls back off, and needs no second connection", async () => {
+  await using cluster = await FakeCluster.start(1);
+  await using clerk = cluster.clerk();
+  const lease = await clerk.grantLease(60_000);
+  cluster.script = (seen) => operationsIn(seen)[0]?.kind === "put" ? refuse : { kind: "serveAfter", delayMs: 0 };
+  const put = codeOf(clerk.put("k", "", { timeoutMs: 100 }));
+  await cluster.clock.advance(0);
+  await cluster.after(0, clerk.keepLeaseAlive(lease));
+  assertEquals(await cluster.after(100, put), "overloaded");
+  cluster.script = () => ({ kind: "serveAfter", delayMs: 900 });
+  await cluster.after(900, clerk.keepLeaseAlive(lease));
+  assertEquals(cluster.network.dialled.length, 1);
+});
+
+Deno.test("overload: excess calls fail early and are never sent, and a refusal on arrival waits for a timer", async () => {
+  await using cluster = await FakeCluster.start(1);
+  await using clerk = cluster.clerk({ timeoutMs: 1_000 });
+  await clerk.put("k", "");
+  cluster.script = () => ({ kind: "serveAfter", delayMs: 100 });
+  using _narrow = setThresholds({ "client.maxInFlightCalls": 256 });
+  const increment = (): Promise<string> => codeOf(clerk.increment("n"));
+  const burst = Array.from({ length: 3_000 }, increment);
+  await cluster.clock.advance(950);
+  const second = Array.from({ length: 3_000 }, increment);
+  await cluster.clock.advance(60);
+  let lastCode = "";
+  void increment().then((code) => lastCode = code);
+  await cluster.clock.advance(0);
+  assertEquals(lastCode, "", "a caller that retries in a loop would block the event loop");
+  await cluster.clock.advance(100);
+  assertEquals(lastCode, "overloaded");
+  await cluster.clock.advance(1_000);
+  const codes = Map.groupBy(await Promise.all([...burst, ...second]), (code) => code);
+  const [done = 0, unknown = 0] = ["done", "unknown"].map((code) => codes.get(code)?.length ?? 0);
+  assert(done > 4_000 && codes.has("overloaded") && !codes.has("timeout"), `${done} of ${[...codes.keys()]}`);
+  assertEquals(Number(cluster.value("n")), done + unknown);
+});
