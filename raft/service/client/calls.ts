@@ -83,10 +83,15 @@ export class Call {
     if (this.isSettled) return;
     const { kind, mayHaveRun, isInFlight } = this.batch;
     const isUnknown = kind === "commands" && (mayHaveRun || isInFlight && reason !== "invalid");
-    this.isAbandoned = true;
-    this.settle(
+    this.abandon(
       new CallError(isUnknown ? "unknown" : "notDone", reason, message, cause === undefined ? {} : { cause }),
     );
+  }
+
+  /** Fails the call with a given error. */
+  abandon(error: CallError): void {
+    this.isAbandoned = true;
+    this.settle(error);
   }
 }
 

@@ -21,7 +21,7 @@ const minPauseMs = 50;
 const maxPauseMs = 400;
 
 /** A reply is late if the request was queued for this fraction of the time that its calls can spare. */
-const lateShare = 1 / 4;
+const lateShare = 1 / 8;
 /** A reply is always late if the request was queued for this many milliseconds. */
 const maxQueuedMs = 1_000;
 
@@ -101,13 +101,13 @@ export class FlowControl {
     return this.isBacklogged && deadlineMs - nowMs < neededMs;
   }
 
-  /** Whether a new call would spend more than half of its spare time in the queue, behind `pendingCalls` others. */
+  /** Whether a new call would spend more than a quarter of its spare time in the queue, behind `pendingCalls` others. */
   refuses(timeoutMs: number, pendingCalls: number, nowMs: number): boolean {
     const queued = pendingCalls - this.#inFlightCalls;
     if (!this.isBacklogged || queued <= 0 || !this.#isShedding(timeoutMs, nowMs)) return false;
     // Little's law: the calls in flight complete once per latency.
     const waitMs = this.#latencyMs * queued / Math.max(1, this.#inFlightCalls);
-    return waitMs > (timeoutMs - this.#latencyMs) / 2;
+    return waitMs > (timeoutMs - this.#latencyMs) / 4;
   }
 
   /** Records that a call has failed because of overload. */

@@ -7,6 +7,7 @@
  * @module
  */
 import { batchesIn, type BatchQueue } from "./batch_queue.ts";
+import { CallError } from "./call_error.ts";
 import { Batch, type Call } from "./calls.ts";
 import type { FlowControl } from "./flow_control.ts";
 import type { LeaderLink } from "./leader_link.ts";
@@ -36,6 +37,7 @@ export class PendingCalls {
   readonly #link: LeaderLink;
   readonly #flow: FlowControl;
   readonly #onScanned: () => void;
+  #overloaded: CallError | null = null;
 
   /** `onScanned` is called after each scan, which may have failed calls or closed connections. */
   constructor(options: ClientSettings, queue: BatchQueue, link: LeaderLink, flow: FlowControl, onScanned: () => void) {
@@ -53,11 +55,13 @@ export class PendingCalls {
     this.scanner.at(call.deadlineMs);
   }
 
-  /** Fails a call because of overload. */
+  /** Fails a call that was never executed, because of overload. */
   shed(call: Call, nowMs: number): void {
     if (call.isSettled) return;
     this.#flow.shed(call, nowMs);
-    call.fail("overloaded", overloadedMessage);
+    if (this.#options.explain === undefined) return call.fail("overloaded", overloadedMessage);
+    // Creating an error is most of the cost of shedding. `explain` makes the caller's own error, so this one is shared.
+    call.abandon(this.#overloaded ??= new CallError("notDone", "overloaded", overloadedMessage));
   }
 
   /** Fails the calls of a refused batch that have no time to wait as long again. Retrying them would only add load. */
