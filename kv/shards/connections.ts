@@ -13,6 +13,8 @@ interface ConnectionsOptions {
   readonly clock: Clock;
   /** Timeout for connecting, including the handshake, in milliseconds. */
   readonly connectTimeoutMs: number;
+  /** See `DialTiming.reconnectMs`. */
+  readonly reconnectMs?: number;
   /** The access token for all servers; none by default. */
   readonly token?: string | undefined;
   /** The member id of the node that opens the connections; clients omit it. */
@@ -142,7 +144,7 @@ export class Connections {
   }
 
   async #dial(name: string, { address, clusterName }: Destination): Promise<SharedConnection> {
-    const { network, clock, connectTimeoutMs, token, nodeId } = this.#options;
+    const { network, clock, connectTimeoutMs, reconnectMs, token, nodeId } = this.#options;
     this.#closing.signal.throwIfAborted();
     const onClosed = new Set<(reason: string) => void>();
     const client = await RpcClient.connect(network, address, {
@@ -153,6 +155,7 @@ export class Connections {
       // A chunk of a shard may take any time, as long as its bytes keep arriving.
       ...nodeId !== undefined && { limits: { frameTimeoutMs: Infinity } },
       timeoutMs: connectTimeoutMs,
+      reconnectMs,
       signal: this.#closing.signal,
       onClosed: (reason) => {
         this.#connections.delete(name);

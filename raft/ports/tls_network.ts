@@ -104,6 +104,7 @@ export class TlsNetwork implements Network {
   async connect(address: string, options: NetworkConnectOptions = {}): Promise<Socket> {
     const { hostname: host } = parseAddress(address);
     const { signal } = options;
+    await turnToDial(signal);
     const { secureContext, authorities } = this.#files.contents;
     const socket = await this.#network.connect(address, options);
     options.onReached?.();
@@ -139,6 +140,43 @@ export class TlsNetwork implements Network {
       signal?.removeEventListener("abort", onAbort);
     }
   }
+}
+
+/** The number of connections that a process may start in one turn of the event loop. */
+const dialsPerTurn = 4;
+/** The callbacks of the connections that wait for their turn, oldest first. */
+const waitingDials = new Set<() => void>();
+let isTurnScheduled = false;
+
+/**
+ * Resolves when a connection may be started, or rejects with the signal's reason. Each turn also advances the
+ * handshakes in progress, so the process starts no more than it can finish. If a thousand of its clients started at
+ * once, their handshakes would all be slow, time out, and start again.
+ */
+function turnToDial(signal: AbortSignal | undefined): Promise<void> {
+  return new Promise((resolve, reject) => {
+    signal?.throwIfAborted();
+    const end = (): void => {
+      waitingDials.delete(end);
+      signal?.removeEventListener("abort", end);
+      if (signal?.aborted) reject(signal.reason);
+      else resolve();
+    };
+    signal?.addEventListener("abort", end);
+    waitingDials.add(end);
+    if (!isTurnScheduled) setImmediate(startDials);
+    isTurnScheduled = true;
+  });
+}
+
+function startDials(): void {
+  let left = dialsPerTurn;
+  for (const start of waitingDials) {
+    start();
+    if (--left === 0) break;
+  }
+  isTurnScheduled = waitingDials.size > 0;
+  if (isTurnScheduled) setImmediate(startDials);
 }
 
 /** Returns `network`, with TLS if `tls` is given. Throws a `TlsFilesError`. */

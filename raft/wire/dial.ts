@@ -46,7 +46,7 @@ export interface DialTiming {
    * address.
    */
   readonly firstIp?: number | undefined;
-  /** Called when a host has accepted the connection, before any handshake. */
+  /** Called when a host has accepted the connection. If this is set, `timeoutMs` starts again for the handshake. */
   readonly onReached?: (() => void) | undefined;
 }
 
@@ -87,6 +87,7 @@ export async function dial(network: Network, address: string, options: DialOptio
   const { clock, timeoutMs, lookupTimeoutMs, signal } = options;
   signal?.throwIfAborted();
   const attempt = new AbortController();
+  let hasEnded = false;
   let isResolving = network.resolve !== undefined;
   const abortAfter = (limitMs: number) =>
     clock.after(limitMs, () => {
@@ -107,7 +108,12 @@ export async function dial(network: Network, address: string, options: DialOptio
         timer = abortAfter(timeoutMs + (ips.length === 0 && problem !== "" ? lookupTimeoutMs : 0));
       }
     }
-    const dialler = new Dialler(network, address, options);
+    const onReached = options.onReached && ((): void => {
+      timer.cancel();
+      if (!hasEnded) timer = abortAfter(timeoutMs);
+      options.onReached?.();
+    });
+    const dialler = new Dialler(network, address, { ...options, onReached });
     const outcome = await (ips.length > 1 ? dialler.tryAll(ips, attempt.signal) : dialler.try(ips[0], attempt.signal));
     if (outcome.kind !== "unreachable") return outcome;
     signal?.throwIfAborted();
@@ -116,6 +122,7 @@ export async function dial(network: Network, address: string, options: DialOptio
     signal?.throwIfAborted();
     return unreachable(error);
   } finally {
+    hasEnded = true;
     timer.cancel();
     signal?.removeEventListener("abort", onAbort);
   }

@@ -63,6 +63,7 @@ import { realPlatform } from "../../../raft/embed/open.ts";
 import { type Clock, type Random, realClock, realRandom } from "../../../raft/ports/clock.ts";
 import { defineThresholds } from "../../../raft/ports/thresholds.ts";
 import { networkWith } from "../../../raft/ports/tls_network.ts";
+import { dialTimeoutFactor } from "../../../raft/service/client/connector.ts";
 import { notifyWaiting, type ServiceWaitOptions } from "../../../raft/service/client/options.ts";
 
 const thresholds = defineThresholds("shardClerk", {
@@ -133,7 +134,13 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
     );
     this.#configurations = new ConfigurationReader(controllers, { connect, ...rest, ...ports });
     this.#controllerClerk = new Clerk(controllers, { ...ports, attemptTimeoutMs, sessions: false });
-    const pool = { network, clock, connectTimeoutMs: attemptTimeoutMs, token: rest.token };
+    const pool = {
+      network,
+      clock,
+      connectTimeoutMs: dialTimeoutFactor * attemptTimeoutMs,
+      reconnectMs: attemptTimeoutMs,
+      token: rest.token,
+    };
     this.#connections = new Connections(pool);
     this.#spareConnections = new Connections(pool);
     this.#router = new ShardRouter({

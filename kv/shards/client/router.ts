@@ -20,6 +20,7 @@ import { continues, supersedes } from "../store_identity.ts";
 import { CborError, type CborValue } from "../../../raft/encoding/cbor.ts";
 import { ShapeError } from "../../../raft/encoding/fields.ts";
 import type { Clock, Random } from "../../../raft/ports/clock.ts";
+import { addressStaggerMs, race } from "../../../raft/ports/race.ts";
 import { type Connect, noticeMs, type ServerConnection } from "../../../raft/service/client/options.ts";
 import type { Reply } from "../../../raft/service/replies.ts";
 import { type BodyReader, type BodyWriter, readAnyBody } from "../../../raft/wire/rpc.ts";
@@ -135,27 +136,36 @@ export class ShardRouter {
         this.#freshness = "stale";
         throw new Error(`no group has shard ${shard}`);
       }
-      const target = servers.includes(address) ? address : this.#leaders.get(group) ?? this.#nextInTurn(group, servers);
-      const clusterId = this.#configuration?.known[group]?.clusterId;
-      try {
-        const shared = await connections.open({
-          address: target,
-          clusterName: clusterNameOf(group),
-          clusterId,
-        });
-        return new ShardConnection(shard, { server: target, servers }, shared, this.#options.clock, {
-          onReply: (reply) => {
-            this.#observeOwner(shard, group, reply);
-            this.#observeReply(group, servers, target, reply);
-          },
-          onLost: () => this.#failed(shard, group, target),
-          onClosed,
-        });
-      } catch (error) {
-        this.#failed(shard, group, target);
-        throw error;
-      }
+      const first = servers.includes(address) ? address : this.#leaders.get(group) ?? this.#nextInTurn(group, servers);
+      const shared = await this.#open(shard, group, [first, ...servers.filter((one) => one !== first)], connections);
+      const target = shared.address;
+      return new ShardConnection(shard, { server: target, servers }, shared, this.#options.clock, {
+        onReply: (reply) => {
+          this.#observeOwner(shard, group, reply);
+          this.#observeReply(group, servers, target, reply);
+        },
+        onLost: () => this.#failed(shard, group, target),
+        onClosed,
+      });
     };
+  }
+
+  /**
+   * Connects to the first of a group's `servers`. While no server has answered or refused, the next one is tried too.
+   * The pool keeps all connections, and dials each server only once.
+   */
+  async #open(shard: number, group: GroupId, servers: readonly string[], pool: Connections): Promise<SharedConnection> {
+    const cluster = { clusterName: clusterNameOf(group), clusterId: this.#configuration?.known[group]?.clusterId };
+    const attempts = servers.map((address) => () =>
+      pool.open({ address, ...cluster }).catch((error: Error) => {
+        this.#failed(shard, group, address);
+        return error;
+      })
+    );
+    const options = { clock: this.#options.clock, staggerMs: addressStaggerMs, signal: undefined };
+    const [first] = await race(attempts, { ...options, wins: () => true, discard() {} });
+    if (first === undefined || first instanceof Error) throw first;
+    return first;
   }
 
   /** Follows a hint at a shard's former owner, and forgets that group once it no longer serves the shard. */

@@ -48,8 +48,10 @@ const refreshMs = 5_000;
 /** A dial in progress. */
 interface Dial {
   readonly abort: AbortController;
+  /** Whether to continue if another server answers first: the server is said to lead, or is already in the handshake. */
+  isPromising: boolean;
   /** Resolves when the dial has ended. */
-  readonly ended: Promise<void>;
+  ended?: Promise<void>;
 }
 
 /** The client that owns a {@link LeaderLink}. */
@@ -164,8 +166,9 @@ export class LeaderLink {
     if (parked?.client.isOpen && this.#connector.isInCluster(address, parked.client)) return this.#use(parked);
     parked?.client.close("the server is in another cluster");
     if (this.#dials.has(address)) return void this.#wantAfter(addressStaggerMs);
-    const abort = new AbortController();
-    this.#dials.set(address, { abort, ended: this.#dial(address, hint !== null, abort.signal) });
+    const dial: Dial = { abort: new AbortController(), isPromising: hint !== null };
+    dial.ended = this.#dial(address, hint !== null, dial);
+    this.#dials.set(address, dial);
   }
 
   /**
@@ -324,7 +327,8 @@ export class LeaderLink {
     return address;
   }
 
-  async #dial(address: string, isHint: boolean, signal: AbortSignal): Promise<void> {
+  async #dial(address: string, isHint: boolean, dial: Dial): Promise<void> {
+    const { signal } = dial.abort;
     const { clock, attemptTimeoutMs, connect } = this.#settings;
     // Report "connecting" only for the first attempt. On later attempts, the reason for the last failure is more
     // informative.
@@ -335,7 +339,8 @@ export class LeaderLink {
     // Another server is of little use if this one is known to lead, or if it is already busy with the handshake.
     let pause = this.#wantAfter(isHint ? attemptTimeoutMs : Math.min(addressStaggerMs, attemptTimeoutMs));
     const onReached = (): void => {
-      if (this.#pause === pause) pause = this.#wantAfter(startedMs + attemptTimeoutMs - clock.monotonicMs());
+      dial.isPromising = true;
+      if (this.#current === null) pause = this.#wantAfter(attemptTimeoutMs);
     };
     const fail = (problem: string): void =>
       this.#unreachable(address, isHint, clock.monotonicMs() - startedMs, problem);
@@ -363,7 +368,7 @@ export class LeaderLink {
     this.#dials.delete(address);
     if (signal.aborted) return link?.client.close(messageOf(signal.reason));
     if (link?.client.isOpen) return this.#opened(link, isHint, link.openedMs - startedMs);
-    if (this.#current === null && (this.#pause === pause || this.#pause === null)) this.#tryNext();
+    if (this.#current === null && (this.#pause === pause || this.#dials.size === 0)) this.#tryNext();
   }
 
   #reached(address: string): void {
@@ -393,6 +398,9 @@ export class LeaderLink {
 
   #use(link: Link): void {
     this.#cancelPause();
+    for (const { abort, isPromising } of this.#dials.values()) {
+      if (!isPromising) abort.abort(new Error("another server was faster"));
+    }
     this.#current = link;
     this.#owner.onOpen(link);
   }
