@@ -155,9 +155,9 @@ export class ShardRouter {
    * The pool keeps all connections, and dials each server only once.
    */
   async #open(shard: number, group: GroupId, servers: readonly string[], pool: Connections): Promise<SharedConnection> {
-    const cluster = { clusterName: clusterNameOf(group), clusterId: this.#configuration?.known[group]?.clusterId };
+    const clusterId = this.#configuration?.known[group]?.clusterId;
     const attempts = servers.map((address) => () =>
-      pool.open({ address, ...cluster }).catch((error: Error) => {
+      pool.open({ address, clusterName: clusterNameOf(group), clusterId }).catch((error: Error) => {
         this.#failed(shard, group, address);
         return error;
       })

@@ -28,6 +28,7 @@ import { addressStaggerMs } from "../../ports/race.ts";
 import { askTimeoutMs, Connector, type Link, NotInClusterError } from "./connector.ts";
 import { type ClientSettings, type ClientWaiting, noticeMs, notifyWaiting, type WaitingReason } from "./options.ts";
 import { WrongAddresses } from "./wrong_addresses.ts";
+import { timeoutScanMs } from "./timeout_scanner.ts";
 import { statusRequest } from "../protocol.ts";
 import { AdaptiveTimeout, type KnownMembers, ServerList } from "./server_choice.ts";
 import { askStatus, readStatus } from "../status.ts";
@@ -101,6 +102,8 @@ export class LeaderLink {
   #tries = 0;
   /** When the member list was last requested, in monotonic milliseconds. */
   #refreshedMs = 0;
+  /** When {@link checkSilence} last ran, in monotonic milliseconds. */
+  #checkedMs = 0;
   #waitReason: Pick<ClientWaiting, "reason" | "server" | "detail">;
   /**
    * An earlier value of `#waitReason`, kept because it explains the wait better than the failures of later attempts do.
@@ -236,6 +239,8 @@ export class LeaderLink {
   #suspect(link: Link, silentMs: number, nowMs: number): void {
     const { server } = link.client;
     if (silentMs < this.#timeout.suspicionMs(nowMs) || link !== this.#current || server === undefined) return;
+    // A server that has just completed a handshake is alive, and probably holds the request until an election is over.
+    if (!link.isConfirmed && nowMs - link.openedMs < this.#settings.attemptTimeoutMs / 2) return;
     this.#asking ??= this.#askAnother(link, nameOf(server.nodeId), silentMs).finally(() => this.#asking = null);
   }
 
@@ -244,6 +249,9 @@ export class LeaderLink {
    * treated as if their replies were lost: they may have been executed.
    */
   checkSilence(nowMs: number): void {
+    // If this process is too busy to check on time, replies may be waiting unread.
+    const isOnTime = nowMs - this.#checkedMs < 2 * timeoutScanMs;
+    this.#checkedMs = nowMs;
     for (const link of this.links) {
       const { oldest } = link.inFlight;
       if (oldest === null) continue;
@@ -252,7 +260,7 @@ export class LeaderLink {
       if (receivedBytes > link.receivedBytes) Object.assign(link, { receivedBytes, lastBytesMs: nowMs });
       const silentMs = Math.min(lateMs, nowMs - Math.max(link.lastProgressMs, link.lastBytesMs));
       // Any server can answer a long-poll query, so a leader change does not matter.
-      if (oldest.kind !== "wait") this.#suspect(link, silentMs, nowMs);
+      if (oldest.kind !== "wait" && isOnTime) this.#suspect(link, silentMs, nowMs);
       const limitMs = this.#timeout.disconnectMs(nowMs, link.inFlightBytes);
       if (silentMs < limitMs && lateMs < silencesPerAnswer * limitMs) continue;
       this.setWaitReason("noReply", link.address, `no answer for ${Math.round(lateMs)} ms`);
