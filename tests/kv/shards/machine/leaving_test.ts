@@ -1,7 +1,10 @@
 /** A reassigned shard is served until it is frozen; see rule 10 of `kv/shards/machine/machine.ts`. */
 import { assertEquals } from "@std/assert";
-import type { ShardConfiguration } from "../../../../kv/shards/config.ts";
+import { type GroupCommand, groupCommandCodec } from "../../../../kv/shards/commands.ts";
+import { configurationToCbor, type ShardConfiguration } from "../../../../kv/shards/config.ts";
 import { unfinishedMovesOf } from "../../../../kv/shards/controller/configurations.ts";
+import { type CborValue, decodeCbor } from "../../../../raft/encoding/cbor.ts";
+import { FrameReader } from "../../../../raft/encoding/snapshot_frames.ts";
 import { configuration, Group, known, threeGroups, transfer } from "../some_groups.ts";
 
 const written = "x".repeat(100);
@@ -79,4 +82,20 @@ Deno.test("a leaving shard whose next owner is given up returns with all its wri
   one.run({ kind: "replace", shard: 1, frozenAt: 3, source: { group: 1, frozenAt: 2, since: 3 } });
   const { leaving, frozen, gaining } = one.machine.state;
   assertEquals([one.value(1), leaving.size + frozen.size + gaining.size], [`${written}y`, 0]);
+});
+
+Deno.test("the log entries and snapshot frames of leaving shards have the documented format", () => {
+  const next = configuration(2, 1, 2);
+  const entryOf = (command: GroupCommand): CborValue => decodeCbor(groupCommandCodec.encode(command));
+  assertEquals(entryOf({ kind: "configure", configuration: next, isGradual: true }), [27, configurationToCbor(next)]);
+  assertEquals(entryOf({ kind: "freeze", shard: 1, frozenAt: 2 }), [28, 1, 2]);
+  const { one, two } = threeGroups();
+  reassign([one, two], next, configuration(3, 1, 3));
+  const framesOf = (group: Group, kind: number): CborValue[] => {
+    const items: CborValue[] = [];
+    const frames = new FrameReader((item) => void items.push(item));
+    for (const bytes of group.bytes()) frames.push(bytes);
+    return items.filter((item) => Array.isArray(item) && item[0] === kind);
+  };
+  assertEquals([framesOf(one, 8), framesOf(two, 3)], [[[8, 1, 2, 2]], [[3, 1, [1, 2, 2], [[3, 3, true]]]]]);
 });
