@@ -7,7 +7,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import { clerkWatchWaitMs } from "../../../kv/limits.ts";
 import { type Cost, cpuMsOf, fail, LoadedCluster, measureCost, probe } from "../load.ts";
 import type { Findings } from "../report.ts";
-import { median } from "../shards_load.ts";
+import { median } from "../measure.ts";
 import type { Sizes } from "../sizes.ts";
 
 const watchCount = 1_000;
