@@ -84,10 +84,10 @@ const defaultAskTimeoutMs = 1_000;
  *
  * const dir = await Deno.makeTempDir();
  * const start = { listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" }, id: "n1" };
- * await using server = await KvServer.start({ ...start, clusterName: "shard-controller", dataDir: `${dir}/controller`
- * }); const controllers = [server.address]; await using one = await ShardServer.start({ ...start, group: 1,
- * controllers, dataDir: `${dir}/1` }); await using two = await ShardServer.start({ ...start, group: 2, controllers,
- * dataDir: `${dir}/2` });
+ * await using server = await KvServer.start({ ...start, clusterName: "shard-controller", dataDir: `${dir}/c` });
+ * const controllers = [server.address];
+ * await using one = await ShardServer.start({ ...start, group: 1, controllers, dataDir: `${dir}/1` });
+ * await using two = await ShardServer.start({ ...start, group: 2, controllers, dataDir: `${dir}/2` });
  *
  * await using controller = new ShardController(controllers, { shardCount: 8 });
  * await controller.join({ 1: [one.address] });
