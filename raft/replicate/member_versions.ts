@@ -3,7 +3,6 @@
  *
  * @module
  */
-import { systemAreaSince } from "../core/version.ts";
 import type { ClusterStatus, ServiceStatus } from "../service/status.ts";
 
 function runningVoters({ voters, members }: ClusterStatus): ServiceStatus[] {
@@ -23,11 +22,11 @@ export function hasMajority(cluster: ClusterStatus, version: number): boolean {
 /**
  * Returns the member id of another voter that can run commands on a state that requires the version `required`. It
  * prefers a voter whose program has that version, so that no migration is needed, and then the voter that has applied
- * the most entries.
+ * the most entries. `canMigrate` is whether the cluster version allows a migration.
  */
-export function successorIn(cluster: ClusterStatus, required: number, clusterVersion: number): string | undefined {
+export function successorIn(cluster: ClusterStatus, required: number, canMigrate: boolean): string | undefined {
   const canServe = (version: number): boolean =>
-    version === required || (version > required && clusterVersion >= systemAreaSince && hasMajority(cluster, version));
+    version === required || (version > required && canMigrate && hasMajority(cluster, version));
   return runningVoters(cluster)
     .filter((voter) => voter.id !== cluster.self && voter.figures.programProblem === undefined)
     .filter((voter) => canServe(versionOf(voter)))

@@ -104,7 +104,7 @@ export class ObjectMachine<State extends object>
    */
   get isPrepared(): boolean {
     const { program } = this;
-    if (!this.#isInitialized) return program.since === 0;
+    if (!this.#isInitialized) return !program.needsSystemArea;
     return requiredVersion(this.#system) === program.version && program.absentFields(this).length === 0 &&
       hasRecurring(this.#system, program);
   }

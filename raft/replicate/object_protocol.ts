@@ -57,7 +57,7 @@ export type ObjectCommand =
   | { readonly kind: "claim"; readonly job: Job }
   /** Runs a timer. */
   | { readonly kind: "fire"; readonly job: Job }
-  /** Records the outcome of an effect's attempt; `error` is null for a success. */
+  /** Records the outcome of an effect's attempt; `error` is null for a success. The result is the slot of its retry. */
   | { readonly kind: "settle"; readonly job: Job; readonly error: string | null }
   /** Removes some expired idempotency keys. */
   | { readonly kind: "forget" };

@@ -161,8 +161,8 @@ export class Program<State extends object> {
   readonly effects: Readonly<Record<string, ReplicatedEffect>>;
   readonly every: ReadonlyMap<string, number>;
   readonly version: number;
-  /** The cluster version that the program needs even if no call uses it. */
-  readonly since: number;
+  /** Whether the program needs the system area even if no call uses it. */
+  readonly needsSystemArea: boolean;
   readonly effectTimeoutMs: number;
   readonly retentionMs: number;
   readonly maxResultsBytes: number;
@@ -219,7 +219,12 @@ export class Program<State extends object> {
     for (const name of this.every.keys()) {
       if (!this.has(name)) throw invalid(`\`every\` names ${name}, which is neither a command nor an effect`);
     }
-    this.since = this.#steps.length > 0 ? jobHistorySince : version > 0 || this.every.size > 0 ? systemAreaSince : 0;
+    this.needsSystemArea = version > 0 || this.every.size > 0;
+  }
+
+  /** Returns the cluster version that this program needs for its jobs, and to migrate a state. */
+  sinceFor(system: SystemArea): number {
+    return this.#steps.length > 0 && system.number(versionCounter) < this.version ? jobHistorySince : systemAreaSince;
   }
 
   command(name: string): ReplicatedCommand<State> | undefined {
@@ -247,9 +252,10 @@ export class Program<State extends object> {
       return `the state has version ${stored}, but this node runs version ${this.version} of the program; deploy ` +
         `version ${stored} or later`;
     }
-    if (this.version > 0 && clusterVersion < this.since) {
-      const option = this.#steps.length > 0 ? "`migrations`" : "a `version`";
-      return `a program with ${option} requires cluster version ${this.since}; start all members with this release`;
+    const since = this.sinceFor(system);
+    if (this.version > 0 && clusterVersion < since) {
+      const option = since === jobHistorySince ? "`migrations`" : "a `version`";
+      return `a program with ${option} requires cluster version ${since}; start all members with this release`;
     }
     return stored < this.version && this.majority === "absent" ? this.lacksMajority : null;
   }

@@ -197,9 +197,12 @@ export async function replicate<
      * A command can call another command with `this.other(state)`. The calling command then needs an explicit return
      * type.
      */
-    readonly commands: ThisType<Commands> & Record<CommandName, unknown>;
+    readonly commands: ThisType<Commands> & { readonly [Name in CommandName]?: unknown };
     /** See {@link ProgramOptions.effects}. */
-    readonly effects?: (Effects & Record<EffectName, unknown>) | undefined;
+    readonly effects?:
+      | Effects
+      | (Record<string, CheckedEffect> & { readonly [Name in EffectName]?: unknown })
+      | undefined;
     /** See {@link ProgramOptions.every}. */
     readonly every?:
       | (Every & NoInfer<CheckedEvery<Every, Commands, Pick<Effects, EffectName & keyof Effects>>>)

@@ -13,7 +13,7 @@
  *
  * @module
  */
-import { jobHistorySince, systemAreaSince } from "../core/version.ts";
+import { jobHistorySince } from "../core/version.ts";
 import type { Service } from "../service/server/server.ts";
 import type { ClusterStatus } from "../service/status.ts";
 import type { FeedAnswer, FeedQuery } from "./feed/feed_protocol.ts";
@@ -59,10 +59,12 @@ export class Scheduler<State extends object> implements Disposable {
       clock: service.clock,
       claim: (job) => this.#claim(job),
       async settle(job, error) {
-        const isRecorded = await service.executeOwn({ kind: "settle", job, error }) !== null;
-        if (isRecorded || error !== null || service.node.clusterVersion < jobHistorySince) return;
-        // The attempt may have blocked this node until it was deposed. Any leader can remove the job.
-        await jobs.cancel(job.origin).catch(() => {});
+        const result = await service.executeOwn({ kind: "settle", job, error });
+        if (result === null && error === null && service.node.clusterVersion >= jobHistorySince) {
+          // The attempt may have blocked this node until it was deposed. Any leader can remove the job.
+          await jobs.cancel(job.origin).catch(() => {});
+        }
+        return { ...job, slot: slotIn(result) ?? job.slot };
       },
       onCapacity: () => this.#notify(),
     });
@@ -88,8 +90,15 @@ export class Scheduler<State extends object> implements Disposable {
 
   /** Stops the task, and aborts the running effects. */
   [Symbol.dispose](): void {
+    if (this.#leading !== null) this.#effects.reportShutdown();
     this.#isClosed = true;
     this.onStatus();
+  }
+
+  /** The cluster version that this task needs. */
+  get #since(): number {
+    const { program, system } = this.#machine;
+    return program.sinceFor(system);
   }
 
   #notify(): void {
@@ -131,12 +140,12 @@ export class Scheduler<State extends object> implements Disposable {
     const [machine, service] = [this.#machine, this.#service];
     const { appliedIndex, readableState: { log, currentTerm } } = service.node;
     if (log.termAt(appliedIndex) !== currentTerm) return catchUpMs;
-    const since = Math.max(systemAreaSince, machine.program.since);
-    if (service.node.clusterVersion < since) return await this.#upgradeCluster(signal);
+    if (service.node.clusterVersion < this.#since) return await this.#upgradeCluster(signal);
     if (!machine.isPrepared) return await this.#prepare(signal);
     const { system } = machine;
     const nowMs = service.clock.wallMs();
-    const effectMs = this.#effects.start(system, nowMs);
+    // Claimed timers go first. Otherwise an effect that crashes this node would get them parked.
+    const effectMs = timers.isClaiming(system, nowMs) ? nowMs : this.#effects.start(system, nowMs);
     const hasExpired = system.due(tables.expiries, nowMs - sweepDelayMs, 1).length > 0;
     const [timerMs] = await Promise.all([timers.run(system, nowMs), hasExpired && this.#execute({ kind: "forget" })]);
     return hasExpired ? 0 : Math.min(maxSleepMs, effectMs - nowMs, timerMs - nowMs);
@@ -155,9 +164,10 @@ export class Scheduler<State extends object> implements Disposable {
 
   /** Commits a claim. Resolves to the claimed job, or to null if no attempt may begin. */
   async #claim(job: Job): Promise<Job | null> {
-    const result = await this.#execute({ kind: "claim", job });
-    if (result?.kind !== "done") return null;
-    const claimed = jobAt(this.#machine.system, decodePlain(result.value) as string | undefined);
+    const slot = slotIn(await this.#execute({ kind: "claim", job }));
+    const stored = jobAt(this.#machine.system, slot);
+    // Before cluster version 8, the record loses its origin, on which the next run of recurring work depends.
+    const claimed = stored && { ...stored, origin: job.origin };
     if (claimed === null || job.unfinished === 0) return claimed;
     this.#machine.program.emit(
       "jobInterrupted",
@@ -175,8 +185,8 @@ export class Scheduler<State extends object> implements Disposable {
     const [machine, service] = [this.#machine, this.#service];
     const { program } = machine;
     if (machine.isInitialized) program.presumeDeletions(machine);
-    if (program.since === 0) return maxSleepMs;
-    const failure = await service.raiseVersion(program.since, 0);
+    if (!program.needsSystemArea) return maxSleepMs;
+    const failure = await service.raiseVersion(this.#since, 0);
     if (failure === null) return catchUpMs;
     if (failure !== "notUnderstood" || signal.aborted) return retryMs;
     const what = program.version > 0 ? "run a program with a `version`" : "start the work in `every`";
@@ -210,8 +220,13 @@ export class Scheduler<State extends object> implements Disposable {
    */
   #yield(cluster: ClusterStatus, signal: AbortSignal): boolean {
     const { node } = this.#service;
-    const successor = successorIn(cluster, requiredVersion(this.#machine.system), node.clusterVersion);
+    const successor = successorIn(cluster, requiredVersion(this.#machine.system), node.clusterVersion >= this.#since);
     if (successor !== undefined && !signal.aborted) node.transferLeadership(successor);
     return successor !== undefined;
   }
+}
+
+/** Returns the slot to which a claim or an outcome has moved its job, if it has. */
+function slotIn(result: ObjectResult | null): string | undefined {
+  return result?.kind === "done" ? decodePlain(result.value) as string | null ?? undefined : undefined;
 }

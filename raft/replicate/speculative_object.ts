@@ -41,7 +41,7 @@ import {
   type Stored,
   versionCounter,
 } from "./program.ts";
-import { findJob, type Job, migrationIndex, serialCounter } from "./job_record.ts";
+import { findJob, type Job, jobAt, migrationIndex, serialCounter } from "./job_record.ts";
 import type { JobChange } from "./jobs/listing.ts";
 import { hasRecurring, Schedule } from "./jobs/schedule.ts";
 import { manyEntries, maxEntries, type PlainState } from "./state/state.ts";
@@ -169,7 +169,7 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
    * null.
    */
   #bootstrap(changes: CborWriter): string | null {
-    if (this.#program.since === 0 || !this.#hasSystemArea) return null;
+    if (!this.#program.needsSystemArea || !this.#hasSystemArea) return null;
     const problem = this.#initialize(null, changes);
     if (problem === null && this.#program.version > 0) this.system.setNumber(versionCounter, this.#program.version);
     return problem;
@@ -334,16 +334,18 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
   #fire(job: Job, nowMs: number): ObjectResult {
     const [program, schedule] = [this.#program, this.#schedule];
     const isMigration = job.index === migrationIndex;
+    // Remove it first, so that it can schedule its successor even if the schedule is full.
+    schedule.remove(job);
     const result = isMigration
       ? this.#migrate([], program.stepAfter(this.system.number(versionCounter)), nowMs)
       : this.#execute(job.name, job.argument, nowMs, copies.dropped);
     if (result.kind === "done") {
-      schedule.finish(job, nowMs);
+      schedule.recur(job, nowMs);
       return done;
     }
     const { message } = result;
     if (job.periodMs === 0) schedule.fail(job, message, nowMs);
-    else schedule.finish(job, this.#refusal === undefined ? nowMs : nowMs + overrunPauseMs, message);
+    else schedule.recur(job, this.#refusal === undefined ? nowMs : nowMs + overrunPauseMs, message);
     const what = isMigration
       ? `A batch of the migration to version ${program.version}`
       : `The scheduled command ${job.name}`;
@@ -352,8 +354,15 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
 
   /** Records the outcome of an effect's attempt. A success counts even if a later attempt has begun. */
   #settle(job: Job, error: string | null, nowMs: number): ObjectResult {
-    if (error === null) this.#change({ kind: "cancel", id: job.origin }, nowMs);
-    else if (this.#schedule.has(job)) this.#schedule.fail(job, error, nowMs);
+    const [system, schedule] = [this.system, this.#schedule];
+    if (error !== null) {
+      return schedule.has(job) ? { kind: "done", value: encodeResult(schedule.fail(job, error, nowMs)) } : done;
+    }
+    // Before cluster version 8, a job that has moved cannot be found by its origin.
+    const stored = findJob(system, job.origin) ?? jobAt(system, system.get(job.index) ?? job.slot);
+    if (stored?.id !== job.id) return done;
+    schedule.remove(stored);
+    schedule.recur(job, nowMs);
     return done;
   }
 
@@ -362,7 +371,10 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
     if (job === null) return "missing";
     if (kind === "retry") this.#schedule.resume(job, nowMs);
     else if (job.index === migrationIndex) return "migration";
-    else this.#schedule.finish(job, nowMs);
+    else {
+      this.#schedule.remove(job);
+      this.#schedule.recur(job, nowMs);
+    }
     return "changed";
   }
 

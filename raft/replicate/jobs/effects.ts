@@ -40,8 +40,8 @@ export interface EffectRunnerOptions {
   readonly clock: Clock;
   /** Commits a claim. Resolves to the claimed job, or to null if no attempt may start. */
   readonly claim: (job: Job) => Promise<Job | null>;
-  /** Tries to record the outcome of an attempt; `error` is null for a success. */
-  readonly settle: (job: Job, error: string | null) => Promise<void>;
+  /** Tries to record the outcome of an attempt; `error` is null for a success. Resolves to the job, in its new slot. */
+  readonly settle: (job: Job, error: string | null) => Promise<Job>;
   /** Called when another effect may be able to start. */
   readonly onCapacity: () => void;
 }
@@ -50,8 +50,8 @@ export interface EffectRunnerOptions {
 export class EffectRunner {
   readonly #options: EffectRunnerOptions;
   readonly #inFlight = new Map<AbortController, Job>();
-  /** The slots of the jobs whose claim, attempt or outcome is in flight. */
-  readonly #busy = new Set<string>();
+  /** The jobs whose claim, attempt or outcome is in flight, by slot. */
+  readonly #busy = new Map<string, Job>();
 
   constructor(options: EffectRunnerOptions) {
     this.#options = options;
@@ -78,6 +78,11 @@ export class EffectRunner {
     for (const attempt of this.#inFlight.keys()) attempt.abort(reason);
   }
 
+  /** Records the running attempts as failed, so that an orderly shutdown does not count as a crash. */
+  reportShutdown(): void {
+    for (const job of this.#busy.values()) void this.#options.settle(job, "its node was shut down");
+  }
+
   async #run(due: Job): Promise<void> {
     const attempt = new AbortController();
     this.#inFlight.set(attempt, due);
@@ -102,9 +107,9 @@ export class EffectRunner {
     // An effect that learns of a failover may return without having done its work, so that is no success.
     if (signal.reason?.name === "AbortError") return;
     if (error !== null) program.emit("effectFailed", `The effect ${job.name} failed and will be retried: ${error}`);
-    await settle(job, error);
+    const moved = await settle(job, error);
     // Otherwise an effect that always outlasts its timeout would be repeated forever.
-    if (signal.aborted) void outcome.then((lateError) => lateError === null ? settle(job, null) : undefined);
+    if (signal.aborted) void outcome.then((lateError) => lateError === null ? settle(moved, null) : undefined);
   }
 
   /** Resolves to null if the effect has succeeded, and otherwise to the error. */
@@ -118,10 +123,10 @@ export class EffectRunner {
     }
   }
 
-  async #whileBusy<Result>({ slot }: Job, work: Promise<Result>): Promise<Result> {
-    this.#busy.add(slot);
+  async #whileBusy<Result>(job: Job, work: Promise<Result>): Promise<Result> {
+    this.#busy.set(job.slot, job);
     const result = await work;
-    this.#busy.delete(slot);
+    this.#busy.delete(job.slot);
     this.#options.onCapacity();
     return result;
   }

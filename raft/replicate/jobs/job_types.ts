@@ -44,7 +44,7 @@ export type CheckedCommand<State, Names extends string> = {
 /** The commands `Own`. Both records are needed for a compile error to point at the faulty command. */
 export type CheckedCommands<State, Own extends string, Names extends string> =
   & Record<string, CheckedCommand<State, Names>>
-  & Record<Own, CheckedCommand<State, Names>>;
+  & { readonly [Name in Own]?: CheckedCommand<State, Names> };
 
 /**
  * A `ReplicatedEffect` whose result does not take part in type inference. It can therefore call a command of the node
@@ -55,7 +55,9 @@ export type CheckedEffect = { effect(argument: unknown, context: EffectContext):
 /** The option `every`, in which a name must belong to a command or an effect that needs no argument. */
 export type CheckedEvery<Every, Commands, Effects> = {
   readonly [Name in keyof Every]: string extends Name ? number
-    : Name extends keyof Commands | keyof Effects
-      ? [] extends JobArgument<Name, Commands, Effects> ? number : "Recurring work cannot require an argument"
+    : Name extends keyof Commands | keyof Effects ? [] extends JobArgument<Name, Commands, Effects> ? number
+        // `null` and `never` are also used to mark a parameter as unused.
+      : JobArgument<Name, Commands, Effects> extends [null] ? number
+      : "Recurring work cannot require an argument"
     : "There is no command or effect of this name";
 };

@@ -41,7 +41,7 @@ import {
 } from "../job_record.ts";
 
 const thresholds = defineThresholds("schedule", {
-  /** Memory for failed jobs, in bytes. Beyond it, the oldest are dropped. */
+  /** Memory for failed jobs, in bytes. Beyond it, the oldest timers are dropped. */
   maxFailedBytes: { normal: 32 * 1024 * 1024, tiny: 2048 },
 });
 
@@ -184,7 +184,7 @@ export class Schedule {
     if (this.#requests.length > 0) this.#requests = [];
   }
 
-  /** Whether a job is still in its slot. The methods below that take a job require that. */
+  /** Whether a job is still in its slot. */
   has({ slot }: Job): boolean {
     return this.#system.get(slot) !== undefined;
   }
@@ -206,8 +206,11 @@ export class Schedule {
     return this.#backOff({ ...job, failures: failures + 1, attempts: attempts + 1, unfinished: unfinished + 1 }, nowMs);
   }
 
-  /** Records that an attempt has failed. Parks a timer, and schedules the next attempt of anything else. */
-  fail(job: Job, error: string, nowMs: number): void {
+  /**
+   * Records that an attempt has failed. Parks a timer, and schedules the next attempt of anything else. Returns the slot
+   * of that attempt, if there is one.
+   */
+  fail(job: Job, error: string, nowMs: number): string | null {
     // An attempt that was not claimed is counted now.
     const uncounted = job.unfinished === 0 && job.id === "" ? 1 : 0;
     const ended = {
@@ -217,9 +220,9 @@ export class Schedule {
       unfinished: 0,
       error,
     };
-    if (job.slot.startsWith(tables.effects) || job.index === migrationIndex) this.#backOff(ended, nowMs);
-    else if (this.hasHistory) this.park(ended, error, nowMs);
-    else this.#remove(job);
+    if (job.slot.startsWith(tables.effects) || job.index === migrationIndex) return this.#backOff(ended, nowMs);
+    if (this.hasHistory) this.park(ended, error, nowMs);
+    return null;
   }
 
   /** Postpones a job that this program cannot run. That is not an attempt. */
@@ -232,7 +235,10 @@ export class Schedule {
     this.#move({ ...job, unfinished: Math.min(job.unfinished, 1) }, nowMs);
   }
 
-  /** Keeps a job as failed, and drops the oldest failed jobs if there are too many. */
+  /**
+   * Keeps a job as failed. If there are too many, drops the oldest timers that have thrown. Any other job has never had
+   * an outcome, and such jobs are few, because each has cost several failovers.
+   */
   park(job: Job, error: string, nowMs: number): void {
     const system = this.#system;
     this.#move({ ...job, error }, nowMs, tables.failed);
@@ -241,19 +247,21 @@ export class Schedule {
     for (const [slot, record] of system.records(tables.failed)) {
       if (excessBytes <= 0) break;
       const oldest = decodeJob(slot, record);
-      if (oldest.periodMs > 0 || oldest.index === migrationIndex) continue;
+      if (oldest.unfinished > 0) continue;
       dropped.push(oldest);
       excessBytes -= record.length;
     }
-    for (const oldest of dropped) this.#remove(oldest);
+    for (const oldest of dropped) this.remove(oldest);
   }
 
-  /**
-   * Removes a job, unless its own command has done that. If the job recurs, schedules its first run after `afterMs`.
-   */
-  finish(job: Job, afterMs: number, error = ""): void {
-    if (this.has(job)) this.#remove(job);
-    const { name, argument, index, periodMs, origin } = job;
+  /** Removes a job that is in its slot. */
+  remove(job: Job): void {
+    this.#system.write(job.slot, null);
+    this.#link(job, null, -1);
+  }
+
+  /** If a job that was removed recurs, schedules its first run after `afterMs`. */
+  recur({ name, argument, index, periodMs, origin }: Job, afterMs: number, error = ""): void {
     if (periodMs === 0) return;
     const missed = Math.max(0, Math.floor((afterMs - timeOf(origin)) / periodMs));
     // Before cluster version 8, a missed period starts a new phase.
@@ -272,7 +280,7 @@ export class Schedule {
     const { every } = this.#program;
     for (const [, slot] of [...this.#system.records(tables.recurring)]) {
       const job = jobAt(this.#system, slot);
-      if (job !== null && every.get(job.name) !== job.periodMs) this.#remove(job);
+      if (job !== null && every.get(job.name) !== job.periodMs) this.remove(job);
     }
     for (const [name, periodMs] of every) {
       const index = recurringIndex(name);
@@ -291,10 +299,10 @@ export class Schedule {
     return this.#move(job, nowMs + backoffMs(job) * (job.id === "" ? 1 : 1 - this.#random.next() / 4));
   }
 
-  /** Replaces the record in `job.slot` with `job`, in a new slot. */
+  /** Stores `job` in a new slot, and removes the record in `job.slot` if there is one. */
   #move(job: Job, dueMs: number, table?: Table): string {
     const stored = jobAt(this.#system, job.slot);
-    if (stored !== null) this.#remove(stored);
+    if (stored !== null) this.remove(stored);
     return this.#put(job, dueMs, table);
   }
 
@@ -319,12 +327,7 @@ export class Schedule {
 
   #removeAt(index: string): void {
     const job = jobAt(this.#system, this.#system.get(index));
-    if (job !== null) this.#remove(job);
-  }
-
-  #remove(job: Job): void {
-    this.#system.write(job.slot, null);
-    this.#link(job, null, -1);
+    if (job !== null) this.remove(job);
   }
 
   /** Writes or deletes the records that refer to a job. */

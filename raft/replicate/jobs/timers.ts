@@ -15,7 +15,7 @@ import { type Clock, sleep } from "../../ports/clock.ts";
 import { defineThresholds } from "../../ports/thresholds.ts";
 import type { Tell } from "../../monitoring/events.ts";
 import { type SystemArea, tables } from "../system_area.ts";
-import { decodeJob, type Job, serialCounter } from "../job_record.ts";
+import { decodeJob, type Job, jobAt, serialCounter } from "../job_record.ts";
 import { timeOf } from "../../service/records.ts";
 
 const thresholds = defineThresholds("scheduler", {
@@ -72,6 +72,12 @@ export class TimerRunner {
     }
     await Promise.all(fired);
     return firstSlot === undefined ? Infinity : timeOf(firstSlot);
+  }
+
+  /** Whether the next round claims its timers. */
+  isClaiming(system: SystemArea, nowMs: number): boolean {
+    const job = jobAt(system, system.due(tables.timers, nowMs, 1)[0]);
+    return job !== null && this.#isSuspect(job);
   }
 
   #isSuspect({ slot, unfinished }: Job): boolean {

@@ -60,10 +60,10 @@ class Shops extends AppCluster<Shop, typeof commands> {
   }
 }
 
-function test(name: string, body: (shops: Shops) => Promise<void>): void {
+function test(name: string, body: (shops: Shops) => Promise<void>, size = 3): void {
   Deno.test(`program: ${name}`, async () => {
     using simulation = new Simulation({ seed: name });
-    await simulation.run(() => body(new Shops(simulation, first)));
+    await simulation.run(() => body(new Shops(simulation, { ...first, size })));
   });
 }
 
@@ -194,6 +194,32 @@ test("a minority does not migrate, even if it leads", async (shops) => {
   assertEquals([shops.hasEvent("stateUpgrading"), shops.hasEvent("programBlocked")], [false, false]);
   await shops.deploy(second, ["n2"]);
   assertEquals(await shops.server("n1").call.sell(), 500);
+});
+
+test("half of the voters do not migrate", async (shops) => {
+  await shops.deploy(first);
+  await shops.server("n1").call.sell();
+  // Only n1 and n2 have the newest entry among the nodes that run afterwards.
+  await shops.stop("n4");
+  await shops.server("n1").call.sell();
+  await shops.stop("n3");
+  await shops.deploy(second, ["n1", "n2"]);
+  await shops.deploy(first, ["n4"]);
+  assertEquals([await shops.server("n1").call.sell(), shops.leader()], [4, "n4"]);
+}, 4);
+
+test("`migrations` need cluster version 8 only if there is something to migrate", async (shops) => {
+  await shops.deploy({ ...first, version: 1 }, shops.ids, 7);
+  await shops.state();
+  await shops.stopAll();
+  await shops.deploy({ ...first, version: 1, migrations: { 1() {} } }, ["n1", "n2"]);
+  assertEquals(await shops.server("n1").call.sell(), 2);
+  // Neither node can migrate while n3 is down, so they do not pass the leadership back and forth.
+  await shops.deploy({ ...first, version: 2, migrations: { 2() {} } }, ["n1", "n2"]);
+  await assertRejects(() => shops.server("n1").call.sell(undefined, { timeoutMs: 3000 }), CallError, "version 8");
+  const { term } = shops.server("n1").status();
+  await shops.simulation.sleep(10_000);
+  assertEquals(shops.server("n1").status().term, term);
 });
 
 /** Version 1 converts five prices, one in each batch. Version 2 adds them up. */

@@ -159,6 +159,13 @@ const programs = {
       replicate<Todos, Record<"tick", ReplicatedCommand<Todos>>>({ ...options, effects: { mail }, every: { mail: 1 } }),
       replicate({ ...options, commands: { tick: (_state, _, context) => context.after(0, "any") }, every: names }),
       replicate({ ...node, state, commands: {}, effects: undefined, every: undefined }),
+      replicate({
+        ...node,
+        state,
+        commands: { tick(_state, _: null) {}, tock(_state, _: never) {}, ...names.debug ? { reset() {} } : {} },
+        effects: names.mail ? { mail } : {},
+        every: { tick: 1, tock: 1 },
+      }),
     ];
   },
 

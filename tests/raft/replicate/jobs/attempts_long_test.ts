@@ -1,15 +1,16 @@
 /** Jobs that crash, block or outlive their leader, and timers under load. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import type { EffectContext, ReplicatedContext } from "../../../../raft/replicate/replicate.ts";
+import { setThresholds } from "../../../support/thresholds.ts";
 import { commands, type Diaries, type Diary, test } from "./diaries.ts";
 
-/** Starts all nodes. `program` gets a function that kills its node, which is restarted after 100 ms. */
-function supervise(cluster: Diaries, program: (crash: () => void) => object): Promise<unknown> {
+/** Starts all nodes. `program` gets a function that kills its node, which is then restarted. */
+function supervise(cluster: Diaries, program: (crash: () => void) => object, restartMs = 100): Promise<unknown> {
   const start = (id: string): Promise<unknown> =>
     cluster.start(id, {
       program: program(() => {
         cluster.kill(id);
-        cluster.simulation.clock.after(100, () => void start(id));
+        cluster.simulation.clock.after(restartMs, () => void start(id));
       }),
     });
   return Promise.all(cluster.ids.map(start));
@@ -31,22 +32,76 @@ test("a timer that crashes its node is named and parked, and its neighbours run"
   const [job, ...others] = await cluster.jobs();
   assertEquals([job?.name, job?.state, job?.attempts, others, crashesMs.length], ["bomb", "failed", 3, [], 4]);
   assertMatch(job?.error ?? "", /3 attempts in a row did not finish/);
+  await cluster.stopAll();
+  await cluster.startAll({ commands: { ...commands, bomb: commands.note } as typeof commands });
+  await cluster.server("n1").jobs.retry(job?.id ?? "");
+  await cluster.simulation.sleep(500);
+  assertEquals([await cluster.notes(), await cluster.jobs()], [["before", "after", "tick"], []]);
 });
 
 test("an effect that crashes its node is parked, but not a long effect beside it", {
   effectTimeoutMs: 600_000,
 }, async (cluster) => {
   const attempts: number[] = [];
+  let exports = 0;
   await supervise(cluster, (crash) => ({
     effects: {
       bomb: (_: unknown, { attempt }: EffectContext) => (attempts.push(attempt), crash()),
-      export: () => cluster.simulation.sleep(150_000),
+      export: () => (exports++, cluster.simulation.sleep(150_000)),
     },
   }));
   await cluster.run(({ after }) => [after(0, "export"), after(500, "bomb")]);
   await cluster.simulation.sleep(420_000);
-  assertEquals(attempts, [1, 2, 3, 4, 5, 6, 7, 8]);
+  // From its fourth attempt on, each of the two runs alone.
+  assertEquals([attempts, exports], [[1, 2, 3, 4, 5, 6, 7, 8], 4]);
   assertEquals((await cluster.jobs()).map(({ name, state }) => [name, state]), [["bomb", "failed"]]);
+});
+
+test("an effect that crashes its node gets no overdue timer parked", { size: 1 }, async (cluster) => {
+  await supervise(cluster, (crash) => ({ effects: { bomb: crash } }), 5000);
+  await cluster.run(({ after }) => [after(500, "bomb"), after(1000, "note")]);
+  await cluster.simulation.sleep(40_000);
+  await cluster.until("the restart", () => cluster.leader() !== null);
+  assertEquals([await cluster.notes(), cluster.figure("failedJobs")], [["tick"], undefined]);
+});
+
+test("a parked recurring job outlasts any number of failed timers, and so does a parked effect", {
+  size: 1,
+  every: { beat: 1000 },
+}, async (cluster) => {
+  using _tiny = setThresholds({ "schedule.maxFailedBytes": 2048 });
+  await supervise(cluster, (crash) => ({ commands: { ...commands, beat: crash }, effects: { bomb: crash } }));
+  await cluster.run(({ after }) => after(500, "bomb"));
+  await cluster.simulation.sleep(270_000);
+  await cluster.run(({ after }) => Array.from({ length: 40 }, () => after(0, "fail")));
+  await cluster.simulation.sleep(500);
+  const jobs = (await cluster.jobs()).map(({ name, state }) => `${name} ${state}`);
+  assertEquals([jobs.slice(0, 3), jobs.length < 20], [["beat failed", "bomb failed", "fail failed"], true]);
+});
+
+test("orderly restarts get no long effect parked", {}, async (cluster) => {
+  const attempts: number[] = [];
+  const options = {
+    effects: { export: (_: unknown, { attempt }: EffectContext) => new Promise(() => attempts.push(attempt)) },
+  };
+  await cluster.startAll(options);
+  await cluster.run(({ after }) => after(0, "export"));
+  const [{ id } = { id: "" }] = await cluster.jobs();
+  for (let restarts = 0; restarts < 10; restarts++) {
+    await cluster.until("the attempt", () => attempts.length > restarts);
+    const leader = cluster.leader() ?? "";
+    await cluster.stop(leader);
+    await cluster.start(leader, options);
+    assertEquals((await cluster.jobs()).map(({ error }) => error), ["its node was shut down"]);
+    if (restarts > 0) await cluster.server("n1").jobs.retry(id); // skips the backoff
+  }
+  assertEquals(cluster.events.filter((event) => event.startsWith("jobInterrupted")), []);
+});
+
+test("an effect that keeps throwing is never parked", { size: 1, every: { poll: 200 } }, async (cluster) => {
+  let attempts = 0;
+  await cluster.startAll({ effects: { poll: () => Promise.reject(new Error(`attempt ${++attempts}`)) } });
+  await cluster.until("many attempts", () => attempts > 12, 5000);
 });
 
 test("a paused leader does not start an effect that the next leader has cancelled", {}, async (cluster) => {

@@ -22,10 +22,13 @@ export const commands = {
 };
 const scripts: ((context: ReplicatedContext) => void)[] = [];
 
+/** A program, and the number of its nodes. */
+type Options = ProgramOptions<Diary> & { readonly size?: number };
+
 export class Diaries extends AppCluster<Diary, typeof commands> {
   readonly events: string[];
 
-  constructor(simulation: Simulation, program: ProgramOptions<Diary>) {
+  constructor(simulation: Simulation, program: Options) {
     const events: string[] = [];
     super(simulation, {
       state: () => ({ notes: [] }),
@@ -65,7 +68,7 @@ export class Diaries extends AppCluster<Diary, typeof commands> {
 }
 
 /** Defines a test on a cluster that has not been started. */
-export function test(name: string, program: ProgramOptions<Diary>, body: (cluster: Diaries) => Promise<void>): void {
+export function test(name: string, program: Options, body: (cluster: Diaries) => Promise<void>): void {
   Deno.test(`schedule: ${name}`, async () => {
     using simulation = new Simulation({ seed: name });
     await simulation.run(() => body(new Diaries(simulation, program)));

@@ -10,6 +10,12 @@ import { Schedule } from "../../../../raft/replicate/jobs/schedule.ts";
 import { SystemArea, tables } from "../../../../raft/replicate/system_area.ts";
 import { commands, type Diary, test } from "./diaries.ts";
 import { jobAt } from "../../../../raft/replicate/job_record.ts";
+import { currentVersion } from "../../../../raft/core/version.ts";
+import { CborWriter } from "../../../../raft/encoding/cbor_writer.ts";
+import { EffectRunner } from "../../../../raft/replicate/jobs/effects.ts";
+import { ObjectMachine } from "../../../../raft/replicate/object_machine.ts";
+import { encodedUndefined } from "../../../../raft/replicate/object_protocol.ts";
+import { Simulation } from "../../../../raft/testing/mod.ts";
 import { setThresholds } from "../../../support/thresholds.ts";
 
 test("timers run in order and never early, and can be replaced or cancelled by key", {}, async (cluster) => {
@@ -44,7 +50,7 @@ Deno.test("schedule: a timer that has run or was cancelled leaves no record of i
   assertEquals(system.count(tables.timerKeys), 1);
   const job = jobAt(system, system.due(tables.timers, 0, 1)[0]);
   assert(job !== null);
-  schedule.finish(job, 0);
+  schedule.remove(job);
   assertEquals([system.count(tables.timers), system.count(tables.timerKeys)], [0, 0]);
 });
 
@@ -130,6 +136,64 @@ test("recurring work keeps its phase through retries, and each run has its own i
   const firsts = runs.filter(({ attempt }) => attempt === 1);
   assertEquals(firsts.map(({ atMs }) => Math.round((atMs - (runs[0]?.atMs ?? 0)) / 500)), [0, 12, 24]);
   assertEquals([new Set(firsts.map(({ id }) => id)).size, new Set(runs.map(({ id }) => id)).size], [3, 3]);
+});
+
+test("at cluster version 7, a recurring effect keeps its period", {}, async (cluster) => {
+  let runs = 0;
+  await cluster.startAll({ version: 7, effects: { poll: () => ++runs }, every: { poll: 200 } });
+  await cluster.until("the first run", () => runs > 0);
+  await cluster.simulation.sleep(2100);
+  assertEquals(runs, 11);
+});
+
+test("at cluster version 7, a success counts after a timeout", { effectTimeoutMs: 100 }, async (cluster) => {
+  const ids: string[] = [];
+  const mail = (_: unknown, { id }: EffectContext) => cluster.simulation.sleep(ids.push(id) && 400);
+  await cluster.startAll({ version: 7, effects: { mail } });
+  await cluster.run(({ after }) => after(0, "mail"));
+  await cluster.simulation.sleep(2000);
+  assertEquals([ids.length, cluster.figure("effects")], [1, undefined]);
+  // Here the next attempt has always begun before the previous one succeeds.
+  await cluster.stopAll();
+  await cluster.startAll({ version: 7, effects: { mail }, every: { mail: 100 } });
+  await cluster.until("later runs", () => new Set(ids).size > 3, 5000);
+});
+
+Deno.test("schedule: a timer can schedule its successor when the schedule is full", () => {
+  const next = (_: Diary, __: unknown, { after }: ReplicatedContext): void => after(0, "next");
+  const copy = new ObjectMachine<Diary>({ notes: [] }, { next }).running(false);
+  const [context, changes] = [{ clusterTimeMs: 0, clusterVersion: currentVersion }, new CborWriter()];
+  copy.prepare(context, changes);
+  const call = { kind: "call", name: "next", argument: encodedUndefined } as const;
+  copy.run(call, context, changes);
+  const { system } = copy;
+  const count = system.count.bind(system);
+  system.count = (table) => count(table) + (table === tables.timers ? 999_999 : 0);
+  const job = jobAt(system, system.due(tables.timers, 0, 1)[0]);
+  assert(job !== null);
+  const kinds = [call, { kind: "fire", job } as const].map((command) => copy.run(command, context, changes).kind);
+  assertEquals(kinds, ["wrong", "done"]);
+});
+
+Deno.test("schedule: an effect does not start if its leader was deposed during its claim", async () => {
+  using simulation = new Simulation({ seed: 1 });
+  let starts = 0;
+  const program = { has: () => true, effect: () => () => {}, every: new Map([["mail", 1]]) };
+  const system = new SystemArea();
+  new Schedule(system, program, { next: () => 0 }).declareRecurring(0);
+  const runner = new EffectRunner({
+    program: { effects: { mail: () => ++starts }, effectTimeoutMs: 100, emit() {} },
+    clock: simulation.clock,
+    claim: (job) => Promise.resolve(job),
+    settle: (job) => Promise.resolve(job),
+    onCapacity() {},
+  });
+  for (const isDeposed of [true, false]) {
+    runner.start(system, 1);
+    if (isDeposed) runner.abort();
+    await simulation.run(() => simulation.sleep(10));
+    assertEquals(starts, isDeposed ? 0 : 1);
+  }
 });
 
 test("a timer is postponed while its command is unknown, and blocks no other timer", {}, async (cluster) => {
