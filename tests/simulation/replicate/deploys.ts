@@ -119,7 +119,9 @@ class DeploysScenario implements Scenario {
     await using client = cluster.client();
     const working = this.#work(client);
     if (!isUpgrade) this.#spawn(client.call.drop(undefined, { timeoutMs: patientMs }));
-    for (; this.#edition < lastEdition; this.#edition += random.pick([1, 1, 2])) {
+    // A deploy to all nodes at once needs a migration that the rolling deploys have left for it.
+    const isAtOnce = random.chance(0.5);
+    for (; this.#edition < (isAtOnce ? lastEdition - 1 : lastEdition); this.#edition += random.pick([1, 1, 2])) {
       for (const id of cluster.ids) {
         await this.simulation.sleep(random.between(0, 300));
         if (random.chance(0.3)) await this.#fault();
@@ -128,7 +130,8 @@ class DeploysScenario implements Scenario {
         }
       }
     }
-    if (random.chance(0.4)) await this.#deployAtOnce();
+    if (isAtOnce) await this.#deployAtOnce();
+    if (isAtOnce && cluster.ids.length > 1) await this.#deployCanary();
     // Until a call has been answered, the cluster may have no state, and therefore nothing to migrate.
     if (this.answered > 0 && random.chance(0.3)) await this.#deployBrokenMigration();
     // The newest edition is on a majority, and the third node may be outdated.
@@ -227,9 +230,24 @@ class DeploysScenario implements Scenario {
   async #deployAtOnce(): Promise<void> {
     await this.#cluster.stopAll();
     await Promise.all(this.names.map((id) => this.#start(id, lastEdition)));
+    // With a slow disk, a follower applies the migration well after the leader has answered.
+    const { disk } = this.simulation.process(this.#random.pick(this.names));
+    const { profile } = disk;
+    if (this.names.length > 1) disk.profile = { ...profile, sync: { ...profile.sync, minMs: 600, maxMs: 900 } };
     const apps = [...this.#cluster.servers.values()];
     for (const form of await Promise.all(apps.map((app) => app.read(formOf, { timeoutMs: patientMs })))) {
       if (form !== versionOf(lastEdition)) this.#fail("linearizability", `the newest edition has read form ${form}`);
+    }
+    disk.profile = profile;
+  }
+
+  /** Deploys a new version to one node, and restarts the leader so that this node gets elected. It must not migrate. */
+  async #deployCanary(): Promise<void> {
+    await this.#deploy("n1", lastEdition + 1);
+    for (let restarts = 0; restarts < 3; restarts++) {
+      await this.simulation.sleep(500);
+      const leader = this.#cluster.leader() ?? "n1";
+      if (leader !== "n1") await this.#deploy(leader, lastEdition);
     }
   }
 

@@ -74,7 +74,9 @@ export class BadJobs {
   /** The body of a bad job on node `id`. */
   misbehave(misdeed: Misdeed, id: string): Promise<void> | undefined {
     if (this.#isFixed) return undefined;
-    this.#runs++;
+    if (++this.#runs > maxRuns[misdeed]) {
+      this.#options.simulation.scheduler.fail(new Violation("liveness", `${misdeed} for the ${this.#runs}th time`));
+    }
     if (misdeed === "effect blocks") return this.#options.pause(id, 1_200);
     if (misdeed === "effect hangs") return this.#runs <= 2 ? new Promise(() => {}) : undefined;
     this.#options.crash(id);
@@ -93,7 +95,7 @@ export class BadJobs {
     for (const endMs = simulation.nowMs + limitMs;; await simulation.sleep(200)) {
       await client.call.drop(undefined, limits).catch(fail);
       const job = await this.#find(misdeed).catch(fail);
-      if (this.#runs > maxRuns[misdeed] || simulation.nowMs > endMs) fail(`it is ${job?.state ?? "gone"}`);
+      if (simulation.nowMs > endMs) fail(`it is ${job?.state ?? "gone"}`);
       if (job === undefined && this.#isOver(misdeed)) return;
       if (job?.state === "failed") {
         this.#isFixed = true;
