@@ -1,11 +1,13 @@
 import { assert, assertEquals } from "@std/assert";
 import { ConnectTable } from "../../../kv/state/open_kv/table.ts";
 import { ExpiryTable } from "../../../kv/state/expiries.ts";
+import { IdempotencyTable } from "../../../kv/state/idempotency.ts";
 import { LeaseTable } from "../../../kv/state/leases.ts";
 import { LockTable } from "../../../kv/state/locks.ts";
 import { type Outcome, Store, type WriteFailure } from "../../../kv/state/store.ts";
 import { execute } from "../../../kv/operations/mod.ts";
-import type { Comparison, KeyWrite, Transaction } from "../../../kv/operations/transaction.ts";
+import type { KeyWrite } from "../../../kv/operations/steps.ts";
+import type { Comparison, Transaction } from "../../../kv/operations/transaction.ts";
 import type { Value } from "../../../kv/values.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
 
@@ -17,6 +19,7 @@ function transactOn(store: Store, transaction: Transaction): Outcome {
     expiries: new ExpiryTable(),
     locks: new LockTable(),
     table: new ConnectTable(),
+    idempotency: new IdempotencyTable(),
   };
   return execute(state, transaction, { sequence: 1, clusterTimeMs: 0 });
 }

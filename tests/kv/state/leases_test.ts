@@ -1,7 +1,7 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import type { Outcome } from "../../../kv/state/store.ts";
 import type { Operation } from "../../../kv/operations/mod.ts";
-import type { KeyWrite } from "../../../kv/operations/transaction.ts";
+import type { KeyWrite } from "../../../kv/operations/steps.ts";
 import { KvMachine, type KvMachineOptions } from "../../../kv/machine/machine.ts";
 import { ShapeError } from "../../../raft/encoding/fields.ts";
 import { realClock } from "../../../raft/ports/clock.ts";

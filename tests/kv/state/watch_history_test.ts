@@ -6,7 +6,7 @@ import {
   type WatchReading,
 } from "../../../kv/state/watches.ts";
 import type { Operation } from "../../../kv/operations/mod.ts";
-import type { KeyWrite } from "../../../kv/operations/transaction.ts";
+import type { KeyWrite } from "../../../kv/operations/steps.ts";
 import { KvMachine } from "../../../kv/machine/machine.ts";
 import { measure } from "../../../kv/values.ts";
 import { SeededRandom } from "../../../raft/testing/mod.ts";

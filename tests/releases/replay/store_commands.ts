@@ -4,7 +4,8 @@
  * @module
  */
 import type { Operation } from "../../../kv/operations/mod.ts";
-import type { Comparison, KeyWrite } from "../../../kv/operations/transaction.ts";
+import type { KeyWrite } from "../../../kv/operations/steps.ts";
+import type { Comparison } from "../../../kv/operations/transaction.ts";
 import { encodeV8Number } from "../../../kv/state/open_kv/table.ts";
 import type { Outcome } from "../../../kv/state/store.ts";
 import type { Value } from "../../../kv/values.ts";

@@ -4,7 +4,7 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import type { Outcome } from "../../../kv/state/store.ts";
 import type { Operation } from "../../../kv/operations/mod.ts";
-import type { KeyWrite } from "../../../kv/operations/transaction.ts";
+import type { KeyWrite } from "../../../kv/operations/steps.ts";
 import { KvMachine } from "../../../kv/machine/machine.ts";
 import { LeaseTruth } from "./lease_truth.ts";
 

@@ -41,6 +41,7 @@ class ShardRun {
   readonly operators: ShardOperators;
   readonly nemesis: ShardNemesis;
   readonly surveys: ShardSurveys;
+  readonly #hasKeyedClients: boolean;
 
   constructor(seed: number, options: RunOptions) {
     this.simulation = new Simulation({ seed: `shards ${seed}`, record: options.record === true });
@@ -51,6 +52,7 @@ class ShardRun {
     const random = this.simulation.random.stream("plan");
     this.plan = focus === undefined ? drawShardPlan(random, chaosMs) : drawFocusedShardPlan(random, chaosMs, focus);
     const { simulation, plan } = this;
+    this.#hasKeyedClients = focus === undefined && random.chance(0.5);
     this.world = new ShardedWorld(simulation, {
       ...plan,
       onStopped: (name, reason) => {
@@ -75,6 +77,7 @@ class ShardRun {
       { length: plan.clients },
       (_, at) => clients.run(`client ${at}`, at < plan.readers, () => isOver),
     );
+    if (this.#hasKeyedClients) running.push(clients.runKeyed(() => isOver));
     // Two uncoordinated operators.
     const operating = Promise.all([
       operators.operate(() => isHealed),
@@ -105,7 +108,7 @@ class ShardRun {
     await controller.settled(number, { timeoutMs: maxStepMs });
     await simulation.sleep(1_000);
     isOver = true;
-    await inOneStep(simulation, "the clients' last calls", Promise.all(running), 2 * plan.thinkMs);
+    await inOneStep(simulation, "the clients' last calls", Promise.all(running), 2 * plan.thinkMs + plan.changeMs);
     this.#checkOwners(shards);
     await this.#checkReplicas();
     const problem = await clients.findProblem(maxStepMs);

@@ -31,6 +31,11 @@ function isPutTo(key: string): boolean {
   return Number(key.at(-1)) % 2 === 1;
 }
 
+function codeOf(error: unknown): string {
+  if (error instanceof ClerkError) return error.code;
+  throw error;
+}
+
 export class ShardClients {
   /** The history of all calls. */
   readonly recorder: HistoryRecorder;
@@ -82,6 +87,44 @@ export class ShardClients {
         if (!(error instanceof ClerkError)) throw error;
       }
     }
+  }
+
+  /**
+   * Appends with idempotency keys until `isOver` returns true. Several clients send copies of each request, at the same
+   * time or much later, and the copies together count as one call.
+   */
+  async runKeyed(isOver: () => boolean): Promise<void> {
+    const random = this.#simulation.random.stream("keyed client");
+    const clerks = [300, 1_000, 4_000].map((timeoutMs) => this.#world.clerk(timeoutMs));
+    const { changeMs, thinkMs } = this.#plan;
+    while (!isOver()) {
+      const delaysMs = clerks.map(() => random.pick([0, thinkMs, changeMs]) * random.next());
+      await this.#appendOnce(clerks, delaysMs, this.#key(random), random.chance(0.3));
+    }
+  }
+
+  async #appendOnce(clerks: ShardClerk[], delaysMs: number[], key: string, reusesKey: boolean): Promise<void> {
+    const token = this.ledger.begin(key, "append");
+    const value = this.ledger.value(token, this.#plan.paddingBytes);
+    this.#writtenBytes += value.length;
+    const call = this.recorder.begin({ f: "append", key, value });
+    const options = { idempotencyKey: token };
+    const copies = await Promise.all(clerks.map(async (clerk, at) => {
+      await this.#simulation.sleep(delaysMs[at] ?? 0);
+      return await clerk.txn({ then: [{ kind: "append", key, value }] }, options).then(JSON.stringify, codeOf);
+    }));
+    const results = new Set(copies.filter((copy) => copy.startsWith("{")));
+    const outcome = results.size > 0 ? "done" : copies.includes("unknown") ? "unknown" : "notDone";
+    call[({ done: "ok", unknown: "info", notDone: "fail" } as const)[outcome]]();
+    this.ledger.end(token, outcome);
+    this.#note(`keyed append ${key} ${token}: ${copies}`);
+    // Another key is probably in another shard.
+    const other = reusesKey && outcome === "done" ? await clerks[0]?.delete(token, options).catch(codeOf) : undefined;
+    if (this.#endangered.size > 0 || this.isForfeited(null)) return;
+    if (results.size > 1 || copies.includes("idempotencyKeyReused")) {
+      throw new Violation("exactly-once", `the copies of append ${key} ${token} got ${copies}`);
+    }
+    if (typeof other === "boolean") throw new Violation("exactly-once", `the key of ${token} served another request`);
   }
 
   /** Makes calls for `durationMs` with a client whose configuration may be stale. Every reply must still be correct. */
