@@ -111,7 +111,7 @@ Deno.test("live page: a member's statistics and problems are formatted for displ
   });
   assertEquals([up("n1"), down("n1")].map(problemOf), ["", "connection refused"]);
   assertMatch(problemOf(up("n1", { isDiskFull: true })), /^The disk is full/);
-  assertEquals(problemOf(up("n1", { notReady: "the disk hangs" })), "Not ready: the disk hangs");
+  assertEquals(problemOf(up("n1", { leader: "n2", notReady: "the disk hangs" })), "Not ready: the disk hangs");
   assertMatch(problemOf(up("n1", { state: "failed" })), /has failed; see its log for the reason/);
   assertEquals([up("n1"), down("n1"), up("n1", { state: "failed" })].map((member) => frameOf(member).power), [
     "on",
