@@ -36,8 +36,8 @@ export type Action =
   | { readonly kind: "serveAfter"; readonly delayMs: number }
   /** Executes the request, but sends this refusal instead of the result. */
   | { readonly kind: "serveAndRefuse"; readonly reply: Refusal }
-  /** Sends this reply without executing the request. */
-  | { readonly kind: "refuse"; readonly reply: Refusal }
+  /** Sends this reply without executing the request, at once or after a delay. */
+  | { readonly kind: "refuse"; readonly reply: Refusal; readonly delayMs?: number }
   /** Sends this answer to a long-polling query, without executing the query. */
   | { readonly kind: "answer"; readonly answer: KvAnswer }
   /** Sends this invalid reply without executing the request. */
@@ -215,7 +215,8 @@ export class FakeCluster implements AsyncDisposable {
         serve(() => {});
         return respond(refusalReply(action.reply));
       case "refuse":
-        return respond(refusalReply(action.reply));
+        if (action.delayMs === undefined) return respond(refusalReply(action.reply));
+        return void this.clock.after(action.delayMs, () => respond(refusalReply(action.reply)));
       case "answer":
         return respond(itemReply(action.answer, answerShape));
       case "replyRaw":

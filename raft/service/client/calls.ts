@@ -119,6 +119,8 @@ export class Batch implements Linked<Batch> {
   isInFlight = false;
   /** When the batch was last sent, in monotonic milliseconds. */
   sentAtMs = 0;
+  /** The latency of the client's latest answer at that time, in milliseconds. */
+  priorLatencyMs = 0;
   /** How long the server may hold a long-poll query, in milliseconds. */
   waitMs = 0;
   /** The session that the serial numbers belong to; 0 until the batch is first sent. */

@@ -39,8 +39,10 @@ export class FlowControl {
   /** The lowest latency of a read and of a write on the current connection. */
   #baseMs = { reads: Infinity, commands: Infinity };
   #baseCheckedMs = 0;
-  /** The smoothed latency; 0 until the first answer. */
+  /** The smoothed latency; 0 until the second round trip. */
   #latencyMs = 0;
+  /** The latency of the latest answer. */
+  #latestMs = 0;
   /** Until when waiting times are predicted, and the longest timeout of a call that was shed during that period. */
   #sheddingUntilMs = 0;
   #shedTimeoutMs = 0;
@@ -66,14 +68,17 @@ export class FlowControl {
   }
 
   /** Records that a batch was sent. Long polls do not count, because they wait on purpose. */
-  sent({ kind, calls, writer }: Batch): void {
+  sent(batch: Batch): void {
+    const { kind, calls, writer } = batch;
     if (kind === "wait") return;
+    batch.priorLatencyMs = this.#latestMs;
     this.#inFlightCalls += calls.length;
     this.#window.add(costOf(calls.length, writer.length));
   }
 
   /** Records the kind of reply that a request got; null for none. */
-  ended({ kind, calls, writer, sentAtMs }: Batch, end: Reply<never>["kind"] | null, nowMs: number): void {
+  ended(batch: Batch, end: Reply<never>["kind"] | null, nowMs: number): void {
+    const { kind, calls, writer, sentAtMs, priorLatencyMs } = batch;
     if (kind === "wait") return;
     this.#inFlightCalls -= calls.length;
     const cost = costOf(calls.length, writer.length);
@@ -85,7 +90,10 @@ export class FlowControl {
     const baseMs = this.#baseMs[lane] = Math.min(this.#baseMs[lane], tookMs);
     const spareMs = (calls[0]?.timeoutMs ?? Infinity) - baseMs;
     this.#window.remove(cost, tookMs - baseMs > Math.min(lateShare * spareMs, maxQueuedMs) ? "late" : "prompt");
-    this.#latencyMs = smoothed(this.#latencyMs, tookMs);
+    // One stall delays all requests in flight, but none after them. So a latency counts only if two round trips in a row
+    // have shown it.
+    this.#latencyMs = smoothed(this.#latencyMs, Math.min(tookMs, priorLatencyMs));
+    this.#latestMs = tookMs;
     this.#pauses.reset();
   }
 

@@ -5,7 +5,7 @@ import { currentVersion, requestTimeoutsSince } from "../../../../raft/core/vers
 import { type Action, FakeCluster, operationsIn } from "../../../kv/fake_cluster.ts";
 import { setThresholds } from "../../../support/thresholds.ts";
 
-const refuse: Action = { kind: "refuse", reply: { kind: "overloaded", message: "" } };
+const refuse = { kind: "refuse", reply: { kind: "overloaded", message: "" } } as const;
 
 const codeOf = (call: Promise<unknown>): Promise<string> => call.then(() => "done", ({ code }: ClerkError) => code);
 
@@ -69,4 +69,25 @@ Deno.test("overload: excess calls fail early and are never sent, and a refusal o
   const [done = 0, unknown = 0] = ["done", "unknown"].map((code) => codes.get(code)?.length ?? 0);
   assert(done > 4_000 && codes.has("overloaded") && !codes.has("timeout"), `${done} of ${[...codes.keys()]}`);
   assertEquals(Number(cluster.value("n")), done + unknown);
+});
+
+Deno.test("overload: a late refusal of a call that may have run does not end the call", async () => {
+  await using cluster = await FakeCluster.start(1);
+  await using clerk = cluster.clerk({ timeoutMs: 1_000 });
+  await clerk.put("k", "");
+  const actions: Action[] = [{ kind: "serveAndHangUp" }, { ...refuse, delayMs: 600 }];
+  cluster.script = () => actions.shift() ?? { kind: "serve" };
+  assertEquals(await cluster.after(1_000, codeOf(clerk.append("k", "once"))), "done");
+  assertEquals([cluster.value("k"), actions], ["once", []]);
+});
+
+Deno.test("overload: a burst that fits its timeout succeeds although the cluster stalls once", async () => {
+  await using cluster = await FakeCluster.start(1);
+  await using clerk = cluster.clerk({ timeoutMs: 1_500 });
+  await clerk.put("k", "");
+  using _narrow = setThresholds({ "client.callsPerBatch": 1, "client.maxInFlightCalls": 16 });
+  let requests = 0;
+  cluster.script = () => ({ kind: "serveAfter", delayMs: ++requests <= 16 ? 1_000 : 10 });
+  const burst = Promise.all(Array.from({ length: 100 }, () => codeOf(clerk.increment("n"))));
+  assertEquals(new Set(await cluster.after(1_500, burst)), new Set(["done"]));
 });
