@@ -6,7 +6,8 @@
  * client's import delays another client's call by one batch at most.
  *
  * Requests are divided into *lanes*, each with its own limit and queue. Renewals therefore never wait behind writes,
- * and reads do not wait for a slow disk.
+ * and reads do not wait for a slow disk. A lane's requests must also take about equally long on an idle node, or the
+ * slower ones would all seem late. So lease reads, which need no round trip, have a lane of their own.
  *
  * @module
  */
@@ -36,7 +37,7 @@ const sweepMs = 20;
 
 /** What a request asks of a node. */
 export interface Demand {
-  readonly lane: "urgent" | "commands" | "reads";
+  readonly lane: "urgent" | "commands" | "reads" | "leaseReads";
   /** See {@link costOf}. */
   readonly cost: number;
   /** How long the client waits for the reply, in milliseconds; Infinity if it did not say. */
@@ -49,7 +50,8 @@ export function demandOf<Command, Query>(
   { isUrgent }: Pick<Protocol<Command, unknown, Query, unknown>, "isUrgent">,
 ): Demand | null {
   if (request.kind === "read" && request.consistency !== "stale") {
-    return { lane: "reads", cost: costOf(request.queries.length, 0), timeoutMs: request.timeoutMs ?? Infinity };
+    const lane = request.consistency === "lease" ? "leaseReads" : "reads";
+    return { lane, cost: costOf(request.queries.length, 0), timeoutMs: request.timeoutMs ?? Infinity };
   }
   if (request.kind !== "execute") return null;
   const { command, entry, timeoutMs = Infinity } = request;
@@ -80,7 +82,7 @@ export class Admission {
   /** `onRefused` is called for each request that is refused. */
   constructor(clock: Clock, onRefused: () => void) {
     const lane = (): Lane => new Lane(clock, onRefused);
-    this.#lanes = { urgent: lane(), commands: lane(), reads: lane() };
+    this.#lanes = { urgent: lane(), commands: lane(), reads: lane(), leaseReads: lane() };
   }
 
   /** Calls `handle`, now or later, or refuses the request. `handle` must call its argument once, with the reply. */
@@ -173,9 +175,11 @@ class Lane {
   #start({ cost, respond, handle }: Ticket, startedMs: number): void {
     this.#window.add(cost);
     this.#progressMs = startedMs;
-    let hasEnded = false;
+    let [isWaiting, hasEnded] = [false, false];
     const end: Respond = (reply) => {
-      if (!hasEnded) this.#ended(cost, startedMs);
+      // A request that ends at once, such as a forbidden one, says nothing about the latency of the others.
+      if (!hasEnded && isWaiting) this.#ended(cost, startedMs);
+      else if (!hasEnded) this.#window.remove(cost, "other");
       hasEnded = true;
       respond(reply);
     };
@@ -184,6 +188,7 @@ class Lane {
     } catch (error) {
       end(failWith(error));
     }
+    isWaiting = true;
   }
 
   #ended(cost: number, startedMs: number): void {

@@ -2,7 +2,7 @@
 import { assert, assertEquals, assertLess } from "@std/assert";
 import { decodeCbor } from "../../../../raft/encoding/cbor.ts";
 import { CborWriter } from "../../../../raft/encoding/cbor_writer.ts";
-import { Admission, type Demand } from "../../../../raft/service/server/admission.ts";
+import { Admission, type Demand, demandOf } from "../../../../raft/service/server/admission.ts";
 import { windowThresholds } from "../../../../raft/service/window.ts";
 import { ManualClock } from "../../../support/manual_clock.ts";
 
@@ -83,4 +83,29 @@ Deno.test("admission: the window shrinks when latency rises, and recovers if tha
   }
   assertLess(Math.min(...widths), 8);
   assert((widths.at(-1) ?? 0) > 100, `${widths}`);
+});
+
+Deno.test("admission: a request whose time runs out between two sweeps never starts", async () => {
+  const node = new Node();
+  node.request("running", { isOpen: true });
+  node.request("hurried", { isOpen: true }, { timeoutMs: 10 });
+  node.clock.advanceNow(10);
+  await node.endAll();
+  assertEquals([node.started, node.refused], [["running"], { hurried: overloaded }]);
+});
+
+Deno.test("admission: with distant peers, lease reads and instant refusals do not make quorum reads seem late", async () => {
+  const node = new Node();
+  const client = { isOpen: true };
+  const demand = (consistency: "lease" | "linearizable"): Demand =>
+    demandOf({ kind: "read", consistency, queries: Array(32).fill(null) }, {}) as Demand;
+  for (let round = 0; round < 10; round++) {
+    node.request("lease", client, demand("lease"));
+    await node.endAll();
+    node.admission.admit(demand("linearizable"), client, () => {}, (respond) => respond("forbidden"));
+    for (let n = 0; n < 100; n++) node.request("quorum", client, demand("linearizable"));
+    assertEquals(node.running.length, 100);
+    node.clock.advanceNow(150);
+    await node.endAll();
+  }
 });
