@@ -4,7 +4,8 @@
 import { assertEquals } from "@std/assert";
 import type { RaftConfig } from "../../../raft/core/config.ts";
 import type { Message } from "../../../raft/core/message.ts";
-import type { TestNode } from "./cluster.ts";
+import { PinnedLog } from "../../../raft/core/pinned_log.ts";
+import { testConfig, type TestNode } from "./cluster.ts";
 import { acknowledge, answer, collect, entryOf, makeLeader, startNode } from "./single.ts";
 
 /** Commits `count` commands of 10 bytes with the help of `b`. Returns the messages sent meanwhile. */
@@ -98,4 +99,23 @@ Deno.test("at most half of maxUncommittedBytes is in flight to a follower", () =
   const countToC = (messages: readonly Message[]): number => messages.filter(({ to }) => to === "c").length;
   assertEquals(countToC([...commit(node, 3), ...commit(node, 3)]), 3);
   assertEquals(countToC(acknowledge(node, "c", 3)), 2);
+});
+
+Deno.test("loaded entries are dropped if the follower has advanced meanwhile", () => {
+  const node = leaderInTransfer();
+  commit(node, 4);
+  node.compact(1_000);
+  reach(node, 4);
+  node.raft.takeReady();
+  reach(node, 6);
+  node.raft.step({ type: "entriesLoaded", to: "c", from: 5, entries: [5, 6, 7].map((index) => entryOf(index, 2)) });
+  const { messages, entryLoads } = node.raft.takeReady();
+  assertEquals([messages, entryLoads], [[], [{ to: "c", from: 7, last: { index: 7, term: 2 } }]]);
+});
+
+Deno.test("pinned entries keep their own terms, and one load has entries of one term", () => {
+  const pinned = new PinnedLog();
+  pinned.append({ index: 1, term: 1 }, [entryOf(2, 1), entryOf(3, 2), entryOf(4, 2), entryOf(5, 4)], testConfig("a"));
+  assertEquals([0, 1, 2, 3, 4, 5, 6].map((index) => pinned.termAt(index)), [undefined, 1, 1, 2, 2, 4, undefined]);
+  assertEquals([2, 3, 5].map((index) => pinned.lastToLoad(index)?.index), [2, 4, 5]);
 });

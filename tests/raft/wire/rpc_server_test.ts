@@ -37,10 +37,14 @@ function serve(
     readAnyBody,
     { clock },
   );
+  connect(server, socket, clock);
+  return { clock, socket, answers };
+}
+
+function connect(server: RpcServer, socket: ScriptedSocket, clock: ManualClock): void {
   const connection = new Connection(socket, clock, wireLimits, { frame: () => {}, closed: () => {} });
   const slots = new ConnectionSlots(wireLimits, () => {});
   server.accept(new AcceptedConnection(slots, slots.take(connection, "127.0.0.1"), wireLimits, terms, anonymousHello));
-  return { clock, socket, answers };
 }
 
 /** The bodies of the replies written so far. */
@@ -137,4 +141,29 @@ Deno.test("rpc server: the reply to a failed request depends on the version in t
     socket.receive(encodeCall(1, null));
     assertEquals(bodies(socket), [[version, "why"]]);
   }
+});
+
+Deno.test("rpc server: requests beyond a time slice wait, and are then handled intact and in order", () => {
+  const [clock, socket] = [new ManualClock(), new ScriptedSocket()];
+  let workedMs = 0;
+  const busyClock = {
+    monotonicMs: () => clock.monotonicMs() + workedMs,
+    wallMs: () => clock.wallMs(),
+    after: clock.after.bind(clock),
+  };
+  const handled: unknown[] = [];
+  const server = new RpcServer(
+    (request, _respond, { delayMs }) => {
+      handled.push([request, delayMs]);
+      workedMs += 10;
+    },
+    readAnyBody,
+    { clock: busyClock },
+  );
+  connect(server, socket, clock);
+  for (const id of [1, 2, 3, 4]) socket.receive(encodeCall(id, `request ${id}`));
+  assertEquals([handled.length, socket.isPaused], [2, true]);
+  clock.advanceNow(0);
+  assertEquals(handled, [["request 1", 0], ["request 2", 0], ["request 3", 0], ["request 4", 10]]);
+  assert(!socket.isPaused);
 });
