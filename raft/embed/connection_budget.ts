@@ -5,6 +5,7 @@
  * @module
  */
 import { type WireLimits, wireLimits } from "../wire/limits.ts";
+import type { WireListenerOptions } from "../wire/listener.ts";
 import type { Monitor } from "./monitor.ts";
 import type { NodeOptions } from "./options.ts";
 import type { Platform } from "./platform.ts";
@@ -55,15 +56,36 @@ export function budgetOf(free: number, wanted: number): ConnectionBudget {
   return { limits, isLimitLowered: maxConnections < wanted, httpConnections };
 }
 
+/** While the number of free descriptors is unknown, they are counted again after this many more sockets. */
+const recountSockets = 128;
+
 /**
- * Returns a node's budget. The node's data directory must already be open. Also reports the client limit as an event,
- * and sets the connection limit of the monitoring port.
+ * Returns a node's budget, and a function for `WireListenerOptions.recount`. The node's data directory must already be
+ * open. Also reports the client limit as an event, and sets the connection limit of the monitoring port.
  */
-export function planConnections(options: NodeOptions, platform: Platform, monitor: Monitor): ConnectionBudget {
-  const { tell } = monitor;
+export function planConnections(
+  options: NodeOptions,
+  platform: Platform,
+  monitor: Monitor,
+): ConnectionBudget & Pick<WireListenerOptions, "recount"> {
   const { dataDir, tls, maxConnections: wanted = wireLimits.maxConnections } = options;
   if (platform.freeDescriptors === undefined) return budgetOf(Infinity, wanted);
-  const free = platform.freeDescriptors(dataDir, wanted + fullReserve + (tls === undefined ? 0 : tlsReserve));
+  const count = (): number =>
+    platform.freeDescriptors?.(dataDir, wanted + fullReserve + (tls === undefined ? 0 : tlsReserve)) ?? Infinity;
+  const free = count();
+  let countAtSockets = free === Infinity ? recountSockets : Infinity;
+  const recount = (openSockets: number): ConnectionBudget["limits"] | null => {
+    if (openSockets < countAtSockets) return null;
+    const left = count();
+    countAtSockets = left === Infinity ? openSockets + recountSockets : Infinity;
+    return left === Infinity ? null : adopt(left + openSockets, wanted, monitor).limits;
+  };
+  return { ...adopt(free, wanted, monitor), recount };
+}
+
+/** Divides `free` descriptors, reports the result, and sets the connection limit of the monitoring port. */
+function adopt(free: number, wanted: number, monitor: Monitor): ConnectionBudget {
+  const { tell } = monitor;
   const budget = budgetOf(free, wanted);
   monitor.limitConnections(budget.httpConnections);
   const accepts = `accepts up to ${budget.limits.maxConnections} client connections`;

@@ -77,7 +77,7 @@ export interface OpenedRaft extends NodePorts, AsyncDisposable {
   /** Returns the number of connected clients. */
   readonly clientCount: () => number;
   /** Maximum number of client connections. */
-  readonly maxConnections: number;
+  readonly maxConnections: () => number;
   /** Returns the warnings of the last health check, as messages for operators. */
   readonly concerns: () => readonly string[];
   /**
@@ -198,7 +198,7 @@ async function openMonitored<Request>(
       timing: options.timing,
       limits: options.limits,
       clientCount: () => rpcServer?.connectionCount ?? 0,
-      maxConnections: budget.limits.maxConnections,
+      maxConnections: () => listener.maxConnections,
       concerns: () => monitor.concerns,
       whyNotReady: () => monitor.whyNotReady(),
       network,

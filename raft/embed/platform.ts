@@ -36,7 +36,7 @@ export interface Platform {
   readonly heapLimitBytes?: number;
   /**
    * Returns how many more files and sockets the process may open. The function may stop counting once it reaches
-   * `enough`. `directory` is the node's data directory. Without this function, there is no limit.
+   * `enough`. After a result of Infinity, the node asks again as it gets more connections. `directory` is the node's data directory. Without this function, there is no limit.
    */
   readonly freeDescriptors?: (directory: string, enough: number) => number;
 }

@@ -2,8 +2,8 @@
  * Finds out how many more file descriptors this process may open (`ulimit -n`). Sockets and files both use them.
  *
  * No runtime has a call for this. Linux reports the limit in `/proc`, which Deno can read only with all permissions. If
- * `/proc` cannot be read, this module counts the free descriptors by opening a directory repeatedly, and caches the
- * count. That detects only a low limit.
+ * `/proc` cannot be read, this module counts the free descriptors by opening a directory repeatedly. That detects a
+ * limit only once it is near, so a caller must ask again as it uses up descriptors.
  *
  * @module
  */
@@ -11,14 +11,11 @@ import { closeSync, openSync, readdirSync, readFileSync } from "node:fs";
 import process from "node:process";
 
 /**
- * Counting opens at most this many descriptors. If all of them can be opened, the process is assumed to have no limit.
- * This finds the usual low limits, 256 and 1,024. Opening more would slow down each start, and a few nodes could fill
+ * Counting opens at most this many descriptors. If all of them can be opened, the number is unknown. This finds the
+ * usual low limits, 256 and 1,024, at once. Opening more would slow down each start, and a few nodes could fill
  * the file table that all programs share on macOS.
  */
 const maxProbed = 1_024;
-
-/** The result of the last count. `isAll` is false if counting stopped before the descriptors ran out. */
-let probed = { count: 0, isAll: false };
 
 /**
  * Returns the number of free descriptors, or Infinity if it is unknown. Counting may stop at `enough`, so a result of
@@ -27,10 +24,7 @@ let probed = { count: 0, isAll: false };
 export function freeDescriptors(directory: string, enough: number): number {
   // Windows has no such limit for files and sockets.
   if (process.platform === "win32") return Infinity;
-  const reported = reportedByLinux();
-  if (reported !== null) return reported;
-  if (!probed.isAll && probed.count < enough) probed = probe(directory, enough);
-  return probed.count;
+  return reportedByLinux() ?? probe(directory, enough);
 }
 
 function reportedByLinux(): number | null {
@@ -48,13 +42,13 @@ function reportedByLinux(): number | null {
  * Counts free descriptors by opening up to `enough` of them. Counting may briefly use up all descriptors, so it is
  * synchronous: no other code can run and fail for lack of a descriptor.
  */
-function probe(directory: string, enough: number): typeof probed {
+function probe(directory: string, enough: number): number {
   const opened: number[] = [];
   try {
     while (opened.length < Math.min(enough, maxProbed)) opened.push(openSync(directory, "r"));
-    return { count: opened.length < enough ? Infinity : enough, isAll: false };
+    return opened.length < enough ? Infinity : enough;
   } catch (error) {
-    return { count: isOutOfDescriptors(error) ? opened.length : Infinity, isAll: true };
+    return isOutOfDescriptors(error) ? opened.length : Infinity;
   } finally {
     for (const descriptor of opened) closeSync(descriptor);
   }

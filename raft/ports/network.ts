@@ -75,6 +75,12 @@ export interface ListenLimits {
   readonly maxPending: number;
   /** Called when a connection is rejected because of a limit. `problem` is a sentence that names the limit. */
   readonly onLimit: (problem: string) => void;
+  /**
+   * Called before each socket is accepted, with the number of open ones. It may lower the limits.
+   *
+   * @internal
+   */
+  readonly onAccepting?: (openSockets: number) => void;
 }
 
 /** The remote machine reported that nothing listens at the address. */

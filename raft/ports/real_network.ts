@@ -142,6 +142,7 @@ class Acceptor {
 
   accept(socket: RuntimeSocket): void {
     const limits = this.#limits;
+    limits?.onAccepting?.(this.#openSockets);
     if (limits !== undefined && this.#openSockets >= limits.maxSockets) {
       socket.close("too many sockets are open");
       return limits.onLimit(

@@ -42,6 +42,8 @@ export interface WireListenerOptions {
    * advise raising `ulimit -n` instead of `--max-connections`.
    */
   readonly isLimitLowered?: boolean;
+  /** Called before each socket is accepted, with the number of open ones. Returns lower limits, or null for no change. */
+  readonly recount?: (openSockets: number) => Partial<WireLimits> | null;
   /** Returns the id of this node's cluster, or "" (the default) if it has not joined one. */
   readonly clusterId?: () => string;
   /**
@@ -83,9 +85,11 @@ export class WireListener {
   readonly #slots: ConnectionSlots;
   #listener: Listener | null = null;
   #isOpen = true;
+  #isLimitLowered: boolean;
 
   private constructor(options: WireListenerOptions) {
     this.#options = options;
+    this.#isLimitLowered = options.isLimitLowered ?? false;
     const limits = { ...wireLimits, ...options.limits };
     this.#limits = limits;
     this.#slots = new ConnectionSlots(limits, (limit, isDisplaced) => this.#reportLimit(limit, isDisplaced));
@@ -98,7 +102,7 @@ export class WireListener {
   /** Listens on `HOST:PORT`. Rejects when the port cannot be opened. */
   static async listen(network: Network, address: string, options: WireListenerOptions): Promise<WireListener> {
     const listener = new WireListener(options);
-    const { maxConnections, spareConnections } = listener.#limits;
+    const limits = listener.#limits;
     listener.#listener = await network.listen(
       address,
       (socket) => listener.#accept(socket),
@@ -108,8 +112,17 @@ export class WireListener {
         return hint ?? listener.#encodeReply({ errorCode: "certificate", message: reason, addresses: [] });
       },
       {
-        maxSockets: maxConnections + spareConnections,
-        maxPending: Math.ceil(spareConnections / 3),
+        get maxSockets() {
+          return limits.maxConnections + limits.spareConnections;
+        },
+        get maxPending() {
+          return Math.ceil(limits.spareConnections / 3);
+        },
+        onAccepting(openSockets) {
+          const lower = options.recount?.(openSockets);
+          if ((lower?.maxConnections ?? Infinity) < limits.maxConnections) listener.#isLimitLowered = true;
+          Object.assign(limits, lower);
+        },
         onLimit: (problem) => options.tell?.("connectionsFull", problem),
       },
     );
@@ -119,6 +132,11 @@ export class WireListener {
   /** The listening address. If port 0 was requested, it contains the port that was actually assigned. */
   get address(): string {
     return this.#listener?.address ?? "";
+  }
+
+  /** The current limit on client connections. */
+  get maxConnections(): number {
+    return this.#limits.maxConnections;
   }
 
   /** Number of open connections, including those in the handshake. */
@@ -168,8 +186,8 @@ export class WireListener {
     const kind = role === "new" ? "connections in the handshake" : `${role} connections`;
     const limit = `the limit of ${count} ${kind}${host === undefined ? "" : ` from one address (${host})`}: ${effect}`;
     if (role === "peer" || role === "member") return limit;
-    const { isLimitLowered = false } = this.#options;
-    return `${limit}; raise the node's ${isLimitLowered ? "limit on open files (ulimit -n)" : "--max-connections"}`;
+    const setting = this.#isLimitLowered ? "limit on open files (ulimit -n)" : "--max-connections";
+    return `${limit}; raise the node's ${setting}`;
   }
 
   /**

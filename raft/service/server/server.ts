@@ -560,7 +560,7 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
       clusterId: members.clusterId,
       calls: this.#calls,
       connections: clientCount(),
-      maxConnections,
+      maxConnections: maxConnections(),
       concerns: concerns(),
       notReady: whyNotReady() ?? "",
       peers: members.peers(),
