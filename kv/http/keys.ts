@@ -17,7 +17,7 @@ import { quote } from "../../raft/encoding/truncate.ts";
 const noKey = (key: string): Reply => problem("noKey", `The key ${quote(key)} does not exist`);
 
 function mismatch(verb: "read" | "write", key: string, version = 0): Reply {
-  const headers = version === 0 ? {} : { etag: etagOf(version) };
+  const headers: Reply["headers"] = version === 0 ? {} : { etag: etagOf(version) };
   return problem(
     "versionMismatch",
     `Cannot ${verb} ${quote(key)}: the precondition failed; read the key again`,

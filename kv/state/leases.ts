@@ -60,7 +60,7 @@ class TimedLease implements Lease {
   readonly id: number;
   readonly ttlMs: number;
   storedMs = 0;
-  readonly keys = new Set<string>();
+  readonly keys: Set<string> = new Set();
   readonly #offset: Offset;
 
   constructor(id: number, ttlMs: number, offset: Offset) {
