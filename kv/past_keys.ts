@@ -5,16 +5,17 @@
  */
 import { type LogPoint, replayDataDirectory, type ReplayLimit } from "../raft/admin/replay.ts";
 import { encodeSnapshotHeader } from "../raft/node/state_machine.ts";
-import { realClock } from "../raft/ports/clock.ts";
 import { RealFileSystem } from "../raft/ports/real_file_system.ts";
 import { Sessions } from "../raft/service/server/sessions.ts";
 import type { SnapshotOptions } from "./client/options.ts";
 import { entriesOf, KvMachine } from "./machine/machine.ts";
 import type { SnapshotEntry } from "./operations/answers.ts";
-import { exportedTtlMs } from "./operations/queries.ts";
+import { entriesOfShard } from "./shards/client/backup.ts";
 import { groupOfCluster } from "./shards/config.ts";
 import { ShardGroupMachine } from "./shards/machine/machine.ts";
-import { endOfPrefix } from "./values.ts";
+
+/** Which keys to export. TTLs are what remains at `nowMs`, in milliseconds since the Unix epoch. */
+type ExportOptions = SnapshotOptions & { readonly nowMs: number };
 
 /** A past state of a store, and how far the directory reaches. */
 export interface PastKeys {
@@ -25,7 +26,7 @@ export interface PastKeys {
   /** The end of the directory's log. */
   readonly newest: LogPoint;
   /** Yields the keys. Of a sharded store, a directory has the shards that its group served at that point. */
-  readonly entries: (options: SnapshotOptions) => AsyncIterable<SnapshotEntry>;
+  readonly entries: (options: ExportOptions) => AsyncIterable<SnapshotEntry>;
 }
 
 /** Rebuilds, in memory, the state before `limit`. Throws if the directory is in use, damaged, or not a store's. */
@@ -35,15 +36,10 @@ export async function pastKeysIn(directory: string, limit: ReplayLimit): Promise
     return group === null ? new Sessions(new KvMachine()) : new ShardGroupMachine(group);
   });
   const { last: applied, clusterTimeMs } = points.reached ?? points.oldest;
-  async function* entries(options: SnapshotOptions): AsyncGenerator<SnapshotEntry> {
+  async function* entries(options: ExportOptions): AsyncGenerator<SnapshotEntry> {
     if (machine instanceof ShardGroupMachine) {
-      const [{ prefix = "" }, nowMs] = [options, Math.max(realClock.wallMs(), clusterTimeMs)];
-      for (const { store: { state } } of machine.state.serving.values()) {
-        for (const [key, { value, version }] of state.store.view().range(prefix, endOfPrefix(prefix))) {
-          const ttlMs = exportedTtlMs(state, key, nowMs);
-          yield ttlMs === 0 ? { key, value, version } : { key, value, version, ttlMs };
-        }
-      }
+      const nowMs = Math.max(options.nowMs, clusterTimeMs);
+      for (const shard of machine.state.serving.values()) yield* entriesOfShard(shard, { ...options, nowMs });
       return;
     }
     async function* chunks(): AsyncGenerator<Uint8Array> {

@@ -44,7 +44,7 @@ import {
   type ShardChange,
   type ShardConfiguration,
 } from "../config.ts";
-import { copyKey, CopyReaders, copyThresholds, type FrozenCopy } from "../machine/state.ts";
+import { copyKey, CopyReaders, copyThresholds, type FrozenCopy, type HostedShard } from "../machine/state.ts";
 import {
   chunkReply,
   type GroupRequest,
@@ -254,12 +254,19 @@ export async function* entriesOfShards(
   { prefix = "", ttls = false, nowMs = 0 }: Pick<SnapshotOptions, "prefix" | "ttls"> & { readonly nowMs?: number } = {},
 ): AsyncGenerator<SnapshotEntry> {
   for (const offset of offsets.values()) {
-    const { state } = (await shardFromSnapshot(chunks(offset))).store;
-    for (const [key, { value, version }] of state.store.view().range(prefix, endOfPrefix(prefix))) {
-      // An idle shard's own time may be far behind that of the backup.
-      const ttlMs = ttls ? exportedTtlMs(state, key, Math.max(nowMs, clusterTimeMs, state.clusterTimeMs)) : 0;
-      yield ttlMs === 0 ? { key, value, version } : { key, value, version, ttlMs };
-    }
+    const shard = await shardFromSnapshot(chunks(offset));
+    yield* entriesOfShard(shard, { prefix, ttls, nowMs: Math.max(nowMs, clusterTimeMs) });
+  }
+}
+
+/** Yields one shard's keys, with TTLs as of `nowMs`. An idle shard's own time may be far behind that of its group. */
+export function* entriesOfShard(
+  { store: { state } }: HostedShard,
+  { prefix = "", ttls = false, nowMs }: Pick<SnapshotOptions, "prefix" | "ttls"> & { readonly nowMs: number },
+): Generator<SnapshotEntry> {
+  for (const [key, { value, version }] of state.store.view().range(prefix, endOfPrefix(prefix))) {
+    const ttlMs = ttls ? exportedTtlMs(state, key, Math.max(nowMs, state.clusterTimeMs)) : 0;
+    yield ttlMs === 0 ? { key, value, version } : { key, value, version, ttlMs };
   }
 }
 
