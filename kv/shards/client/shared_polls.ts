@@ -22,6 +22,12 @@ const joinDelayMs = 20;
 /** How long each shard polls alone after a group has refused a shared poll, as earlier releases do, in milliseconds. */
 const fallbackMs = 60_000;
 
+/**
+ * How long a poll may be overdue before each shard asks on its own, in milliseconds. The poll is sent by the client of
+ * one shard. If that shard is reassigned to a group that is down, the other shards must not wait for that group.
+ */
+const overdueMs = 2_000;
+
 /** A shard's request for its next reading. */
 interface Request {
   readonly client: SingleShardClient;
@@ -92,6 +98,7 @@ class GroupPoll {
   readonly #awaited = new Set<number>();
   #inFlight: AbortController | null = null;
   #joining: Timer | null = null;
+  #overdue: Timer | null = null;
   #refusedUntilMs = -Infinity;
 
   constructor(prefix: string, clock: Clock) {
@@ -126,6 +133,7 @@ class GroupPoll {
     const positions = this.#requests.map(({ client, from }) => ({ shard: client.number, ...from }));
     const query = { kind: "watchShards", prefix: this.#prefix, positions, maxBytes: clerkWatchBytes } as const;
     this.dueMs = this.#clock.monotonicMs() + first.waitMs;
+    this.#overdue = this.#clock.after(first.waitMs + overdueMs, this.#release);
     try {
       const answer = await first.client.longPoll(query, { waitMs: first.waitMs, signal: inFlight.signal });
       if (inFlight.signal.aborted) return;
@@ -157,8 +165,9 @@ class GroupPoll {
 
   #cancel(): void {
     this.#joining?.cancel();
+    this.#overdue?.cancel();
     this.#inFlight?.abort();
-    this.#joining = this.#inFlight = null;
+    this.#joining = this.#overdue = this.#inFlight = null;
     this.dueMs = Infinity;
   }
 }

@@ -2,6 +2,7 @@
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { ClerkError } from "../../../../kv/client/errors.ts";
 import type { Watch } from "../../../../kv/client/watch.ts";
+import { shardOf } from "../../../../kv/shards/config.ts";
 import { inWorld, numberOf } from "../in_world.ts";
 
 async function nextKeys(watch: Watch, count: number): Promise<string[]> {
@@ -73,5 +74,27 @@ Deno.test("shards: without hash tags, a prefix that looks like a tag cannot be w
     await world.controller().join(world.groups(1));
     const watch = world.clerk().watch({ prefix: "{ada}/" }, { fromIndex: 1 });
     await assertRejects(() => watch.next(), ClerkError, "each shard has its own indexes");
+  });
+});
+
+Deno.test("shards: a prefix watch follows the other shards while one is assigned to a dead group", async () => {
+  await inWorld({ groups: [1, 2], servers: 1, shardCount: 4 }, async (world, simulation) => {
+    const controller = world.controller();
+    await controller.join(world.groups(1, 2));
+    for (const shard of [0, 1, 2, 3]) await controller.move(shard, 1);
+    await controller.settled();
+    const watch = world.clerk().watch({ prefix: "k" });
+    const seen = nextKeys(watch, 1);
+    await watch.started;
+    await simulation.sleep(1_000);
+    // The poll of group 1 is sent by the client of shard 0, which reconnects to that shard's new owner.
+    world.turnOff(2);
+    await controller.move(0, 2, { force: true });
+    world.turnOff(1);
+    await simulation.sleep(500);
+    world.turnOn(1);
+    const key = ["k0", "k1", "k2", "k3"].find((one) => shardOf(one, 4) !== 0) ?? "";
+    await world.clerk().put(key, "");
+    assertEquals(await Promise.race([seen, simulation.sleep(10_000)]), [key]);
   });
 });
