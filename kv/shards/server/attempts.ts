@@ -36,6 +36,8 @@ export class Attempts {
   readonly #limits = new Map<GroupId, number>();
   /** The time at which each failed step may run again, by step name. */
   readonly #retryAtMs = new Map<string, number>();
+  /** The time of each step's last attempt, if its result was "later". */
+  readonly #postponedAtMs = new Map<string, number>();
   /**
    * For each unresponsive group, the time at which it may be asked again. Only one step at a time runs for such a
    * group.
@@ -78,13 +80,24 @@ export class Attempts {
     this.#inFlight.get(group)?.delete(name);
     if (end === "done") this.#retryAtMs.delete(name);
     else this.#retryAtMs.set(name, retryAtMs);
+    if (end === "later") this.#postponedAtMs.set(name, nowMs);
+    else this.#postponedAtMs.delete(name);
     if (end === "silent") this.#silent.set(group, retryAtMs);
     else this.#silent.delete(group);
   }
 
-  /** Forgets the limits, which suited the sizes of earlier shards. */
+  /**
+   * Compares two steps for the order in which to begin them. Steps that are not possible yet go last, and take turns.
+   * Otherwise a few of them could take up the limit for ever.
+   */
+  compare(left: string, right: string): number {
+    return (this.#postponedAtMs.get(left) ?? -1) - (this.#postponedAtMs.get(right) ?? -1);
+  }
+
+  /** Forgets the limits and the order, which suited earlier shards. */
   reset(): void {
     this.#limits.clear();
+    this.#postponedAtMs.clear();
   }
 
   #limitOf(group: GroupId): number {

@@ -146,11 +146,15 @@ export class Mover {
     // two differ, the group might fetch a copy that is meant for another group.
     if (!machine.isOpenIn(leader.term)) return;
     // A shard whose transfer has begun is unavailable, so it comes first.
-    for (const [shard, incoming] of [...gaining].sort(([, left], [, right]) => right.bytes - left.bytes)) {
+    const fetches = [...gaining].map(([shard, incoming]) => ({ shard, incoming, name: `fetch ${shard}` }))
+      .sort((left, right) =>
+        right.incoming.bytes - left.incoming.bytes || this.#transfers.compare(left.name, right.name)
+      );
+    for (const { shard, incoming, name } of fetches) {
       const { group } = incoming.source;
       yield isGivenUp(configuration, group)
         ? { group: noGroup, name: `replace ${shard}`, run: () => this.#replace(shard, incoming, configuration) }
-        : { group, name: `fetch ${shard}`, run: () => this.#fetch(shard, incoming), freezes: group !== backupGroup };
+        : { group, name, run: () => this.#fetch(shard, incoming), freezes: group !== backupGroup };
     }
     for (const [key, obligation] of obligations) {
       yield { group: obligation.group, name: `drop ${key}`, run: () => this.#drop(obligation) };
