@@ -14,7 +14,7 @@
  */
 import { maxDeletedKeys, maxLeases } from "../limits.ts";
 import { Deadlines, sortable } from "./deadlines.ts";
-import { allowanceOf, type ClusterSettings, indexMemory, leaseMemory } from "./memory.ts";
+import { type ClusterSettings, fitsAllowance, indexMemory, leaseMemory } from "./memory.ts";
 import { OrderedMap, type OrderedMapView } from "../../raft/collections/ordered_map.ts";
 import { defineThresholds } from "../../raft/ports/thresholds.ts";
 import { countWork } from "../../raft/ports/work.ts";
@@ -141,8 +141,8 @@ export class LeaseTable {
 
   /** Grants a lease. Returns false if there are too many leases. `id` must be greater than all earlier ids. */
   grant(id: number, ttlMs: number, nowMs: number): boolean {
-    const fitting = Math.floor(allowanceOf("leases", this.#cluster) / leaseMemory);
-    if (this.#leases.size >= Math.min(this.#maxLeases, fitting)) return false;
+    if (this.#leases.size >= this.#maxLeases) return false;
+    if (!fitsAllowance("leases", this.#leases.size * leaseMemory, leaseMemory, this.#cluster)) return false;
     this.load(id, ttlMs, nowMs + ttlMs);
     return true;
   }

@@ -28,7 +28,7 @@
 import { maxLocks, maxLockWaiters, maxWaitersPerLock } from "../limits.ts";
 import { pollingTurnsSince } from "../version.ts";
 import { Deadlines, sortable } from "./deadlines.ts";
-import { allowanceOf, type ClusterSettings, lockMemory, waiterMemory } from "./memory.ts";
+import { type ClusterSettings, fitsAllowance, lockMemory, waiterMemory } from "./memory.ts";
 import { replicatedMessages } from "./replicated_messages.ts";
 import type { NumericOutcome } from "./store.ts";
 import { OrderedMap } from "../../raft/collections/ordered_map.ts";
@@ -350,7 +350,7 @@ export class LockTable {
   }
 
   #fits(addedBytes: number): boolean {
-    return this.#memoryBytes + addedBytes <= allowanceOf("locks", this.#cluster);
+    return fitsAllowance("locks", this.#memoryBytes, addedBytes, this.#cluster);
   }
 
   /** Sweeps for as long as `check` returns a failure, so that only live entries count towards a limit. */

@@ -14,7 +14,7 @@
  *    snapshot in turn bounds the size of the log.
  * 4. **Everything that grows with the number of keys is charged**, and the quota is checked before it grows. Any new
  *    table that grows in this way must add its size to `Store.otherTablesBytes`. Locks and leases have allowances of their
- *    own ({@link allowanceOf}), so that clients can still use them to coordinate the cleanup of a full store.
+ *    own ({@link fitsAllowance}), so that clients can still use them to coordinate the cleanup of a full store.
  * 5. **A write that adds no memory never fails for lack of memory.** So a store above its quota accepts deletes.
  * 6. **A node holds only one copy of the state.** It discards its state before it restores a snapshot
  *    (`StateMachine.discard`). A snapshot in progress releases each entry as soon as the entry is written
@@ -62,18 +62,34 @@ export function expiryMemory(key: string): number {
 export interface ClusterSettings {
   /** The cluster version under which commands run. */
   clusterVersion(): number;
-  /** The quota in bytes. For a shard, it is the group's quota divided by the number of shards that the group serves. */
+  /** The quota in bytes. For a shard, it is the group's quota. */
   quotaBytes(): number;
+  /** For a shard: how many shards its group serves, and how much of an allowance they use together. */
+  readonly group?: { shardCount(): number; usedBytes(kind: Allowance): number };
 }
+
+/** What has a limit of its own, besides the quota. */
+export type Allowance = "locks" | "leases";
 
 /** The memory that locks with their waiters, and leases, may use besides the quota, as fractions of the quota. */
 const allowanceShares = { locks: 1 / 8, leases: 1 / 16 };
 const minAllowanceBytes = 64 * 1024;
 
-/** Returns the maximum total charge of the live locks and waiters, or of the leases. */
-export function allowanceOf(kind: keyof typeof allowanceShares, settings: ClusterSettings | undefined): number {
-  if (settings === undefined || settings.clusterVersion() < coordinationQuotaSince) return Infinity;
-  return Math.max(minAllowanceBytes, Math.floor(allowanceShares[kind] * settings.quotaBytes()));
+/**
+ * Returns whether the locks and waiters, or the leases, may grow from `usedBytes` by `addedBytes`. A shard may use what
+ * the other shards leave of the group's allowance, and at least an equal share.
+ */
+export function fitsAllowance(
+  kind: Allowance,
+  usedBytes: number,
+  addedBytes: number,
+  settings: ClusterSettings | undefined,
+): boolean {
+  if (settings === undefined || settings.clusterVersion() < coordinationQuotaSince) return true;
+  const { group } = settings;
+  const limit = allowanceShares[kind] * settings.quotaBytes();
+  if (usedBytes + addedBytes <= Math.max(minAllowanceBytes, limit / (group?.shardCount() ?? 1))) return true;
+  return group !== undefined && group.usedBytes(kind) + addedBytes <= limit;
 }
 
 /**

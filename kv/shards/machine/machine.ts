@@ -71,10 +71,9 @@
  * **Shards are frozen on demand**, from cluster version 8 on. If a configuration froze all the shards that it
  * reassigns, the last of them would be unavailable until all the others had moved.
  * 10. A reassigned shard is *leaving*: the group serves it until the next owner first asks for its copy. The leader
- * then
- *    submits "freeze". No byte of a copy is sent before that command is applied, so no two groups serve the shard. The
- *    shard is frozen at once if it has no next owner, or if the group is given up. It is also frozen by a disaster
- *    recovery, which may have lost the "freeze" command of a shard that has since moved.
+ *    then submits "freeze". No byte of a copy is sent before that command is applied, so no two groups serve the shard.
+ *    The shard is frozen at once if it has no next owner, or if the group is given up. It is also frozen by a disaster
+ *    recovery, which may have lost the "freeze" command, or even the arrival, of a shard that has since moved on.
  *
  * The rules leave one case open. An operator may give up a group that is only partitioned and still has a leader. Until
  * that group learns that it was given up, it keeps serving the clients that can reach it.
@@ -82,6 +81,7 @@
  * @module
  */
 import { sessionLimitsSince, timeStepsSince } from "../../../raft/core/version.ts";
+import type { Allowance } from "../../state/memory.ts";
 import { historiesPerGroup } from "../../state/watches.ts";
 import type { KvAnswer } from "../../operations/answers.ts";
 import { type KvQuery } from "../../operations/queries.ts";
@@ -109,6 +109,7 @@ import {
   type ShardConfiguration,
 } from "../config.ts";
 import {
+  coordinationBytesOf,
   copyKey,
   emptyGroupState,
   type FrozenCopy,
@@ -201,11 +202,13 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     this.group = group;
     this.#onChanged = onChanged;
     this.histories = new FormerHistories(options.clock ?? realClock);
+    const shardCount = (): number => this.#state.serving.size;
     const cluster = {
       clusterVersion: () => this.#clusterVersion,
-      quotaBytes: () => this.#state.quotaBytes / this.#state.serving.size,
+      quotaBytes: () => this.#state.quotaBytes,
+      group: { shardCount, usedBytes: (kind: Allowance) => coordinationBytesOf(this.#state, kind) },
     };
-    this.#options = { ...options, cluster, shardCount: () => this.#state.serving.size };
+    this.#options = { ...options, cluster, shardCount };
   }
 
   /** The current state, for synchronous reads. */
@@ -329,10 +332,11 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
   }
 
   /**
-   * See `StateMachine.recovered`. Only served shards are affected, because copies of reassigned shards never change.
+   * See `StateMachine.recovered` and rule 10. Copies of reassigned shards are unaffected, because they never change.
    */
   recovered(clusterTimeMs: number): void {
     for (const leaving of this.#state.leaving.values()) this.#freeze(leaving);
+    for (const incoming of this.#state.gaining.values()) incoming.freezeOnArrival();
     for (const hosted of this.#state.serving.values()) hosted.skipNumbers(clusterTimeMs);
   }
 

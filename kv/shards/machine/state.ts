@@ -9,6 +9,7 @@
  *
  * @module
  */
+import { type Allowance, leaseMemory } from "../../state/memory.ts";
 import { type Outcome, sinceOfOutcome } from "../../state/store.ts";
 import type { KvAnswer } from "../../operations/answers.ts";
 import type { Operation } from "../../operations/mod.ts";
@@ -44,6 +45,17 @@ export function sessionAllowanceOf({ sessionBytes }: HostedShard, { serving, quo
   let othersBytes = -sessionBytes;
   for (const hosted of serving.values()) othersBytes += hosted.sessionBytes;
   return Math.max(share, limit - othersBytes);
+}
+
+/** Returns the total charge of the served shards' leases, or of their live locks and waiters. */
+export function coordinationBytesOf({ serving }: GroupState, kind: Allowance): number {
+  let bytes = 0;
+  for (const { store: { state: { locks, leases, clusterTimeMs } } } of serving.values()) {
+    // Replicas differ in the expired locks that they still have.
+    if (kind === "locks") locks.sweep(clusterTimeMs, Infinity);
+    bytes += kind === "locks" ? locks.memoryBytes : leases.size * leaseMemory;
+  }
+  return bytes;
 }
 
 /** A shard with its data. */
@@ -225,6 +237,15 @@ export class GainingShard {
     } catch {
       // This failure is deterministic, because all replicas have the same bytes.
       return this.#startOver();
+    }
+  }
+
+  /** Makes the deferred reassignments freeze the shard at once, instead of on demand. */
+  freezeOnArrival(): void {
+    for (const [at, change] of this.later.entries()) {
+      if (change.kind === "reassigned") {
+        this.later[at] = { kind: "reassigned", frozenAt: change.frozenAt, to: change.to };
+      }
     }
   }
 

@@ -35,7 +35,7 @@ const mutants: readonly Mutant[] = [
     name: "locks-outside-the-quota",
     origin: "everything that a client can make a node keep is counted",
     file: "kv/state/locks.ts",
-    find: 'return this.#memoryBytes + addedBytes <= allowanceOf("locks", this.#cluster);',
+    find: 'return fitsAllowance("locks", this.#memoryBytes, addedBytes, this.#cluster);',
     replace: "return addedBytes > 0;",
     whyItMatters: "abandoned locks make all nodes run out of memory",
   },

@@ -75,6 +75,23 @@ Deno.test("a leaving shard is frozen at once if it has no next owner, or its gro
   }
 });
 
+Deno.test("a recovered group does not serve an arriving shard that it may have passed on in the lost entries", () => {
+  const { one, two } = threeGroups();
+  reassign([one, two], configuration(2, 1, 2), configuration(3, 1, 3));
+  two.machine.recovered(2_000);
+  one.run({ kind: "freeze", shard: 1, frozenAt: 2 });
+  transfer(one, two, 1, 2);
+  assertEquals([two.value(1), two.machine.state.frozen.has("1/3")], [null, true]);
+});
+
+Deno.test("a shard that starts empty after a loss is not frozen in place of the leaving one that it supersedes", () => {
+  const { one } = threeGroups();
+  reassign([one], configuration(2, 1, 2), withLost(configuration(3, 1, 1), 2));
+  one.run({ kind: "replace", shard: 1, frozenAt: 3, source: null });
+  one.run({ kind: "freeze", shard: 1, frozenAt: 2 });
+  assertEquals([one.value(1), one.machine.state.frozen.has("1/2")], ["", true]);
+});
+
 Deno.test("a leaving shard whose next owner is given up returns with all its writes", () => {
   const { one, session } = threeGroups();
   reassign([one], configuration(2, 1, 2), withLost(configuration(3, 1, 1), 2));

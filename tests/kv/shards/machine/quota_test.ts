@@ -1,5 +1,6 @@
 /** The quota of a shard group. The groups of `some_groups.ts` have a quota of 10,000 bytes. */
 import { assertEquals } from "@std/assert";
+import type { Operation } from "../../../../kv/operations/mod.ts";
 import { firstConfiguration } from "../../../../kv/shards/config.ts";
 import { sumOfStatistics } from "../../../../kv/shards/machine/statistics.ts";
 import { configuration, configureAll, Group, transfer } from "../some_groups.ts";
@@ -61,4 +62,30 @@ Deno.test("group: after discarding its state, a replica keeps its tokens, and do
   one.machine.discard();
   assertEquals(one.machine.copyFor({ shard: 0, frozenAt: 2 }, 2, 2), "behind");
   assertEquals([one.machine.state.frozen.size, one.machine.lastConfiguration?.number], [0, 2]);
+});
+
+Deno.test("group quota: a shard may use the locks and leases that the other shards leave, and at least its share", async () => {
+  const limits = [
+    [(at: number): Operation => ({ kind: "acquireLock", name: `${at}`.padStart(192), leaseMs: 100_000 }), 512, 128],
+    [(): Operation => ({ kind: "grantLease", ttlMs: 100_000 }), 682, 170],
+  ] as const;
+  for (const [operation, whole, share] of limits) {
+    const one = new Group(1);
+    configureAll([one], firstConfiguration(4), configuration(1, 1, 1, 1, 1));
+    one.run({ kind: "open", term: 1, quotaBytes: 4 * 1024 * 1024 });
+    const accepted = (group: Group, shard: number, commands: readonly Operation[]): number => {
+      group.machine.usesVersion(8);
+      const result = group.run({ kind: "shard", shard, command: { kind: "plain", commands } });
+      return result.kind === "results" ? result.results.filter((outcome) => typeof outcome === "number").length : 0;
+    };
+    // This lock expires in the table of `one`, but is missing from its snapshot.
+    accepted(one, 2, [{ kind: "acquireLock", name: "expired", leaseMs: 100 }]);
+    for (let ms = 0; ms < 100; ms++) put(one, 2, "k", "");
+    const restored = new Group(1);
+    await restored.machine.restore(ReadableStream.from(one.bytes()));
+    const many = Array.from({ length: 1_000 }, (_, at) => operation(at));
+    for (const group of [one, restored]) {
+      assertEquals([0, 1].map((shard) => accepted(group, shard, many)), [whole, share]);
+    }
+  }
 });
