@@ -201,3 +201,28 @@ Deno.test("TTL: in a new term, every form of a call that could see an expired ke
   replica.expireAfter(0);
   for (const item of items) assert(!preflight.withholds(item, 1), item.kind);
 });
+
+Deno.test("TTL: a key that is overdue within a term is served, and withheld again in the next term", () => {
+  const replica = new Replica(put("a", 10));
+  const withholds = (term: number): boolean => replica.machine.preflight.withholds({ kind: "get", key: "a" }, term);
+  assert(!withholds(1));
+  replica.nowMs += 10;
+  replica.run({ kind: "put", key: "other", value: "" });
+  assertEquals([withholds(1), withholds(2)], [false, true]);
+});
+
+Deno.test("expiry: each TTL, lease, leased key, lock and waiter counts towards the size of the next batch", () => {
+  const replica = new Replica();
+  const operations: readonly Operation[] = [
+    put("a", 10),
+    { kind: "grantLease", ttlMs: 1_000 },
+    { kind: "putWithLease", key: "b", value: "", lease: 1 },
+    { kind: "acquireLock", name: "c", leaseMs: 1_000 },
+    { kind: "enqueueLock", name: "c", leaseMs: 1_000 },
+  ];
+  for (const operation of operations) {
+    const before = replica.machine.addedCount;
+    replica.run(operation);
+    assertEquals(replica.machine.addedCount, before + 1, operation.kind);
+  }
+});

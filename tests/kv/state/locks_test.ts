@@ -103,6 +103,17 @@ Deno.test("LockTable: a jump in cluster time postpones the expiry of waiters too
   assertEquals([locks.held("a", 60_499)?.ticket, locks.held("a", 60_500)], [2, null]);
 });
 
+Deno.test("LockTable: a snapshot after a jump in cluster time has the postponed holders and waiters", () => {
+  const [locks, copy] = [new LockTable(), new LockTable()];
+  locks.acquire("a", 1000, 1, 0);
+  locks.enqueue("a", 500, 2, 0);
+  locks.postpone(60_000);
+  for (const lock of locks.freeze(60_100)) copy.load(lock);
+  assertEquals(copy.held("a", 60_100)?.expiresAtMs, 61_000);
+  copy.release("a", 1, 3, 60_100);
+  assertEquals([copy.held("a", 60_499)?.ticket, copy.held("a", 60_500)], [2, null]);
+});
+
 Deno.test("LockTable: a replica that is restored before each random command behaves like one that never is", () => {
   const options = { maxLocks: 3, maxLockWaiters: 5, cluster };
   const random = seededRandom(1);
