@@ -19,11 +19,9 @@ const introduction = `<!-- deno-fmt-ignore-file -->
 
 # Flags and settings
 
-This page lists every command of \`balsa\` with its flags. \`balsa COMMAND --help\` shows the same descriptions.
-
-A flag that has a variable is a _setting_: you can also give it in that environment variable, or in the \`--config\` file
-under the flag's name, as in \`max-raft-state = "100MB"\`. The command line overrides the environment, which overrides the
-file. [Settings](deploy.md#settings) has the syntax. Durations and sizes take units, as in \`5s\` and \`32MiB\`.`;
+These are the commands of \`balsa\`, as \`--help\` describes them. A flag that several commands share is described once,
+and linked from the others. A flag with a variable is a [setting](deploy.md#settings): it can also come from the
+environment or a file.`;
 
 /** Escapes the characters that Markdown would interpret in a paragraph or a table cell. */
 function escape(text: string): string {
@@ -39,13 +37,18 @@ function sentence(text: string): string {
   return /[.…]$/.test(text) ? text : `${text}.`;
 }
 
-function row(command: string, [definition, description, more = {}]: Option): string {
-  const [, name = ""] = /--([\w-]+)/.exec(definition) ?? [];
+function nameOf([definition]: Option): string {
+  return /--([\w-]+)/.exec(definition)?.[1] ?? "";
+}
+
+function row(command: string, option: Option): string {
+  const [definition, description, more = {}] = option;
+  const name = nameOf(option);
   const sentences = [
     sentence(description),
     more.required && "Required.",
     more.default !== undefined && `Default: ${more.default}.`,
-    more.collect && "May be repeated.",
+    more.collect && !description.includes("may be repeated") && "May be repeated.",
   ].filter(Boolean);
   // A setting is a flag that can also be given in the environment or in the configuration file. `--config` is not a
   // setting, because one configuration file cannot name another. It does have an environment variable, BALSA_CONFIG.
@@ -53,15 +56,41 @@ function row(command: string, [definition, description, more = {}]: Option): str
   return `| \`${withoutTypes(definition).replaceAll("|", "\\|")}\` | ${escape(sentences.join(" "))} | ${variable} |`;
 }
 
-function table(command: string, options: readonly Option[]): string[] {
-  if (options.length === 0) return [];
+/** For each row that the page already has, the anchor of its section. */
+type Described = Map<string, string>;
+
+function anchorOf(heading: string): string {
+  return `#${heading.toLowerCase().replaceAll(" ", "-")}`;
+}
+
+/** Returns a table of the flags that are new under `heading`, and links to the other flags and to `more`. */
+function flags(
+  described: Described,
+  heading: string,
+  command: string,
+  options: readonly Option[],
+  more: readonly string[] = [],
+): string[] {
+  const rows: string[] = [];
+  const links: string[] = [];
+  for (const option of options) {
+    const text = row(command, option);
+    const anchor = described.get(text);
+    if (anchor === undefined) {
+      described.set(text, anchorOf(heading));
+      rows.push(text);
+    } else links.push(`[\`--${nameOf(option)}\`](${anchor})`);
+  }
+  links.push(...more);
+  const table = ["| Flag | Description | Variable |", "| --- | --- | --- |", ...rows].join("\n");
   return [
-    ["| Flag | Description | Variable |", "| --- | --- | --- |", ...options.map((one) => row(command, one))].join("\n"),
+    ...(rows.length === 0 ? [] : [table]),
+    ...(links.length === 0 ? [] : [`${rows.length === 0 ? "Flags" : "Also"}: ${links.join(", ")}.`]),
   ];
 }
 
 function link(name: string): string {
-  return `[\`balsa ${name}\`](#balsa-${name.replaceAll(" ", "-")})`;
+  return `[\`${name}\`](${anchorOf(`balsa ${name}`)})`;
 }
 
 /** Returns a command's own flags, followed by the `sharedOptions` of the command and of its ancestors. */
@@ -70,17 +99,24 @@ function optionsOf({ name, options = [] }: Command<Output>): Option[] {
   return [...options, ...sharing.flatMap(({ sharedOptions = [] }) => sharedOptions)];
 }
 
-function section(command: Command<Output>): string[] {
+function section(described: Described, command: Command<Output>): string[] {
   const { name, description, details = [] } = command;
-  const parts = [`${name.includes(" ") ? "###" : "##"} balsa ${name}`, escape(sentence(description))];
-  if (command.run === undefined) return parts;
-  const usage = command.usage ?? withoutTypes(command.arguments ?? "");
-  const help = [`balsa ${name} ${usage}`.trim(), ...(details.length === 0 ? [] : ["", ...details])];
-  if (usage !== "" || details.length > 0) parts.push(["```text", ...help, "```"].join("\n"));
+  const heading = `balsa ${name}`;
+  const title = `${name.includes(" ") ? "###" : "##"} ${heading}`;
+  const summary = escape(sentence(description));
+  if (command.run === undefined) return [title, summary];
+  // `usage` is worded for the prompt, where a value cannot come from standard input. Its flags are listed below.
+  const parsed = withoutTypes(command.arguments ?? "");
+  const usage = parsed.endsWith("[value]") ? parsed : (command.usage ?? parsed).replace(/\[--[^\]]*\]/g, "").trim();
   const options = optionsOf(command);
-  if (!targetOptions.every((option) => options.includes(option))) return [...parts, ...table(name, options)];
-  const own = options.filter((option) => !targetOptions.includes(option));
-  return [...parts, ...table(name, own), "It takes the [connection flags](#connection-flags)."];
+  const connects = targetOptions.every((option) => options.includes(option));
+  const own = connects ? options.filter((option) => !targetOptions.includes(option)) : options;
+  return [
+    title,
+    usage === "" ? summary : `\`${usage}\`: ${summary}`,
+    ...(details.length === 0 ? [] : [["```text", ...details, "```"].join("\n")]),
+    ...flags(described, heading, name, own, connects ? ["[connection](#connection-flags)"] : []),
+  ];
 }
 
 /**
@@ -95,27 +131,30 @@ function originalOf({ name, description }: Command<Output>): Command<Output> | u
  * Describes all derived `shards` commands in one section, because they differ from their originals only in how they
  * connect.
  */
-function derivedSection(derived: readonly Command<Output>[]): string[] {
+function derivedSection(described: Described, derived: readonly Command<Output>[]): string[] {
   const links = derived.filter(({ run }) => run !== undefined).map(({ name }) => link(name.replace("shards ", "")));
+  const heading = "Keys and tokens of a sharded store";
+  const shared = [...new Set(derived.flatMap(({ sharedOptions = [] }) => sharedOptions))];
   return [
-    "## Keys and tokens of a sharded store",
+    `## ${heading}`,
     `These commands also exist for a sharded store, as in \`balsa shards get\`: ${links.join(", ")}.`,
-    "They then take these flags instead of the connection flags:",
-    ...table("shards", [...new Set(derived.flatMap(({ sharedOptions = [] }) => sharedOptions))]),
+    "The flags below then replace the connection flags.",
+    ...flags(described, heading, "shards", shared),
   ];
 }
 
 /** Returns the Markdown of the page. */
 export function flagsPage(): string {
   const derived = commands.filter((command) => originalOf(command) !== undefined);
+  const described: Described = new Map();
   return [
     introduction,
     "## Flags of every command",
-    ...table("", [configOption, ...identityOptions]),
+    ...flags(described, "Flags of every command", "", [configOption, ...identityOptions]),
     "## Connection flags",
-    ...table("", targetOptions),
-    ...commands.filter((command) => !derived.includes(command)).flatMap(section),
-    ...derivedSection(derived),
+    ...flags(described, "Connection flags", "", targetOptions),
+    ...commands.filter((command) => !derived.includes(command)).flatMap((command) => section(described, command)),
+    ...derivedSection(described, derived),
   ].join("\n\n") + "\n";
 }
 

@@ -112,5 +112,5 @@ if (import.meta.main) {
     Deno.exit(2);
   }
   await buildRelease(folder);
-  console.log(`The release is in ${folder}. To publish it, see docs/install.md`);
+  console.log(`The release is in ${folder}. To publish it, see CONTRIBUTING.md`);
 }

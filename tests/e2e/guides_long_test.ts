@@ -156,11 +156,10 @@ async function paste(name: string, checksOutput: boolean): Promise<void> {
   }
 }
 
-const guidesWithOutput = ["store", "state_machine"];
+const guidesWithOutput = ["store", "locks", "state_machine"];
 const guides = [
   ...guidesWithOutput,
   "embedding",
-  "locks",
   "http",
   "node",
   "mapreduce",

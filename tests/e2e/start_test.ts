@@ -56,7 +56,7 @@ Deno.test("a node has permissions only for loopback and its data directory, as t
   await using clerk = nodes.client();
   await clerk.put("color", "blue");
   assertEquals(await clerk.get("color"), "blue");
-  const guide = await Deno.readTextFile(new URL("docs/shell.md", root));
+  const guide = await Deno.readTextFile(new URL("docs/deploy.md", root));
   assertMatch(
     guide,
     /`--allow-sys=statfs`[^]*deno run --allow-net=\S+ --allow-read=\S+ --allow-write=\S+ \\\n {2}--v8-flags=\S+ \\\n {2}shell\/node_process\.ts/,
