@@ -227,6 +227,8 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
     readonly openKvKeys?: number;
     /** Number of stored idempotency keys, if there are any. */
     readonly idempotencyKeys?: number;
+    /** Their part of `storeBytes`. */
+    readonly idempotencyBytes?: number;
   } {
     if (this.#discardedFigures !== null) return this.#discardedFigures;
     const { store, table, idempotency } = this.#state;
@@ -237,7 +239,9 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
       storeBytes: store.bytes,
       quotaBytes: store.quotaBytes,
       ...(fitBytes === undefined ? {} : { fitBytes }),
-      ...(idempotency.size === 0 ? {} : { idempotencyKeys: idempotency.size }),
+      ...(idempotency.size === 0
+        ? {}
+        : { idempotencyKeys: idempotency.size, idempotencyBytes: idempotency.memoryBytes }),
       hash: store.hash(),
     };
   }

@@ -38,12 +38,15 @@ export function whyNotReady(node: ManagedNode | null, serviceProblem: string | n
     : `the node is at least ${seconds(lagMs)} behind the leader: check its disk, its link and its CPU`;
 }
 
-/** Returns why a store is not ready if it exceeds its quota; otherwise null. A store that is merely full is ready. */
+/**
+ * Returns why a store is not ready if it exceeds its quota; otherwise null. A store that is merely full is ready. So
+ * idempotency keys do not count: a full store accepts those of deletes and locks beyond its quota.
+ */
 export function whyAboveQuota(
-  { storeBytes, quotaBytes }: { readonly storeBytes?: unknown; readonly quotaBytes?: unknown },
+  { storeBytes, quotaBytes, idempotencyBytes = 0 }: Readonly<Record<string, unknown>>,
 ): string | null {
   const [size, quota] = [Number(storeBytes), Number(quotaBytes)];
-  if (!(quota > 0 && size > quota)) return null;
+  if (!(quota > 0 && size - Number(idempotencyBytes) > quota)) return null;
   return `the store holds ${mebibytes(size)}, above its quota of ${
     mebibytes(quota)
   }, and refuses writes that add data: delete keys, or raise the quota`;
@@ -167,7 +170,7 @@ function storeWarnings(
   if (storeBytes > quotaBytes) {
     warnings.push([
       "quotaExceeded",
-      `The store exceeds its quota by ${mebibytes(storeBytes - quotaBytes)}; see docs/memory.md`,
+      `The store exceeds its quota by ${Math.ceil((storeBytes - quotaBytes) / 1024)} KiB; see docs/memory.md`,
     ]);
   }
   if (quotaBytes > memoryTolerance * fitBytes) {

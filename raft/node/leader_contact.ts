@@ -13,6 +13,9 @@ const missedHeartbeats = 3;
 /** How long callers wait for a new leader, in milliseconds. Most elections finish within this time. */
 const electionMs = 400;
 
+/** Maximum number of indices whose wait is measured. Later ones count as being as old as the last of these. */
+const maxAwaited = 1_024;
+
 /** Tracks which leader a node has heard from, and how long the node has had no leader. */
 export class LeaderContact {
   readonly #node: NodeContext;
@@ -23,9 +26,10 @@ export class LeaderContact {
   #firstHeard: EntryId | null = null;
   /** The commit index that a leader sent last. */
   #leaderCommit: LogIndex = 0;
-  /** Measures the lag: an index that this node has to apply, and for how many ticks it has been waiting for it. */
-  readonly #awaited = { index: 0, ticks: 0 };
-  /** How many ticks it took to reach the previously awaited index. */
+  #ticks = 0;
+  /** Measures the lag: the indices that this node has yet to apply, oldest first, and the tick at which each was new. */
+  readonly #awaited: { index: LogIndex; readonly tick: number }[] = [];
+  /** The longest wait among the indices that were applied last, in ticks; 0 if no index is awaited. */
   #lastWaitTicks = 0;
 
   /** Starts without a leader. */
@@ -63,7 +67,12 @@ export class LeaderContact {
    * its commit. On a leader, the time counts from the entry's proposal.
    */
   get lagMs(): number {
-    return Math.max(this.#awaited.ticks, this.#lastWaitTicks) * this.#node.timing.tickMs;
+    return Math.max(this.#waitTicks, this.#lastWaitTicks) * this.#node.timing.tickMs;
+  }
+
+  /** For how many ticks the oldest awaited index has been waiting. */
+  get #waitTicks(): number {
+    return this.#ticks - (this.#awaited[0]?.tick ?? this.#ticks);
   }
 
   /**
@@ -93,12 +102,20 @@ export class LeaderContact {
     const { role, log } = this.#node.raft;
     const newest = role === "leader" ? log.last.index : Math.max(log.commitIndex, this.#leaderCommit);
     const awaited = this.#awaited;
-    // `newest` drops if this node is deposed with uncommitted entries.
-    if (log.lastApplied < Math.min(awaited.index, newest)) return void awaited.ticks++;
-    // A node that is always a minute behind must not appear current whenever a measurement restarts.
-    this.#lastWaitTicks = awaited.ticks;
-    awaited.index = newest;
-    awaited.ticks = 0;
+    this.#ticks += 1;
+    // `newest` drops if this node is deposed with uncommitted entries, so this may also end waits for later indices.
+    if (log.lastApplied >= newest) {
+      awaited.length = this.#lastWaitTicks = 0;
+      return;
+    }
+    const last = awaited.at(-1);
+    if (last !== undefined && awaited.length >= maxAwaited) last.index = newest;
+    else if (last?.index !== newest) awaited.push({ index: newest, tick: this.#ticks });
+    const applied = awaited.findIndex(({ index }) => index > log.lastApplied);
+    if (applied === 0) return;
+    // A node that applies its entries in late batches must not appear current after each batch.
+    this.#lastWaitTicks = this.#waitTicks;
+    awaited.splice(0, applied);
   }
 }
 

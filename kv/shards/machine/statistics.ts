@@ -11,12 +11,13 @@ import type { StateFigures } from "../../../raft/mod.ts";
 /** Returns the summed statistics of all served shards. The hash combines the hashes of the shards. */
 export function sumOfStatistics(state: Readonly<GroupState>): ReturnType<KvMachine["figures"]> {
   const { serving, quotaBytes } = state;
-  const sum = { keys: 0, storeBytes: 0, openKvKeys: 0, idempotencyKeys: 0 };
+  const sum = { keys: 0, storeBytes: 0, openKvKeys: 0, idempotencyKeys: 0, idempotencyBytes: 0 };
   let [high, low] = [0, 0];
   for (const [shard, hosted] of serving) {
-    const { keys, hash, idempotencyKeys = 0 } = hosted.store.figures();
+    const { keys, hash, idempotencyKeys = 0, idempotencyBytes = 0 } = hosted.store.figures();
     sum.keys += keys;
     sum.idempotencyKeys += idempotencyKeys;
+    sum.idempotencyBytes += idempotencyBytes;
     sum.storeBytes += hosted.bytesIn(state);
     // A sum does not depend on the order of the shards. Each hash is multiplied by a factor that depends on the shard
     // number, so that the sum changes if two shards swap their contents.

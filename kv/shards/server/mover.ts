@@ -111,6 +111,12 @@ export class Mover {
       const what = waiting.neededVersion === keyTtlsSince ? "keys with a TTL" : "idempotency keys or results";
       return `an arriving shard has ${what}, which need cluster version ${waiting.neededVersion}: upgrade and start all its servers`;
     }
+    return this.memoryProblem;
+  }
+
+  /** Like {@link problem}, but only if the group lacks memory. */
+  get memoryProblem(): string {
+    const { machine } = this.#options;
     if (!machine.isOverfull || machine.state.gaining.size === 0) return "";
     return "the arriving shards do not fit in its memory: move shards that it serves to another group, delete keys, " +
       "or give its servers more memory";

@@ -228,7 +228,8 @@ export class ShardServer implements AsyncDisposable {
       authorizeOperator: (caller) => service.authorizeOperator(caller),
       figures: () => service.figures(),
       onStatus: () => this.wake(),
-      whyNotReady: () => this.#sources.problem ?? (this.#mover.problem || null),
+      // A shard that waits for an upgrade does not count, or a rolling upgrade could not continue.
+      whyNotReady: () => this.#sources.problem ?? (this.#mover.memoryProblem || null),
     };
   }
 

@@ -66,6 +66,21 @@ Deno.test("readiness: a follower that falls behind is not ready, although each o
     await untilReady(cluster);
   }));
 
+Deno.test("readiness: the lag of late batches is that of their oldest entry, and does not flap", () => {
+  const log = { commitIndex: 0, lastApplied: 0 };
+  const node = { raft: { role: "follower", leader: "n1", ticksSinceLeader: 0, log }, timing: defaultTiming };
+  const contact = new LeaderContact(node as unknown as NodeContext);
+  const lags = new Set<number>();
+  // Each write takes 40 ticks, and contains the entries that arrived before it began.
+  for (let tick = 1; tick <= 500; tick++) {
+    contact.heard(tick, 1);
+    if (tick % 40 === 0) log.lastApplied = tick - 40;
+    contact.tick();
+    if (tick > 200) lags.add(contact.lagMs / defaultTiming.tickMs);
+  }
+  assertEquals([...lags], [79]);
+});
+
 Deno.test("readiness: a constant lag is reported all the time, and ends when the node has caught up", () => {
   const log = { commitIndex: 0, lastApplied: 0 };
   const node = {
@@ -111,6 +126,16 @@ Deno.test("readiness: a store is not ready while it is above its quota, and its 
     await clerk.delete("wide");
     assertEquals(reasonOf(cluster, "n1"), "");
     await cluster.until("the warning to end", () => server.status().concerns.length === 0, 6_000);
+  }));
+
+Deno.test("readiness: a full store is ready, also with the idempotency keys of deletes", () =>
+  inCluster({ size: 1, quotaBytes: 2 ** 20 }, async (cluster) => {
+    const clerk = cluster.client();
+    const freeBytes = (): number => 2 ** 20 - cluster.server("n1").status().storeBytes;
+    await clerk.put("k", "x".repeat(freeBytes()));
+    assertEquals([freeBytes(), reasonOf(cluster, "n1")], [0, ""]);
+    await clerk.delete("absent", { idempotencyKey: "once" });
+    assertEquals([freeBytes() < 0, reasonOf(cluster, "n1")], [true, ""]);
   }));
 
 Deno.test("log: a node with a replaced disk does not advise adding the members that exist", () =>
