@@ -19,6 +19,9 @@ const signatures = {
   zip: /^PK(?:\x03\x04|\x05\x06|\x07\x08)/,
   "7z": /^7z\xbc\xaf\x27\x1c/,
   lz4: /^\x04\x22\x4d\x18/,
+  lzip: /^LZIP\x01/,
+  rar: /^Rar!\x1a\x07/,
+  ".Z": /^\x1f\x9d/,
 };
 
 /** The number of bytes at the start of a file that {@link compressionOf} and {@link zstdContentBytes} need. */

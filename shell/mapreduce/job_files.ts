@@ -5,7 +5,7 @@
  */
 import { examineInput, type InputFile, JobError, maxTextBytes } from "../../mapreduce/mod.ts";
 import { globSync } from "node:fs";
-import { dirname, resolve } from "node:path";
+import { basename, dirname, join, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 
 /**
@@ -13,7 +13,8 @@ import { pathToFileURL } from "node:url";
  * are sorted by name.
  */
 export function findInputs(patterns: readonly string[]): InputFile[] {
-  // By real path, so that two spellings of a path, or a link and its target, are one input.
+  // By real directory, so that two spellings of a path are one input. A link to a file is an input of its own, because
+  // content-addressed stores link all files with equal content to one copy.
   const found = new Map<string, string>();
   for (const pattern of patterns) {
     // If a file has exactly this name, use that file, even if the name contains glob characters.
@@ -21,7 +22,7 @@ export function findInputs(patterns: readonly string[]): InputFile[] {
     const paths = matches.filter(isFile).sort();
     if (paths.length === 0) throw noFile(pattern, matches);
     for (const path of paths) {
-      const realPath = Deno.realPathSync(path);
+      const realPath = join(Deno.realPathSync(dirname(path)), basename(path));
       if (!found.has(realPath)) found.set(realPath, path);
     }
   }

@@ -112,7 +112,8 @@ Deno.test("input: a zstd file yields all its frames, and a damaged one fails", a
 
 Deno.test("input: other compressed formats are refused by name, but text that begins alike is not", async () => {
   const starts = { bzip2: "425a6839314159265359", xz: "fd377a585a000004", zip: "504b03041400", "7z": "377abcaf271c" };
-  for (const [name, hex] of Object.entries(starts)) {
+  const rare = { lzip: "4c5a495001", rar: "526172211a0700", ".Z": "1f9d90" };
+  for (const [name, hex] of Object.entries({ ...starts, ...rare })) {
     await withFile(Uint8Array.fromHex(hex), async (path) => {
       assertThrows(() => examineInput(path), JobError, `it is a ${name} file`);
       await assertRejects(() => readFileText(path, () => {}), JobError, `it is a ${name} file`);
@@ -127,5 +128,17 @@ Deno.test("input: two spellings of a path are one input, under the first spellin
   await withFile(Buffer.from("text"), (path) => {
     const other = `${dirname(path)}/./${basename(path)}`;
     assertEquals(findInputs([other, path]), [{ path: other, textBytes: 4 }]);
+  });
+});
+
+Deno.test({ name: "input: a link to another input is an input too", ignore: Deno.build.os === "windows" }, async () => {
+  await withFile(Buffer.from("text"), async (path) => {
+    const link = `${path}.link`;
+    await Deno.symlink(path, link);
+    try {
+      assertEquals(findInputs([path, link]).map((input) => input.path), [path, link]);
+    } finally {
+      await Deno.remove(link);
+    }
   });
 });
