@@ -48,6 +48,7 @@ async function exportPast(output: Output, flags: Flags, [directory = ""]: readon
   if (reached.last.index === newest.last.index) {
     output.note("That is the end of its log: the cluster may have later writes, or may have dropped the last ones.");
   }
+  if (before === null) output.note("To get the keys before a mistake, add --before with its time.");
   await printKeys(output, flags, directory, entries);
 }
 

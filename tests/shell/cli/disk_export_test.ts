@@ -58,9 +58,13 @@ Deno.test("disk export: prints the keys before a time or an entry, and changes n
     );
     assertEquals((await exported(directory, "--before", `${index}`)).keys, ["users/a", "users/b", "x"]);
     assertEquals((await exported(directory, "--before", `${index + 1}`)).keys, ["users/b", "x"]);
+    // The time that the command prints for an entry excludes that entry.
+    const { notes: ofDelete } = await exported(directory, "--before", `${index + 1}`);
+    const deletedAt = /as of entry \d+ \((.*)\)/.exec(ofDelete)?.[1] ?? "";
+    assertEquals((await exported(directory, "--before", deletedAt)).keys, ["users/a", "users/b", "x"]);
     const latest = await exported(directory);
     assertEquals(latest.keys, ["x"]);
-    assertMatch(latest.notes, /the end of its log/);
+    assertMatch(latest.notes, /the end of its log.*\n.*add --before/);
     assertEquals(await filesOf(directory), files);
   }));
 
@@ -96,11 +100,13 @@ Deno.test("disk export: prints the keys of a shard group", () =>
     await using operator = new ShardController([controlling.listen]);
     await operator.join({ 1: [serving.listen] });
     await using clerk = new ShardClerk([controlling.listen]);
-    for (const key of ["a", "b", "c", "d"]) await clerk.put(key, key);
+    for (const key of ["a", "b", "c", "d"]) await clerk.put(key, key, key === "c" ? { ttlMs: 600_000 } : {});
     const time = await timeBetween();
     await clerk.deletePrefix("c");
     await server[Symbol.asyncDispose]();
     assertEquals((await exported(serving.dataDir, "--before", time)).keys, ["a", "b", "c", "d"]);
+    const { entries: [expiring] } = await exported(serving.dataDir, "--before", time, "--prefix", "c");
+    assert(expiring.ttlMs > 0 && expiring.ttlMs <= 600_000);
     assertEquals((await exported(serving.dataDir)).keys, ["a", "b", "d"]);
   }));
 
