@@ -4,7 +4,7 @@
  */
 import { assert, assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
 import process from "node:process";
-import { describeQuota, quotaFor, quotaWithin } from "../../../kv/server/quota.ts";
+import { describeQuota, quotaFor, QuotaPolicy, quotaWithin } from "../../../kv/server/quota.ts";
 import { countMemorySince } from "../../../kv/version.ts";
 import { currentVersion } from "../../../raft/core/version.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
@@ -130,6 +130,14 @@ Deno.test("quota: it rises without waiting for the switch", () =>
     await cluster.until("a higher quota", () => quotas().every((bytes) => bytes === 16 * mebibyte));
     assertEquals(cluster.server("n1").status().clusterVersion, currentVersion - 1);
   }));
+
+Deno.test("quota: it follows a shrinking store only in large steps", () => {
+  const node = { version: currentVersion, clusterVersion: currentVersion };
+  const nextAt = (storeBytes: number): number =>
+    new QuotaPolicy({ quotaBytes: mebibyte }, { node }, () => ({ quotaBytes: 10e6, storeBytes, countsMemory: true }))
+      .next();
+  assertEquals([nextAt(8e6), Math.round(nextAt(7e6) / 1e3)], [10e6, 7_700]);
+});
 
 Deno.test("quota: the check describes it, and refuses one outside its range", () => {
   const platform = { heapLimitBytes: (256 + 96) * mebibyte };

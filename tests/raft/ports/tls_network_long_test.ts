@@ -314,7 +314,9 @@ Deno.test("tls: removing an authority closes the connections that it admitted, a
     open.set(name, socket);
   }
   await until("both handshakes", () => accepted === 2);
-  await Deno.writeTextFile(ca, kept);
+  // A new authority with the same name does not stand in for the removed one.
+  await certificates.add({ name: "namesake", signer: "namesake", commonName: "retired", extensions: authority });
+  await Deno.writeTextFile(ca, kept + await Deno.readTextFile(certificates.path("namesake.crt")));
   await until("the revoked client to be disconnected", () => !open.has("revoked"));
   assertEquals([closed, [...open.keys()]], [['the authority "retired" is no longer trusted'], ["client"]]);
   open.get("client")?.close("the test is over");

@@ -1,5 +1,6 @@
 /** `leave`, `move` and `rebalance` ask the groups that would receive shards. */
 import { assert, assertEquals } from "@std/assert";
+import { shardOf } from "../../../../kv/shards/config.ts";
 import { inWorld, numberOf } from "../in_world.ts";
 
 Deno.test("a change that gives shards to a dead group is refused unless forced, and other changes are not", async () => {
@@ -31,5 +32,18 @@ Deno.test("a change that would exceed a group's quota is refused unless forced",
     assertEquals((await controller.move(0, 2)).kind, "fullReceiver");
     assertEquals((await controller.move(1, 1)).kind, "changed");
     assertEquals((await controller.move(0, 2, { force: true })).kind, "changed");
+  });
+});
+
+Deno.test("a group above its quota may receive a shard that adds nothing", async () => {
+  const heapLimitOf = (group: number): number => group === 2 ? 1 : 2 ** 32;
+  await inWorld({ groups: [1, 2], servers: 1, shardCount: 4, maxRaftState: 2 ** 24, heapLimitOf }, async (world) => {
+    const controller = world.controller();
+    await world.settled(numberOf(await controller.join(world.groups(1, 2))), [1, 2]);
+    // These keys belong to shard 0, in group 1.
+    const keys = [..."abcdefghijklmnop"].filter((key) => shardOf(key, 4) === 0).slice(0, 3);
+    for (const key of keys) await world.clerk().put(key, "x".repeat(400_000));
+    await world.settled(numberOf(await controller.move(0, 2, { force: true })), [1, 2]);
+    assertEquals((await controller.move(1, 2)).kind, "changed");
   });
 });
