@@ -211,7 +211,7 @@ const mayImport: ImportRules = {
   "shell/program.ts": ["shell/", "raft/internal.ts", "deno.json"],
 
   // Builds for Node, Bun and web pages.
-  "tools/": ["web/common/tape.ts", "package.json"],
+  "tools/": ["web/common/tape.ts", "web/search_index.ts", "deno.json", "package.json"],
   // The documentation page that lists the flags is generated from the definitions of the shell's commands.
   "tools/flags_page.ts": ["shell/", "raft/internal.ts"],
   // A release has one module per entry point, so the build needs the names that each entry point exports.
@@ -244,9 +244,11 @@ const mayImportPackages: ImportRules = {
     "npm:github-slugger@",
     "npm:highlight.js@",
     "npm:node-html-parser@",
+    "npm:minisearch@",
   ],
   "tools/release.ts": ["npm:esbuild@", "npm:rollup@", "npm:rollup-plugin-dts@", "npm:typescript@"],
   "web/": [],
+  "web/search.ts": ["npm:minisearch@"],
   "examples/": ["@balsa/balsa"],
   "tests/": ["anything"],
   "without_jsr/": ["anything"],

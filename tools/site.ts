@@ -7,12 +7,15 @@
  */
 import * as fs from "node:fs";
 import { dirname, posix } from "node:path";
+import { indexAddress } from "../web/search_index.ts";
 import { readPage } from "./pages.ts";
-import { buildApiReference } from "./site_api.ts";
+import { run } from "./run.ts";
+import { apiReference } from "./site_api.ts";
 import { escape, sourceListing } from "./site_code.ts";
 import { frame } from "./site_layout.ts";
 import { type Content, renderMarkdown } from "./site_markdown.ts";
-import { forDrawing, rootPath, scriptFor } from "./targets.ts";
+import { indexScript, passagesOf } from "./site_search.ts";
+import { rootPath, scriptFor } from "./targets.ts";
 
 /** Returns the files in a folder of the repository and its subfolders. All paths are relative to the repository. */
 function filesIn(folder: string): string[] {
@@ -62,7 +65,7 @@ class Site {
     this.#write("docs/playground/stage.css", await readPage("common/stage.css"));
   }
 
-  /** Writes a page for each path in `#sources`. */
+  /** Writes a page for each path in `#sources`, the API reference, and the search index. */
   async writePages(): Promise<void> {
     const pages = new Map<string, Content>();
     // The loop also visits the paths that rendering adds to the set.
@@ -70,7 +73,17 @@ class Site {
     const guides = [...pages].filter(([path]) => /^docs\/.*\.md$/.test(path))
       .map(([path, { title }]) => ({ label: title, target: addressOf(path) }));
     for (const [path, content] of pages) this.#write(addressOf(path), frame(addressOf(path), content, guides));
-    this.#write("docs/guide.js", await scriptFor("web/guide.ts", { ...forDrawing, format: "iife" }));
+    const api = await apiReference();
+    for (const [address, content] of api.pages) this.#write(address, frame(address, content, guides));
+    const passages = [...pages].filter(([path]) => path.endsWith(".md"))
+      .flatMap(([path, content]) => passagesOf(addressOf(path), content));
+    this.#write(indexAddress, indexScript([...passages, ...api.passages]));
+  }
+
+  /** Writes the script of every page. Deno bundles it, because esbuild cannot resolve its `npm:` import. */
+  async writeScript(): Promise<void> {
+    const args = ["bundle", "--quiet", "--platform=browser", "--format=iife", "--minify", "web/guide.ts"];
+    this.#write("docs/guide.js", await run(Deno.execPath(), args, rootPath));
   }
 
   #render(path: string): Content {
@@ -118,7 +131,7 @@ export async function buildSite(directory: string): Promise<void> {
   site.addDocs();
   await site.writePlayground();
   await site.writePages();
-  await buildApiReference(`${directory}/api`);
+  await site.writeScript();
 }
 
 if (import.meta.main) {

@@ -1,101 +1,197 @@
 /**
- * Builds the site's API reference with `deno doc --html`, and adds inherited members to the pages of classes.
- * `deno doc` lists only the members that a class declares itself, so the page of `Clerk` would otherwise show neither
- * `get` nor `put`.
+ * Builds the site's API reference. `deno doc --html` writes the signatures and descriptions; this module takes the
+ * content of its pages for the site's frame, and adds inherited members to the pages of classes. `deno doc` lists only
+ * the members that a class declares itself, so the page of `Clerk` would otherwise show neither `get` nor `put`.
  *
  * @module
  */
 import * as fs from "node:fs";
-import { resolve } from "node:path";
+import { posix } from "node:path";
 import { type HTMLElement, parse } from "npm:node-html-parser@^7.0.0";
+import manifest from "../deno.json" with { type: "json" };
+import type { Passage } from "../web/search_index.ts";
 import { run } from "./run.ts";
-import { escape } from "./site_code.ts";
+import { codeBlock, escape } from "./site_code.ts";
+import type { Content, Link } from "./site_markdown.ts";
 import { rootPath } from "./targets.ts";
 
-/** The sections of a class's page that a subclass inherits: their ids and headings. */
-const inheritedSections = { properties: "Properties", methods: "Methods" };
+/** The package's modules. `./shell` is a command that exports nothing; `docs/flags.md` is its reference. */
+const modules = Object.entries(manifest.exports).filter(([name]) => name !== "./shell");
 
-/**
- * Adapts a page that `deno doc` has generated, so that it fits into the site. `up` is the relative path from the page
- * to the root of the API reference, such as "../".
- */
-function adapt(html: string, up: string): string {
-  return html
-    .replaceAll("&#x2F;", "/")
-    // Remove the "source" buttons, because they link to files on the machine that builds the site.
-    .replace(/<a\s+class="sourceButton".*?<\/a>/gs, "")
-    .replaceAll("from &quot;.&quot;", "from &quot;@balsa/balsa&quot;")
-    .replace(/<a href="[./]*"( class="contextLink">Balsa<)/, `<a href="${up}../index.html"$1`)
-    .replace(/(?<=class="contextLink">)default</, "API<")
-    // Link to `index.html` explicitly, because not every file server serves it for a folder's URL.
-    .replace(/href="[./]+"/g, `href="${up}index.html"`)
-    .replace(" - default - ", " - ")
-    .replace("</head>", `<link rel="icon" href="data:,"><link rel="stylesheet" href="${up}../docs/api.css"></head>`);
+/** The front page of each entry point, labelled with its specifier. */
+export const entryPoints: readonly Link[] = modules.map(([name]) => ({
+  label: posix.join(manifest.name, name),
+  target: posix.join("api", name, "index.html"),
+}));
+
+/** The sections of a class's page that a subclass inherits: their ids and headings. */
+const inheritedSections = { methods: "Methods", properties: "Properties" };
+
+/** The API reference. Addresses are relative to the site's root. */
+export interface ApiReference {
+  /** The pages, by address. */
+  readonly pages: ReadonlyMap<string, Content>;
+  /** One passage for each exported name, and for each member of an exported class or interface. */
+  readonly passages: readonly Passage[];
+}
+
+/** Returns the specifier of the entry point that the page at `address` belongs to. */
+function specifierOf(address: string): string {
+  return posix.join(manifest.name, address.replace(/^api|(?:\/~)?\/[^/]*$/g, ""));
 }
 
 function nameOf(member: HTMLElement): string {
   return member.querySelector(".docEntryHeader code .font-bold")?.text ?? "";
 }
 
-/** Given the page of a class, returns the page of its base class, or null if the API reference has no such page. */
-function baseOf(page: HTMLElement, folder: string): HTMLElement | null {
-  const label = page.querySelectorAll(".symbolSubtitle .type").find(({ text }) => text.trim() === "extends");
-  const file = label?.nextElementSibling?.getAttribute("href")?.split("/").at(-1);
-  const exists = file !== undefined && fs.existsSync(`${folder}/${file}`);
-  return exists ? parse(fs.readFileSync(`${folder}/${file}`, "utf8")) : null;
+function summaryOf(element: HTMLElement): string {
+  return element.querySelector(".markdown p")?.text.replace(/\s+/g, " ") ?? "";
 }
 
-/**
- * Returns the members that belong in one section of a class's page: the class's own members, and the inherited public
- * members that it does not override.
- */
-function membersOf(page: HTMLElement | null, section: string, folder: string): HTMLElement[] {
-  if (page === null) return [];
-  const own = page.querySelectorAll(`section#${section} .docEntry`);
-  const names = new Set(own.map(nameOf));
-  const inherited = membersOf(baseOf(page, folder), section, folder)
-    .filter((member) => !names.has(nameOf(member)) && member.querySelector(".text-protected") === null);
-  return [...own, ...inherited];
-}
+/** The pages that `deno doc` has written to the folder `api` of a directory. */
+class GeneratedPages {
+  readonly #directory: string;
 
-/** Returns a class's page with its own and its inherited members, in alphabetical order. */
-function withInheritedMembers(html: string, folder: string): string {
-  const page = parse(html);
-  const navigation = page.querySelector(".documentNavigation > ul");
-  for (const [id, heading] of Object.entries(inheritedSections)) {
-    const members = membersOf(page, id, folder).sort((a, b) => nameOf(a).localeCompare(nameOf(b), "en"));
-    page.querySelector(`section#${id}`)?.remove();
-    const listed = navigation?.querySelector(`a[href="#${id}"]`)?.parentNode;
-    listed?.nextElementSibling?.remove();
-    listed?.remove();
-    if (members.length === 0) continue;
-    page.querySelector("main .space-y-7")?.insertAdjacentHTML(
-      "beforeend",
-      `<section class="section" id="${id}"><div><h2 class="mb-1">${heading}</h2></div>` +
-        `<div class="space-y-8">${members.join("")}</div></section>`,
-    );
-    const links = members.map((member) => `<li><a href="#${member.id}">${escape(nameOf(member))}</a></li>`);
-    navigation?.insertAdjacentHTML(
-      "beforeend",
-      `<li><a href="#${id}">${heading}</a></li><li><ul>${links.join("")}</ul></li>`,
-    );
+  constructor(directory: string) {
+    this.#directory = directory;
   }
-  return page.toString();
-}
 
-/** Writes the reference of the stable API into `directory`, which must be a folder in the site's root. */
-export async function buildApiReference(directory: string): Promise<void> {
-  const args = ["doc", "--quiet", "--html", "--name=Balsa", `--output=${resolve(directory)}`, "mod.ts"];
-  await run(Deno.execPath(), args, rootPath);
-  const symbols = `${directory}/~`;
-  const classes: string[] = [];
-  for (const [folder, up] of [[directory, ""], [symbols, "../"]] as const) {
-    for (const name of fs.readdirSync(folder).filter((name) => name.endsWith(".html"))) {
-      const file = `${folder}/${name}`;
-      const html = adapt(fs.readFileSync(file, "utf8"), up);
-      fs.writeFileSync(file, html);
-      if (html.includes('<span class="text-Class">class</span>')) classes.push(file);
+  /** Returns a page's content. Its links within the site start with "/", so that they stay valid on another page. */
+  read(address: string): HTMLElement {
+    const html = fs.readFileSync(`${this.#directory}/${address}`, "utf8");
+    const content = html.slice(html.indexOf("<main"), html.indexOf("</main>") + "</main>".length)
+      // The "source" buttons link to files on the machine that builds the site.
+      .replace(/<a\s+class="sourceButton".*?<\/a>|<a [^>]*class="anchor".*?<\/a>|<button.*?<\/button>/gs, "")
+      .replace(/<(\/?)(?:main|article)\b/g, "<$1div");
+    const page = parse(content, { blockTextElements: {} });
+    for (const link of page.querySelectorAll("a")) this.#resolve(link, address);
+    for (const block of page.querySelectorAll("pre")) {
+      const language = /language-(\w+)/.exec(block.innerHTML)?.[1] ?? "";
+      block.replaceWith(parse(codeBlock(block.text.trimEnd(), language), { blockTextElements: {} }));
+    }
+    return page;
+  }
+
+  /** Lists the inherited members on the page of a class too, all in alphabetical order. */
+  addInheritedMembers(page: HTMLElement): void {
+    const lineage = [page];
+    for (let base = this.#baseOf(page); base !== null; base = this.#baseOf(base)) lineage.push(base);
+    for (const [id, heading] of Object.entries(inheritedSections)) {
+      const members: HTMLElement[] = [];
+      for (const ancestor of lineage) {
+        const overridden = new Set(members.map(nameOf));
+        const isInherited = (member: HTMLElement): boolean =>
+          !overridden.has(nameOf(member)) && member.querySelector(".text-protected") === null;
+        const declared = ancestor.querySelectorAll(`section#${id} .docEntry`);
+        members.push(...ancestor === page ? declared : declared.filter(isInherited));
+      }
+      page.querySelector(`section#${id}`)?.remove();
+      if (members.length === 0) continue;
+      members.sort((a, b) => nameOf(a).localeCompare(nameOf(b), "en"));
+      page.querySelector(".space-y-7")?.append(
+        parse(`<section id="${id}"><h2>${heading}</h2>${members.join("")}</section>`),
+      );
     }
   }
-  for (const file of classes) fs.writeFileSync(file, withInheritedMembers(fs.readFileSync(file, "utf8"), symbols));
+
+  /** Given the page of a class, returns the page of its base class, or null if there is no such page. */
+  #baseOf(page: HTMLElement): HTMLElement | null {
+    const label = page.querySelectorAll(".symbolSubtitle .type").find(({ text }) => text.trim() === "extends");
+    const target = label?.nextElementSibling?.getAttribute("href");
+    return target?.startsWith("/") ? this.read(target.slice(1)) : null;
+  }
+
+  #resolve(link: HTMLElement, address: string): void {
+    const target = link.getAttribute("href") ?? "";
+    const isExternal = /^[a-z]+:/.test(target);
+    // `deno doc` links a member's bare name, such as `close`, to Deno's global of that name.
+    if (isExternal && !target.startsWith("https://deno.land/api")) return;
+    const [file = "", fragment] = target.split("#");
+    const path = file === "" ? address : posix.join(posix.dirname(address), file);
+    if (isExternal || !fs.existsSync(`${this.#directory}/${path}`)) link.removeAttribute("href");
+    else link.setAttribute("href", `/${path}${fragment === undefined ? "" : `#${fragment}`}`);
+  }
+}
+
+/** Turns an entry point's front page into a list of names, each with its summary. */
+function frontPage(page: HTMLElement, specifier: string): Content {
+  for (const detail of page.querySelectorAll(".namespaceItemContentSubItems, .docNodeKindIcon")) detail.remove();
+  for (const link of page.querySelectorAll(".namespaceItemContent > a")) {
+    link.set_content(escape(link.getAttribute("title") ?? ""));
+  }
+  const sections = page.querySelectorAll("section[id]")
+    .map((section) => ({ label: section.querySelector("h2")?.text.trim() ?? "", target: `#${section.id}` }));
+  return { title: specifier, html: `<h1>${specifier}</h1>${page}`, sections };
+}
+
+/** Completes the page of a symbol or member. `specifier` is null if the name cannot be imported. */
+function symbolPage(page: HTMLElement, specifier: string | null): Content {
+  const heading = page.querySelector(".symbolTitle .text-2xl");
+  const title = heading?.querySelector(".font-bold")?.text ?? "";
+  const usage = specifier === null ? "" : codeBlock(`import { ${title} } from "${specifier}";`, "ts");
+  heading?.remove();
+  const members = page.querySelectorAll("#methods .docEntry, #properties .docEntry");
+  const sections = members.map((member) => ({ label: nameOf(member), target: `#${member.id}` }))
+    .filter(({ label }, at, all) => label !== all[at - 1]?.label);
+  return { title, html: `<h1>${heading?.innerHTML}</h1>${usage}${page}`, sections };
+}
+
+function passagesOf(page: HTMLElement, address: string, { title, sections }: Content): Passage[] {
+  const members = new Map(page.querySelectorAll(".docEntry").map((member) => [`#${member.id}`, summaryOf(member)]));
+  return [
+    { id: address, heading: title, text: summaryOf(page) },
+    ...sections.map(({ label, target }) => ({
+      id: address + target,
+      heading: `${title}.${label}`,
+      text: members.get(target) ?? "",
+    })),
+  ].map((passage) => ({ ...passage, page: specifierOf(address) }));
+}
+
+/** Converts the front pages of the entry points, and every page that can be reached from them. */
+function convert(generated: GeneratedPages): ApiReference {
+  const pages = new Map<string, Content>();
+  const passages: Passage[] = [];
+  const exported = new Set<string>();
+  const indexed = new Set<string>();
+  const addresses = new Set(entryPoints.map(({ target }) => target));
+  // The loop also visits the addresses that it adds to the set.
+  for (const address of addresses) {
+    const page = generated.read(address);
+    if (page.querySelector(".symbolTitle .text-Class") !== null) generated.addInheritedMembers(page);
+    // `deno doc` lists the main module's names only on the page of all symbols.
+    if (address === "api/index.html") {
+      page.append(...generated.read("api/all_symbols.html").querySelectorAll('section[id^="default_"]'));
+    }
+    for (const link of page.querySelectorAll(".namespaceItemContent > a")) {
+      exported.add(link.getAttribute("href")?.slice(1) ?? "");
+    }
+    const content = address.includes("/~/")
+      ? symbolPage(page, exported.has(address) ? specifierOf(address) : null)
+      : frontPage(page, specifierOf(address));
+    // Several entry points export the same name. A search finds it once, in the first of them.
+    const identity = `${content.title} ${summaryOf(page)}`;
+    if (exported.has(address) && !indexed.has(identity)) {
+      indexed.add(identity);
+      passages.push(...passagesOf(page, address, content));
+    }
+    const html = content.html.replace(/(?<=<a [^>]*href=")\/([^"#]+)/g, (_, target: string) => {
+      addresses.add(target);
+      return posix.relative(`/${posix.dirname(address)}`, `/${target}`);
+    });
+    pages.set(address, { ...content, html: `<div class="api">${html}</div>` });
+  }
+  return { pages, passages };
+}
+
+/** Returns the reference of every entry point. */
+export async function apiReference(): Promise<ApiReference> {
+  const directory = await Deno.makeTempDir({ prefix: "balsa-api-" });
+  try {
+    const files = modules.map(([, file]) => file);
+    await run(Deno.execPath(), ["doc", "--quiet", "--html", `--output=${directory}/api`, ...files], rootPath);
+    return convert(new GeneratedPages(directory));
+  } finally {
+    await Deno.remove(directory, { recursive: true });
+  }
 }

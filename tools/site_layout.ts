@@ -1,8 +1,10 @@
 /**
- * The frame around every page of the site: the top bar, the list of guides and the page's table of contents.
+ * The frame around every page of the site: the top bar with the search box, and the sidebar with the guides, the
+ * entry points and the page's table of contents.
  *
  * @module
  */
+import { entryPoints } from "./site_api.ts";
 import { escape } from "./site_code.ts";
 import type { Content, Link } from "./site_markdown.ts";
 
@@ -20,7 +22,6 @@ const topLinks: readonly Link[] = [
 ];
 
 const projectLinks: readonly Link[] = [
-  { label: "API reference", target: "api/index.html" },
   { label: "Changelog", target: "CHANGELOG.html" },
   { label: "Contributing", target: "CONTRIBUTING.html" },
 ];
@@ -36,7 +37,7 @@ function grouped(guides: readonly Link[]): [string, Link[]][] {
     names.flatMap((name) => guides.filter(({ target }) => target === `docs/${name}.html`)),
   ]);
   const others = guides.filter((guide) => !known.some(([, links]) => links.includes(guide)));
-  return [...known, ["Reference", [...others, ...projectLinks]]];
+  return [...known, ["API", [...entryPoints]], ["Reference", [...others, ...projectLinks]]];
 }
 
 /** Wraps a page's content in the frame. `path` and the targets of `guides` are relative to the site's root. */
@@ -46,9 +47,15 @@ export function frame(path: string, { title, html, sections }: Content, guides: 
     `<a href="${target.startsWith("#") ? "" : up}${escape(target)}"${target === path ? ' aria-current="page"' : ""}>${
       escape(label)
     }</a>`;
-  const list = (heading: string, links: readonly Link[]): string =>
-    `<section><h2>${heading}</h2>${links.map(link).join("")}</section>`;
-  const contents = sections.length < 2 ? "" : list("On this page", sections);
+  const contents = sections.length < 2 ? "" : `<div class="contents">${sections.map(link).join("")}</div>`;
+  const list = ([heading, links]: [string, Link[]]): string =>
+    `<section><h2>${heading}</h2>${
+      links.map((one) => link(one) + (one.target === path ? contents : "")).join("")
+    }</section>`;
+  // The table of contents stands below the page's own link, so a page that the sidebar does not list adds one.
+  const lists = grouped(guides);
+  const isListed = lists.some(([, links]) => links.some(({ target }) => target === path));
+  if (!isListed && contents !== "") lists.unshift(["This page", [{ label: title, target: path }]]);
   return `<!doctype html>
 <html lang="en">
   <head>
@@ -58,17 +65,18 @@ export function frame(path: string, { title, html, sections }: Content, guides: 
     <link rel="icon" href="data:image/svg+xml,${encodeURIComponent(mark)}">
     <link rel="stylesheet" href="${up}docs/playground/stage.css">
     <link rel="stylesheet" href="${up}docs/guide.css">
+    ${path.startsWith("api/") ? `<link rel="stylesheet" href="${up}docs/api.css">` : ""}
     <script src="${up}docs/guide.js" defer></script>
   </head>
   <body>
     <nav class="top" aria-label="Site">
       <a class="home" href="${up}index.html">${mark}Balsa</a>
       <span>Replicated state on Raft</span>
+      <form id="search" role="search" data-root="${up}"></form>
       <a class="to-guides" href="#all-guides">Guides</a>${topLinks.map(link).join("")}
     </nav>
     <article>${html}</article>
-    <nav class="contents" aria-label="On this page">${contents}</nav>
-    <nav id="all-guides" aria-label="Guides">${grouped(guides).map((group) => list(...group)).join("")}</nav>
+    <nav id="all-guides" aria-label="Guides">${lists.map(list).join("")}</nav>
   </body>
 </html>
 `;

@@ -4,7 +4,7 @@
  * @module
  */
 import Slugger from "npm:github-slugger@^2.0.0";
-import { Marked } from "npm:marked@^16.0.0";
+import { Marked, Renderer } from "npm:marked@^16.0.0";
 import { parse } from "npm:node-html-parser@^7.0.0";
 import { codeBlock } from "./site_code.ts";
 
@@ -23,6 +23,14 @@ export interface Content {
   readonly sections: readonly Link[];
 }
 
+/** Labels each cell of a table with its column's heading. A phone shows each row as a list of labelled cells. */
+function withLabels(html: string): string {
+  const table = parse(html);
+  const labels = table.querySelectorAll("th").map(({ text }) => text);
+  table.querySelectorAll("td").forEach((cell, at) => cell.setAttribute("data-label", labels[at % labels.length] ?? ""));
+  return table.toString();
+}
+
 /** Renders Markdown, with the same anchors as on GitHub. Each link's target is replaced with `rewrite(target)`. */
 export function renderMarkdown(markdown: string, rewrite: (link: string) => string): Content {
   const slugger = new Slugger();
@@ -36,6 +44,9 @@ export function renderMarkdown(markdown: string, rewrite: (link: string) => stri
       // Ignore any words after the language, as in "sh elsewhere". They are directives for the test that runs the
       // guides' examples.
       code: ({ text, lang = "" }) => codeBlock(text, lang.split(" ")[0] ?? ""),
+      table(token): string {
+        return withLabels(Renderer.prototype.table.call(this, token));
+      },
       heading({ tokens, depth }): string {
         const html = this.parser.parseInline(tokens);
         const label = parse(html).text;

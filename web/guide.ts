@@ -1,9 +1,11 @@
 /// <reference lib="dom" />
 /**
- * Adds a copy button to each code block of the site.
+ * The script of the site's pages: the search box, and a copy button for each code block.
  *
  * @module
  */
+import { byId } from "./common/elements.ts";
+import { enableSearch } from "./search.ts";
 
 /** Copies a block's code, and returns the button's new label, which reports the outcome. */
 async function copy(block: HTMLElement, code: Element): Promise<string> {
@@ -27,3 +29,9 @@ document.querySelectorAll<HTMLElement>(".block").forEach((block) => {
   button.onblur = button.onmouseleave = () => button.textContent = "Copy";
   block.append(button);
 });
+
+enableSearch(byId("search", HTMLFormElement));
+
+// The sidebar is taller than most windows. Scroll it, but not the page, to the current page's table of contents.
+const sidebar = byId("all-guides", HTMLElement);
+sidebar.scrollTop = (sidebar.querySelector<HTMLElement>("[aria-current]")?.offsetTop ?? 0) - innerHeight / 3;

@@ -34,6 +34,7 @@ export class BrowserPage implements AsyncDisposable {
   readonly #resources: AsyncDisposableStack;
   readonly #calls = new Map<number, (reply: Incoming) => void>();
   #lastId = 0;
+  #loads = 0;
 
   private constructor(socket: WebSocket, resources: AsyncDisposableStack) {
     this.#socket = socket;
@@ -66,6 +67,17 @@ export class BrowserPage implements AsyncDisposable {
     // Navigate away first, because the browser would keep the document if only the URL fragment changed.
     await this.#call("Page.navigate", { url: "about:blank" });
     await this.#call("Page.navigate", { url: address });
+  }
+
+  /**
+   * Evaluates an expression that leaves a loaded page, such as a click on a link, and waits until the next page has
+   * loaded. In between, the browser may refuse to evaluate anything.
+   */
+  async leaveBy(expression: string): Promise<void> {
+    await this.#call("Page.enable", {});
+    const loads = this.#loads;
+    await this.evaluate(expression);
+    await until("the next page to load", () => this.#loads > loads);
   }
 
   /** Gives the page the size of a screen, in CSS pixels. */
@@ -127,6 +139,7 @@ export class BrowserPage implements AsyncDisposable {
   #received(message: Incoming): void {
     const { id, method, params } = message;
     if (id !== undefined) return this.#calls.get(id)?.(message);
+    if (method === "Page.loadEventFired") this.#loads++;
     const isError = method === "Runtime.exceptionThrown" ||
       (method === "Runtime.consoleAPICalled" && params?.type === "error") ||
       (method === "Log.entryAdded" && params?.entry?.level === "error");

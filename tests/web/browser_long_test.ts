@@ -4,7 +4,8 @@
  *
  * @module
  */
-import { assert, assertEquals, assertNotEquals, assertRejects } from "@std/assert";
+import { assert, assertEquals, assertNotEquals, assertRejects, assertStringIncludes } from "@std/assert";
+import { pathToFileURL } from "node:url";
 import { scenes } from "../../web/playground/scenes.ts";
 import { run } from "../../tools/run.ts";
 import { rootPath } from "../../tools/targets.ts";
@@ -31,6 +32,18 @@ const tag = "<b>";
 $ balsa get color
 blue
 \`\`\`
+
+\`\`\`ts
+${"// 120 columns ".padEnd(120, "-")}
+\`\`\`
+
+## Zebras & \`<i>stripes</i>\`
+
+A quagga is no \`<img src=missing>\` in Zürich.
+
+| code | "meaning" | what next |
+| - | - | - |
+| \`a_rather_long_name_of_an_error\` | \`another_name_that_cannot_wrap\` | \`and_a_third_one_of_that_kind\` |
 `;
 
 /** Builds the site as a user does, in a copy of the checkout that has a space in its path and one more guide. */
@@ -116,15 +129,103 @@ async function readNewGuide(page: BrowserPage, site: string): Promise<void> {
 
 async function fitPhone(page: BrowserPage, site: string, directory: string): Promise<void> {
   const guides = [...Deno.readDirSync(`${directory}/docs`)].filter(({ name }) => name.endsWith(".html"));
-  const others = ["index.html", "raft/core/leader.ts.html", "api/index.html", "api/~/Clerk.html"];
+  const others = [
+    "index.html",
+    "raft/core/leader.ts.html",
+    "api/index.html",
+    "api/~/Clerk.html",
+    "api/~/replicate.html",
+  ];
   const tooWide: string[] = [];
   await page.resize(360, 740);
   for (const path of [...guides.map(({ name }) => `docs/${name}`), ...others]) {
     await load(page, `${site}/${path}`);
     if (Number(await page.evaluate("document.documentElement.scrollWidth")) > 360) tooWide.push(path);
+    if (await page.evaluate(anyScrolls("table")) === true) tooWide.push(`a table of ${path}`);
   }
+  await load(page, `${site}/docs/tips.html`);
+  const label = await page.evaluate(`getComputedStyle(document.querySelector("td + td"), "::before").content`);
   await page.resize(1200, 800);
   assertEquals(tooWide, []);
+  assertStringIncludes(String(label), "meaning");
+}
+
+/** Returns an expression for whether an element that matches `selector` scrolls sideways. */
+function anyScrolls(selector: string): string {
+  return `[...document.querySelectorAll("${selector}")].some((one) => one.scrollWidth > one.clientWidth)`;
+}
+
+async function fitLaptop(page: BrowserPage, site: string): Promise<void> {
+  await page.resize(1280, 800);
+  for (const path of ["index.html", "docs/store.html", "api/~/Clerk.html", "docs/tips.html"]) {
+    await load(page, `${site}/${path}`);
+    assertEquals(await page.evaluate(anyScrolls("pre")), false, path);
+  }
+  // A line of 120 columns does not wrap either: its block is as high as the other block of one line.
+  const heights = await page.evaluate(`[...document.querySelectorAll("pre")].map((one) => one.offsetHeight)`);
+  assert(Array.isArray(heights));
+  assertEquals(heights[2], heights[0]);
+}
+
+/** Returns a statement that types `text` into a field. */
+function typing(selector: string, text: string): string {
+  const field = `document.querySelector("${selector}")`;
+  return `${field}.value = ${JSON.stringify(text)}; ${field}.dispatchEvent(new Event("input"));`;
+}
+
+/** Searches from a page in a subfolder. `site` may be a `file:` URL. */
+async function search(page: BrowserPage, site: string): Promise<void> {
+  await load(page, `${site}/api/~/Clerk.html`);
+  const find = async (query: string, selector: string, expected: string): Promise<void> => {
+    await page.evaluate(typing("#search input", query));
+    await page.untilText(`#search ${selector}`, new RegExp(`^${RegExp.escape(expected)}$`));
+  };
+  await find("testMachine", "b", "testMachine");
+  await find("clerk putIfVersion", "b", "Clerk.putIfVersion");
+  await find("quagga zür", "a:first-child b", "Zebras & <i>stripes</i>");
+  assertEquals(await page.texts("#search mark"), ["quagga", "Zürich"]);
+  assertStringIncludes((await page.texts("#search span")).join(), "no <img src=missing> in");
+  await find("<img src=xqzxqzxqz>", "p", 'Nothing found for "<img src=xqzxqzxqz>"');
+  await find("quaga", "mark", "quagga");
+  await page.leaveBy(`document.getElementById("search").requestSubmit()`);
+  await page.untilText("h2:target", /^Zebras/);
+}
+
+async function sendCommands(page: BrowserPage, site: string): Promise<void> {
+  const sending = (command: string): string =>
+    `${typing("#command", command)} document.getElementById("send").click();`;
+  await startScene(page, site, "election");
+  // Choose a scene and send a command in one task, so that the scene cannot have begun.
+  const choosing = `history.replaceState(null, "", "#election"); dispatchEvent(new Event("hashchange"));`;
+  await page.evaluate(choosing + sending("put color <i>"));
+  await page.untilText("#notes li", /put color <i>: done/);
+  const steps = [
+    ["append color ish", "done", "+ish"],
+    ["get color", '"<i>ish"', "<i>"],
+    ["delete color", "done", "del"],
+    ["delete color", "no such key", "del"],
+  ] as const;
+  for (const [command, outcome, cell] of steps) {
+    await page.evaluate(sending(command));
+    await page.untilText("#notes li", new RegExp(RegExp.escape(`${command}: ${outcome}`)));
+    await page.untilText("#logs td .cell", new RegExp(`^${RegExp.escape(cell)}$`));
+  }
+  await page.evaluate(sending("append color"));
+  await page.untilText("#hint", /append KEY VALUE/);
+  await page.untilText("#log-legend li", /not known to be committed/);
+}
+
+async function browseEntryPoints(page: BrowserPage, site: string): Promise<void> {
+  const follow = (label: string): Promise<unknown> =>
+    page.leaveBy(`[...document.links].find((link) => link.textContent === "${label}").click()`);
+  const names = { http: "HttpApi", testing: "testMachine", raft: "ReplicatedStateMachine" };
+  for (const [entry, name] of Object.entries(names)) {
+    await load(page, `${site}/docs/tips.html`);
+    await follow(`@balsa/balsa/${entry}`);
+    await page.untilText("article a", new RegExp(`^${name}$`));
+    await follow(name);
+    await page.untilText("pre", new RegExp(`^import { ${name} } from "@balsa/balsa/${entry}";$`));
+  }
 }
 
 async function findClerkMethods(page: BrowserPage, site: string): Promise<void> {
@@ -159,6 +260,11 @@ Deno.test({
     await step("a new guide is listed, and its code is highlighted and can be copied", () => readNewGuide(page, site));
     await step("no page is wider than a phone", () => fitPhone(page, site, directory));
     await step("the API reference shows the Clerk's inherited methods", () => findClerkMethods(page, site));
+    await step("the API reference has every entry point", () => browseEntryPoints(page, site));
+    await step("code fits its column on a laptop", () => fitLaptop(page, site));
+    await step("search finds guides and API names, and shows them as text", () => search(page, site));
+    await step("search works without a server", () => search(page, pathToFileURL(directory).href));
+    await step("the playground runs commands, even before its scene has begun", () => sendCommands(page, site));
     for (const { id, title } of scenes) {
       await step(`the scene "${title}" starts and has a leader`, async () => {
         await startScene(page, site, id);

@@ -4,6 +4,8 @@
  * @module
  */
 import { assert, assertEquals } from "@std/assert";
+import { posix } from "node:path";
+import manifest from "../../deno.json" with { type: "json" };
 import { buildSite } from "../../tools/site.ts";
 
 /** Returns the relative paths of all files under a directory. */
@@ -16,7 +18,7 @@ async function filesIn(directory: string, folder = ""): Promise<string[]> {
   return files;
 }
 
-Deno.test("site: every link points to an existing file and anchor", async () => {
+Deno.test("site: every link points to an existing file and anchor, and every exported name has a page", async () => {
   const directory = await Deno.makeTempDir({ prefix: "balsa-site-" });
   try {
     await buildSite(directory);
@@ -40,6 +42,11 @@ Deno.test("site: every link points to an existing file and anchor", async () => 
     }
     assertEquals(broken, []);
     assert(files.includes("examples/index.html") && files.includes("api/~/Clerk.html"));
+    for (const name of Object.keys(manifest.exports).filter((name) => name !== "./shell")) {
+      const front = texts.get(posix.join("api", name, "index.html")) ?? "";
+      const exported = Object.keys(await import(import.meta.resolve(`../../${Reflect.get(manifest.exports, name)}`)));
+      assertEquals(exported.filter((symbol) => !front.includes(`~/${symbol}.html"`)), [], name);
+    }
     assert(files.includes("raft/core/leader.ts.html") && files.includes("docs/playground/playground.js"));
   } finally {
     await Deno.remove(directory, { recursive: true });

@@ -16,6 +16,12 @@ interface Row {
   readonly log: HTMLElement;
 }
 
+/** Shortens the label of a write to fit a cell: "color=red" to "red", "color+=dish" to "+dish", "del color" to "del". */
+function abbreviate(label: string): string {
+  if (label.startsWith("del ")) return "del";
+  return label.length <= 7 ? label : label.replace(/^.*?(\+?)=/, "$1");
+}
+
 export class Logs {
   readonly #tape: Tape;
   readonly #indexes = html("div", { class: "cells" });
@@ -77,7 +83,7 @@ export class Logs {
     if (term === null) return cell;
     const isCommitted = index <= frame.commit;
     const label = this.#tape.labels[`${index}.${term}`];
-    setText(cell, label === undefined ? `t${term}` : label.length <= 7 ? label : label.slice(label.indexOf("=") + 1));
+    setText(cell, label === undefined ? `t${term}` : abbreviate(label));
     const what = label === undefined ? "" : `, ${label}`;
     setAttributes(cell, {
       class: `cell ${termClass(term)} ${isCommitted ? "committed" : "open"}`,

@@ -105,7 +105,7 @@ class Show {
 }
 
 let show: Show | null = null;
-/** Serializes scene starts, because only one cluster can be recorded at a time. */
+/** Serializes scene starts, because only one cluster can be recorded at a time. The user's actions queue behind them. */
 let starting = Promise.resolve();
 
 /** Returns the scene with this id. An id such as "nodes-7" selects the {@link live} scene with that many nodes. */
@@ -147,15 +147,23 @@ function choose(id: string): void {
   }).catch((error) => setText(byId("text", HTMLParagraphElement), `This scene cannot start: ${error.message}`));
 }
 
-/** Runs "put KEY VALUE" or "get KEY". */
-function command(text: string): void {
-  const [, verb, key = "", value = ""] = /^\s*(put|get)\s+(\S+)\s*(.*?)\s*$/.exec(text) ?? [];
-  const { world } = show ?? {};
+/** Applies a change to the cluster. If the scene is still starting, the change waits for it. */
+function act(change: (world: World) => unknown): void {
   const hint = byId("hint", HTMLParagraphElement);
-  if (world === undefined) return;
-  if (verb === undefined || (verb === "put") !== (value !== "")) return setText(hint, "Enter put KEY VALUE or get KEY");
-  setText(hint, "");
-  show?.act(() => void (verb === "put" ? world.put(key, value) : world.get(key)));
+  setText(hint, "Waiting for the servers to start …");
+  starting = starting.then(() => {
+    const current = show;
+    setText(hint, current === null ? "Nothing was done, because the scene did not start. Choose another scene" : "");
+    current?.act(() => change(current.world));
+  }).catch((error) => setText(hint, `That failed: ${error.message}`));
+}
+
+/** Runs a command of the client. */
+function command(text: string): void {
+  const [, verb, key = "", value = ""] = /^\s*(\S+)\s+(\S+)\s*(.*?)\s*$/.exec(text) ?? [];
+  if ((verb === "put" || verb === "append") && value !== "") return act((world) => world[verb](key, value));
+  if ((verb === "get" || verb === "delete") && value === "") return act((world) => world[verb](key));
+  setText(byId("hint", HTMLParagraphElement), "Enter put KEY VALUE, append KEY VALUE, get KEY or delete KEY");
 }
 
 byId("scenes", HTMLElement).append(...[live, ...scenes].map(({ id, title }) => {
@@ -167,8 +175,10 @@ byId("client", HTMLFormElement).addEventListener("submit", (event) => {
   event.preventDefault();
   command(byId("command", HTMLInputElement).value);
 });
-byId("kill", HTMLButtonElement).addEventListener("click", () => show?.act(() => show?.world.killLeader()));
-byId("mend", HTMLButtonElement).addEventListener("click", () => show?.act(() => show?.world.heal()));
+byId("kill", HTMLButtonElement).addEventListener("click", () => act((world) => world.killLeader()));
+byId("mend", HTMLButtonElement).addEventListener("click", () => act((world) => world.heal()));
+// These are disabled until they have their listeners. Sending the form any earlier would reload the page.
+for (const id of ["send", "mend"]) byId(id, HTMLButtonElement).disabled = false;
 updateControls();
 addEventListener("hashchange", () => choose(location.hash.slice(1)));
 choose(location.hash.slice(1));

@@ -189,25 +189,41 @@ export class World implements Disposable {
    */
   async keepWriting(key: string, onWritten: (tookMs: number) => void): Promise<void> {
     for (let count = 1;; count++) {
-      this.#rememberWrite(key, String(count));
+      this.#rememberWrite(`${key}=${count}`, key, String(count));
       const startedMs = this.nowMs;
       if (await this.#clerk.put(key, String(count)).then(() => true, () => false)) onWritten(this.nowMs - startedMs);
       await this.sleep(pauseMs);
     }
   }
 
-  #rememberWrite(key: string, value: string): void {
-    this.#written.push({ label: `${key}=${shorten(value)}`, parts: [asEncoded(key), asEncoded(value)] });
+  /** Remembers a write's label, and the strings by which its log entry is recognized. */
+  #rememberWrite(label: string, ...strings: readonly string[]): void {
+    this.#written.push({ label, parts: strings.map(asEncoded) });
     if (this.#written.length > maxNamed) this.#written.shift();
   }
 
   /** Writes a key through a client that can reach every node. */
   async put(key: string, value: string): Promise<string> {
-    this.#rememberWrite(key, value);
+    this.#rememberWrite(`${key}=${shorten(value)}`, key, value);
     return await this.#call(`put ${key} ${shorten(value)}`, async () => {
       await this.#clerk.put(key, value);
       return "done";
     });
+  }
+
+  /** Appends to a key's value through a client that can reach every node. */
+  async append(key: string, value: string): Promise<string> {
+    this.#rememberWrite(`${key}+=${shorten(value)}`, key, value);
+    return await this.#call(`append ${key} ${shorten(value)}`, async () => {
+      await this.#clerk.append(key, value);
+      return "done";
+    });
+  }
+
+  /** Deletes a key through a client that can reach every node. */
+  async delete(key: string): Promise<string> {
+    this.#rememberWrite(`del ${key}`, key);
+    return await this.#call(`delete ${key}`, async () => await this.#clerk.delete(key) ? "done" : "no such key");
   }
 
   /** Reads a key through a client that can reach every node. */
@@ -303,7 +319,9 @@ export class World implements Disposable {
       const name = `${entry.index}.${entry.term}`;
       if (name in this.tape.labels || entry.kind !== "command") continue;
       const text = asText(entry.data);
-      const written = this.#written.findLast(({ parts }) => parts.every((part) => text.includes(part)));
+      const matches = this.#written.filter(({ parts }) => parts.every((part) => text.includes(part)));
+      // A deletion has only a key, so it also matches the entries of other writes to that key.
+      const written = matches.findLast(({ parts }) => parts.length > 1) ?? matches.at(-1);
       if (written !== undefined) this.tape.labels[name] = written.label;
     }
   }
