@@ -166,7 +166,8 @@ function answerWrongOnce(machine: KvReplica): void {
   const refused = { kind: "failed", reason: "wrongType" } as const;
   machine.apply = (command: KvCommand, context: ApplyContext): KvResult => {
     const result = apply.call(machine, command, context);
-    if (result.kind !== "results") return result;
+    // An idle client sends an empty batch, which has no result to falsify.
+    if (result.kind !== "results" || result.results.length === 0) return result;
     machine.apply = apply;
     return { ...result, results: result.results.map(() => refused) };
   };

@@ -89,6 +89,7 @@ Deno.test("a focused run injects the faults of its focus, and passes", async () 
     recoveries: "cluster recovered from a directory",
     deploys: "state migrated",
     replicate: "state loaded in several chunks",
+    steady: "backlogs drained under load",
   };
   for (const focus of focusNames) {
     const counters = new Counters();

@@ -34,6 +34,8 @@ export class ScriptedSocket implements Socket {
   /** See {@link Socket.start}. */
   start(handler: SocketHandler): void {
     this.#handler = handler;
+    const { closeReason } = this;
+    if (closeReason !== null) queueMicrotask(() => handler.closed(closeReason));
   }
 
   /** See {@link Socket.write}. */
@@ -51,7 +53,8 @@ export class ScriptedSocket implements Socket {
     if (this.closeReason !== null) return;
     this.closeReason = reason;
     this.isFlushed = options.flush ?? false;
-    queueMicrotask(() => this.#handler?.closed(reason));
+    const handler = this.#handler;
+    queueMicrotask(() => handler?.closed(reason));
   }
 
   /**

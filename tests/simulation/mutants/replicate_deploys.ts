@@ -130,7 +130,8 @@ const mutants: readonly Omit<Mutant, "focus">[] = [
     origin: "each run of recurring work has its own id",
     file: schedule,
     find: "periodMs), error }, startMs",
-    replace: "periodMs), id: job.id, error }, startMs",
+    replace: "periodMs), id, error }, startMs",
+    also: [{ file: schedule, find: "recur({ name, argument,", replace: "recur({ id, name, argument," }],
     whyItMatters: "a receiver that deduplicates drops every later run",
   },
   {
@@ -138,7 +139,12 @@ const mutants: readonly Omit<Mutant, "focus">[] = [
     origin: "recurring work is due at whole periods after its first run",
     file: schedule,
     find: "timeOf(origin) + missed * periodMs;",
-    replace: "timeOf(job.slot) + missed * periodMs;",
+    replace: "timeOf(slot) + missed * periodMs;",
+    also: [{
+      file: schedule,
+      find: "periodMs, origin }: Job, afterMs",
+      replace: "periodMs, origin, slot }: Job, afterMs",
+    }],
     whyItMatters: "a nightly job wanders into the day",
   },
   {
@@ -170,7 +176,7 @@ const mutants: readonly Omit<Mutant, "focus">[] = [
     origin: "a migration needs a majority that runs its version",
     file: scheduler,
     find: 'hasMajority(cluster, program.version) ? "present" : "absent"',
-    replace: '"present"',
+    replace: 'hasMajority(cluster, 0) ? "present" : "absent"',
     whyItMatters: "the loss of one node leaves none that can run commands",
   },
   {

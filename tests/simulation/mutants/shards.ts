@@ -152,7 +152,7 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     origin: "everything that happens to a shard is a command in the group's log (shards/machine/machine.ts)",
     file: mover,
     find: "      if (isWanted() && !await leader.submit(",
-    replace: '      if (typeof answer !== "string") incoming.take(answer, true);\n' +
+    replace: '      if (typeof answer !== "string") incoming.take(answer, Infinity);\n' +
       "      if (isWanted() && !await leader.submit(",
     whyItMatters: "the leader applies a chunk twice, so its copy of the shard differs from the followers' copies",
   },

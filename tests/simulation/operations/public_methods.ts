@@ -12,6 +12,7 @@ const classes = [Clerk, Watch, HeldLease, Lock, HeldLock, Election, Leadership, 
 const hidden = new Set([
   "constructor",
   "execute",
+  "executeRepeatable",
   "ask",
   "longPoll",
   "watchSource",

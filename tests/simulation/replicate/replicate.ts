@@ -344,7 +344,7 @@ class ReplicateScenario implements Scenario {
     const apps = nodes.running.map(({ app }) => this.#instrument("node", app));
     for (const app of apps) await new Caller(app.status().id, app, this).read(patient);
     history.check(plan, new Map(await apps[0]?.read(({ calls }) => [...calls], patient)));
-    for (const app of apps) await app[Symbol.asyncDispose]();
+    for (const [at, app] of apps.entries()) await (at % 2 === 0 ? app.close() : app[Symbol.asyncDispose]());
   }
 }
 
