@@ -25,8 +25,7 @@ import { isDenoBefore, realNetwork } from "../ports/real_network.ts";
 import type { Network } from "../ports/network.ts";
 import { freeDescriptors } from "../ports/descriptors.ts";
 import { RealFileSystem } from "../ports/real_file_system.ts";
-import type { TlsFiles } from "../ports/tls_files.ts";
-import { networkWith, TlsNetwork } from "../ports/tls_network.ts";
+import { networkWith, tlsFilesOf } from "../ports/tls_network.ts";
 import { latestConfiguration } from "../storage/directory.ts";
 import type { FileStorage } from "../storage/file_storage.ts";
 import type { Caller } from "../wire/hello.ts";
@@ -215,10 +214,6 @@ async function openMonitored<Request>(
     await storage[Symbol.asyncDispose]();
     throw error;
   }
-}
-
-function tlsFilesOf(network: Network): TlsFiles | null {
-  return network instanceof TlsNetwork ? network.files : null;
 }
 
 function peerTransport(

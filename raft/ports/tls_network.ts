@@ -43,6 +43,9 @@ const maxHandshakes = 4_096;
 /** The first byte of a TLS handshake. Without TLS, a client's first frame begins with the byte 0. */
 const handshakeByte = 0x16;
 
+/** Not a member of the class, because the package's type declarations would then need `@types/node`. */
+const filesInUse = new WeakMap<Network, TlsFiles>();
+
 /** Adds TLS to another network. */
 export class TlsNetwork implements Network {
   readonly #network: Network;
@@ -62,15 +65,7 @@ export class TlsNetwork implements Network {
     this.#network = network;
     this.#files = new TlsFiles(tls, onProblem);
     this.#admissions = new Admissions(this.#files);
-  }
-
-  /**
-   * The files in use.
-   *
-   * @internal
-   */
-  get files(): TlsFiles {
-    return this.#files;
+    filesInUse.set(this, this.#files);
   }
 
   /** See {@link Network.listen}. */
@@ -177,6 +172,11 @@ function startDials(): void {
   }
   isTurnScheduled = waitingDials.size > 0;
   if (isTurnScheduled) setImmediate(startDials);
+}
+
+/** Returns the TLS files that a network uses; null if it has no TLS. */
+export function tlsFilesOf(network: Network): TlsFiles | null {
+  return filesInUse.get(network) ?? null;
 }
 
 /** Returns `network`, with TLS if `tls` is given. Throws a `TlsFilesError`. */
