@@ -3,16 +3,12 @@
  *
  * @module
  */
-import { maxKeyTtlMs } from "../limits.ts";
 import { separateTtlsSince } from "../version.ts";
 import { increment } from "./keys.ts";
 import { bytesToSet, permanent, setLifetime } from "./lifetime.ts";
 import { key, type OperationDefinition, value } from "./operation.ts";
-import { putWithTtl } from "./ttl.ts";
+import { putWithTtl, ttlMs } from "./ttl.ts";
 import type { Value } from "../values.ts";
-import type { IntegerLimits } from "../../raft/encoding/fields.ts";
-
-const ttlMs: IntegerLimits = { name: "ttlMs", least: 1, most: maxKeyTtlMs };
 
 /**
  * Replaces the TTL or lease of a key with a TTL. The value and the version stay, so watches see nothing. Returns 1 if

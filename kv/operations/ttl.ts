@@ -10,7 +10,8 @@ import { key, type OperationDefinition, value, version } from "./operation.ts";
 import type { Value } from "../values.ts";
 import type { IntegerLimits } from "../../raft/encoding/fields.ts";
 
-const ttlMs: IntegerLimits = { name: "ttlMs", least: 1, most: maxKeyTtlMs };
+/** The limits of the TTL of a key. */
+export const ttlMs: IntegerLimits = { name: "ttlMs", least: 1, most: maxKeyTtlMs };
 const limit: IntegerLimits = { name: "limit", least: 1, most: maxDeletedKeys };
 
 /** Replaces the value of a key, and deletes the key after a time. Returns the key's new version. */
