@@ -37,7 +37,7 @@ export interface ParameterType<Parsed> {
 
 const text: ParameterType<string> = { expected: "a string", schema: { type: "string" }, parse: (text) => text };
 
-const texts: ParameterType<string[]> = {
+const strings: ParameterType<string[]> = {
   expected: "a string",
   schema: { type: "array", items: text.schema },
   parse: (text) => [text],
@@ -82,7 +82,7 @@ const consistency: ParameterType<typeof consistencies[number]> = {
 /** The type of every query parameter. Durations are parsed to milliseconds. */
 export const parameterTypes = {
   key: text,
-  keys: texts,
+  keys: strings,
   prefix: text,
   separator: text,
   from: text,

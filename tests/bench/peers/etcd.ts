@@ -156,7 +156,7 @@ export class EtcdCluster implements AsyncDisposable {
       "initial-advertise-peer-urls": peerUrl,
       "initial-cluster": this.#members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(),
       "initial-cluster-state": state,
-      // etcd keeps every old value until it is told to compact them.
+      // etcd keeps every old value until a client requests a compaction.
       "quota-backend-bytes": 8 * 1024 ** 3,
     };
     member.process = this.#nodes.start(etcd, Object.entries(settings).map(([flag, text]) => `--${flag}=${text}`));
