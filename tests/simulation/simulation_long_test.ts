@@ -11,6 +11,7 @@ import { type CounterName, Counters } from "./counters.ts";
 import { drawRun, focusNames, narrowNames } from "./focused_plans.ts";
 import { Ledger } from "./ledger.ts";
 import { runSeed } from "./run_seed.ts";
+import { steadyCases } from "./steady/cases.ts";
 import { StormGuard } from "./storm_guard.ts";
 import { SwarmSummary } from "./summary.ts";
 import type { SeedAnswer } from "./swarm.ts";
@@ -22,8 +23,8 @@ const chaosMs = 60_000;
 Deno.test("a small swarm finds no violation, and injects every kind of fault", async () => {
   const counters = new Counters();
   for (let seed = 1; seed <= 60; seed++) {
-    // The scenarios take most of a seed's time, and have tests of their own.
-    const { violation, counts } = await runSeed(seed, { chaosMs, skipScenarios: seed > 15 });
+    // The scenarios take most of a seed's time, and have tests of their own. Each steady case must run once.
+    const { violation, counts } = await runSeed(seed, { chaosMs, skipScenarios: seed > steadyCases.length });
     assertEquals(violation, null, `replay: deno task sim --seed ${seed} --trace --chaos ${chaosMs}`);
     counters.addAll(counts);
   }

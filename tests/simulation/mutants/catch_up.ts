@@ -58,6 +58,13 @@ const mutants: readonly Omit<Mutant, "origin">[] = [
     whyItMatters: "the cluster runs with one replica fewer, and nobody is warned",
   },
   {
+    name: "catch-up-bytes-in-flight-unlimited",
+    file: "raft/core/progress.ts",
+    find: "2 * this.#inflightBytes < maxUncommittedBytes",
+    replace: "maxUncommittedBytes > 0",
+    whyItMatters: "the leader loads a slow follower's backlog into memory, until the send queue overflows",
+  },
+  {
     name: "catch-up-applied-in-one-turn",
     file: "raft/node/apply.ts",
     find: "if (nowMs >= deadlineMs) return;",

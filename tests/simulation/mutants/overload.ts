@@ -7,6 +7,7 @@ import type { Mutant } from "./mutant.ts";
 
 const origin = "every backlog converges, and a retry adds no load";
 const release = "raft/service/client/session_release.ts";
+const sessions = "raft/service/session_table.ts";
 
 const mutants: readonly Omit<Mutant, "origin">[] = [
   {
@@ -73,6 +74,25 @@ const mutants: readonly Omit<Mutant, "origin">[] = [
     whyItMatters: "a server that is busy with handshakes must start them all again",
   },
   {
+    name: "overload-no-backoff",
+    file: "raft/service/client/client.ts",
+    find: "this.#flow.pause(nowMs);",
+    replace: 'if (refusal.kind === "diskFull") this.#flow.pause(nowMs);',
+    whyItMatters: "a refused request is sent again at once, so refusing it adds load",
+  },
+  {
+    name: "overload-several-dials-per-node",
+    file: "raft/service/client/leader_link.ts",
+    find: "if (this.#dials.has(address)) return",
+    replace: "if (this.#dials.size < 0) return",
+    also: [{
+      file: "raft/service/client/leader_link.ts",
+      find: "left > 0 && this.#dials.has(address);",
+      replace: "left < 0;",
+    }],
+    whyItMatters: "a server that is slow in its handshakes gets another one from each client in every round",
+  },
+  {
     name: "session-not-closed",
     file: release,
     find: "this.#report(closingSerial, resolve)",
@@ -87,8 +107,22 @@ const mutants: readonly Omit<Mutant, "origin">[] = [
     whyItMatters: "an idle client keeps the results of its last burst",
   },
   {
+    name: "session-expiry-stalls",
+    file: sessions,
+    find: "? Infinity : thresholds.expiredAtOnce;",
+    replace: "? Infinity : 0;",
+    whyItMatters: "the sessions of crashed clients pile up until they displace those of live clients",
+  },
+  {
+    name: "session-expiry-in-one-turn",
+    file: sessions,
+    find: "? Infinity : thresholds.expiredAtOnce;",
+    replace: "? Infinity : Infinity;",
+    whyItMatters: "an hour after a fleet of clients has crashed, one entry pauses all nodes",
+  },
+  {
     name: "session-memory-unlimited",
-    file: "raft/service/session_table.ts",
+    file: sessions,
     find: "this.memoryBytes > maxMemoryBytes;",
     replace: "false;",
     whyItMatters: "clients that crash fill the memory of all nodes, although the store is empty",

@@ -1,6 +1,6 @@
 /**
  * Bugs that show only under a steady load or across restarts: in the cost of watches, and in the cleanup of keys,
- * leases and locks. Balsa once had all of them.
+ * leases, locks and timers. Balsa once had all of them.
  *
  * @module
  */
@@ -39,6 +39,14 @@ const mutants: readonly Mutant[] = [
     find: "const extra = 2 * added + ",
     replace: "const extra = 0 * added + ",
     whyItMatters: "expired keys stay readable, and fill the store",
+  },
+  {
+    name: "timers-at-a-fixed-rate",
+    origin: "a background task keeps pace with its producers",
+    file: "raft/replicate/jobs/timers.ts",
+    find: "2 * (serial - this.#serial)",
+    replace: "0",
+    whyItMatters: "timers fire later and later, until the schedule is full and commands fail",
   },
   {
     name: "locks-outside-the-quota",

@@ -7,7 +7,7 @@ import { catchUpUnderLoad, catchUpWithFullDisk, hopelessCatchUp } from "./catch_
 import { abandonedLocks, expiryAcrossRestarts, expiryUnderLoad, revocationsUnderLoad } from "./expiry.ts";
 import { faultsUnderLoad, longLogUnderLoad } from "./faults.ts";
 import { burstOfReads, manyOverloadingClients, overload, reconnectStorm } from "./overload.ts";
-import { departingClients } from "./sessions.ts";
+import { abandonedSessions, departingClients } from "./sessions.ts";
 import { idleWatches } from "./watches.ts";
 import type { SteadyCase } from "./world.ts";
 
@@ -27,4 +27,5 @@ export const steadyCases: readonly SteadyCase[] = [
   revocationsUnderLoad,
   abandonedLocks,
   expiryAcrossRestarts,
+  abandonedSessions,
 ];

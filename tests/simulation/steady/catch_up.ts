@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { Outbox } from "../../../raft/wire/outbox.ts";
 import { dataDir } from "../../support/simulated_cluster.ts";
 import { Violation } from "../violation.ts";
 import type { Load } from "./load.ts";
@@ -18,11 +19,19 @@ const [linkPerSecond, transferMs] = [linkBytesPerSecond / valueBytes, 1_000 * st
 
 const settings = { servers: { maxRaftState }, thresholds: { "snapshot.chunkBytes": 32 * 1024 } };
 
-/** Writes take `share` of the link: the catch-up ends after one transfer, and sends little more than it must. */
+/** Scaled down, so that the writes during one transfer exceed them several times. */
+const limits = { maxAppendBytes: 10_000, maxUncommittedBytes: 64_000 };
+
+/**
+ * Writes take `share` of the link: the catch-up ends after one transfer, and sends little more than it must. The
+ * backlog waits on the leader's disk, not in its memory.
+ */
 export const catchUpUnderLoad: SteadyCase = {
   name: "catch-up",
   ...settings,
+  servers: { maxRaftState, limits },
   async run(world) {
+    using queues = spyOnSendQueues();
     const share = world.random.between(0.3, 0.7);
     const { leader, follower } = await replaceFollower(world, share);
     const sentBefore = world.bytesSent(leader, follower);
@@ -42,6 +51,10 @@ export const catchUpUnderLoad: SteadyCase = {
     const transfers = world.events.filter(({ event }) => event === "catchUpStarted").length;
     if (transfers !== 1 || sentBytes > factor * stateBytes) {
       throw new Violation("cost", `${sentBytes} bytes in ${transfers} transfers were sent for ${stateBytes} of state`);
+    }
+    // With the default limits, a send queue starts to drop messages at this multiple.
+    if (queues.peakBytes > 2 * limits.maxUncommittedBytes) {
+      throw new Violation("cost", `${leader} held ${queues.peakBytes} bytes of messages for ${follower} in memory`);
     }
     world.counters.add("follower caught up under load");
   },
@@ -67,7 +80,8 @@ export const hopelessCatchUp: SteadyCase = {
       if (diskBytes() > maxBytes) throw new Violation("cost", `${leader} has ${diskBytes()} bytes on disk`);
     }
     if (warnings() === 0) throw new Violation("backlog", `${leader} does not report that ${follower} cannot catch up`);
-    if (world.random.chance(0.7)) {
+    const followerSurvives = world.random.chance(0.3);
+    if (!followerSurvives) {
       world.cluster.kill(follower, "power");
       // Without further writes, no snapshot frees the files in passing.
       if (world.random.chance(0.5)) load.stop();
@@ -99,6 +113,18 @@ export const catchUpWithFullDisk: SteadyCase = {
     load.perSecond = 1;
   },
 };
+
+/** Records the largest size that entries give to any node's send queue for a peer. */
+function spyOnSendQueues(): Disposable & { readonly peakBytes: number } {
+  const { enqueue } = Outbox.prototype;
+  const spy = { peakBytes: 0, [Symbol.dispose]: () => void (Outbox.prototype.enqueue = enqueue) };
+  Outbox.prototype.enqueue = function (frame, key) {
+    enqueue.call(this, frame, key);
+    // Snapshot chunks and heartbeats have keys.
+    if (!key) spy.peakBytes = Math.max(spy.peakBytes, this.queuedBytes);
+  };
+  return spy;
+}
 
 /**
  * Fills the store, starts writes that take `share` of the slow link, and restarts a follower with an empty directory.

@@ -7,11 +7,12 @@
 import { type Clerk, ClerkError } from "../../../kv/mod.ts";
 import { leaseMemory } from "../../../kv/state/memory.ts";
 import { Violation } from "../violation.ts";
+import { timersKeepPace, timerThresholds } from "./timers.ts";
 import type { SteadyCase, SteadyWorld } from "./world.ts";
 
 export const expiryUnderLoad: SteadyCase = {
   name: "expiry",
-  thresholds: { "kvExpiry.keys": 1, "kvExpiry.itemsPerMs": 0, "kvLeases.expiryBatch": 2 },
+  thresholds: { "kvExpiry.keys": 1, "kvExpiry.itemsPerMs": 0, "kvLeases.expiryBatch": 2, ...timerThresholds },
   async run(world) {
     const { random, simulation, names } = world;
     // One item for each round trip would be 50 a second.
@@ -38,6 +39,7 @@ export const expiryUnderLoad: SteadyCase = {
     for (let n = 0; n < 10; n++) await clerk.delete("missing", { idempotencyKey: `${n}` });
     const size = (): number => highest(world, "storeBytes") - emptyBytes + highest(world, "overdueItems");
     await world.drains({ name: "bytes and items that outlast their clients", size, tolerated: 0, withinMs: 10_000 });
+    await timersKeepPace(world);
   },
 };
 
@@ -154,6 +156,18 @@ export const expiryAcrossRestarts: SteadyCase = {
     await simulation.sleep(endMs + (isGraceful ? 300 : 1_300) - simulation.nowMs);
     const state = await clerk.lockState("dead");
     if (state.token !== 0) throw new Violation("lease", `a rolling restart extended a lock: ${JSON.stringify(state)}`);
+
+    // A rolling restart often elects a node that has kept the time. After a crash of all nodes, only the log has it.
+    await clerk.acquireLock("dead", 5_000);
+    await simulation.sleep(4_000);
+    for (const name of names) cluster.kill(name);
+    await cluster.startAll();
+    await clerk.lockState("dead");
+    await simulation.sleep(1_000 + 1_300);
+    const later = await clerk.lockState("dead");
+    if (later.token !== 0) {
+      throw new Violation("lease", `a crash of all nodes extended a lock: ${JSON.stringify(later)}`);
+    }
   },
 };
 

@@ -106,7 +106,7 @@ export const reconnectStorm: SteadyCase = {
     const before = simulation.network.counters.connections;
     cluster.kill(leader);
     slow.pause();
-    await simulation.sleep(random.between(3_000, 4_500));
+    await simulation.sleep(random.between(3_800, 4_500));
     slow.resume();
     world.startLoad({ perSecond: 20, call: (clerk, n) => clerk.put("k", `${n}`) });
     await simulation.sleep(7_000);

@@ -44,6 +44,47 @@ export const departingClients: SteadyCase = {
   },
 };
 
+/** The time after which an idle session expires. */
+const hourMs = 3_600_000;
+
+/**
+ * A fleet of clients crashes, and then more clients crash all the time, while the wall clock runs at an hour a second.
+ * The fleet is larger than the budget of a turn.
+ */
+export const abandonedSessions: SteadyCase = {
+  name: "abandoned sessions",
+  thresholds: { "sessions.expiredAtOnce": 2 },
+  // A node with peers would distrust a clock that jumps.
+  servers: { size: 1 },
+  cost: { maxTurnUnits: 100 },
+  async run(world) {
+    const { cluster, simulation } = world;
+    const { time } = simulation.process(await world.leader());
+    const runAndCrash = async (count: number): Promise<void> => {
+      for (let n = 0; n < count; n++) await cluster.client("crashing").delete("missing");
+      cluster.kill("crashing");
+    };
+    const before = sessionBytes(world);
+    const fleet = 130 + world.random.integer(30);
+    await runAndCrash(fleet);
+    const bytesEach = (sessionBytes(world) - before) / fleet;
+    time.jumpWall(hourMs);
+    const perHour = 20;
+    let isOver = false;
+    const crashing = async (): Promise<void> => {
+      while (!isOver) {
+        await Promise.all([runAndCrash(1), simulation.sleep(1_000 / perHour)]);
+        time.jumpWall(hourMs / perHour);
+      }
+    };
+    const backlog = { name: "bytes of abandoned sessions", size: () => sessionBytes(world), withinMs: 5_000 };
+    await Promise.all([
+      crashing(),
+      world.drains({ ...backlog, tolerated: 1.5 * perHour * bytesEach }).finally(() => isOver = true),
+    ]);
+  },
+};
+
 /** A key's charge assumes that the nodes of each tree are half full, that is, hold about this many keys. */
 const minKeysPerNode = 30;
 const keysPerLeaf = 64;
