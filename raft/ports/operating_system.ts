@@ -81,3 +81,9 @@ function hasCode(error: unknown, names: readonly string[], numbers: readonly num
  * Closing a file then does not release its lock. On Windows it does, and under Wine an explicit unlock fails.
  */
 export const subprocessesShareLocks: boolean = process.platform !== "win32";
+
+/**
+ * Whether a pending read from a pipe of `Deno.Command` occupies a thread. File I/O uses the same pool, which has four
+ * threads per core on Windows, so a few quiet subprocesses stop all file I/O of their parent.
+ */
+export const pipeReadsHoldThreads: boolean = process.platform === "win32";

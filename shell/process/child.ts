@@ -6,6 +6,7 @@
  */
 import { eachLine } from "../../raft/internal.ts";
 import { CommandFailed } from "../common/failure.ts";
+import { type PipedProcess, spawnDeno } from "./piped_process.ts";
 
 /**
  * Grace period between SIGTERM and SIGKILL, in milliseconds. Killing is safe, because acknowledged writes are already
@@ -40,8 +41,7 @@ export class Child<Settings> {
   readonly listening: Promise<void>;
   /** Resolves to the exit code once the process has exited and its log is written. */
   readonly ended: Promise<number>;
-  readonly #process: Deno.ChildProcess;
-  readonly #input: WritableStreamDefaultWriter<Uint8Array>;
+  readonly #process: PipedProcess;
   readonly #lastLines: string[] = [];
   #isStopping = false;
   #isRunning = true;
@@ -51,14 +51,7 @@ export class Child<Settings> {
     this.settings = settings;
     this.logFile = logFile;
     const log = openLog(logFile);
-    this.#process = new Deno.Command(Deno.execPath(), {
-      args: [...args],
-      stdin: "piped",
-      stdout: "piped",
-      stderr: "piped",
-      env: { NO_COLOR: "1" },
-    }).spawn();
-    this.#input = this.#process.stdin.getWriter();
+    this.#process = spawnDeno(args);
     let isListening = false;
     const listening = Promise.withResolvers<void>();
     this.listening = listening.promise;
@@ -76,11 +69,11 @@ export class Child<Settings> {
         if (this.#lastLines.length > keptLines) this.#lastLines.shift();
       }),
     ]).finally(() => log.close());
-    this.ended = this.#process.status.then(async ({ code }) => {
+    this.ended = this.#process.exited.then(async (code) => {
       this.#isRunning = false;
       await logged;
       listening.reject(new CommandFailed(this.lastLines || `The process exited with code ${code}; see ${logFile}`));
-      await this.#input.close().catch(() => {});
+      await this.#process.closeInput();
       if (isListening && !this.#isStopping) onLost(this);
       return code;
     });
@@ -104,8 +97,8 @@ export class Child<Settings> {
   /** Sends SIGTERM, then SIGKILL after a grace period. Does nothing if the process has exited. */
   async stop(): Promise<void> {
     this.#isStopping = true;
-    this.#signal("SIGTERM");
-    const timer = setTimeout(() => this.#signal("SIGKILL"), stopTimeoutMs);
+    this.#process.kill("SIGTERM");
+    const timer = setTimeout(() => this.#process.kill("SIGKILL"), stopTimeoutMs);
     await this.ended;
     clearTimeout(timer);
   }
@@ -113,16 +106,8 @@ export class Child<Settings> {
   /** Kills the process immediately. Use this only if its unfinished work does not matter. */
   async kill(): Promise<void> {
     this.#isStopping = true;
-    this.#signal("SIGKILL");
+    this.#process.kill("SIGKILL");
     await this.ended;
-  }
-
-  #signal(signal: Deno.Signal): void {
-    try {
-      this.#process.kill(signal);
-    } catch (error) {
-      if (!(error instanceof TypeError)) throw error; // TypeError: "Child process has already terminated".
-    }
   }
 }
 
@@ -132,7 +117,7 @@ function isListeningEvent(line: string): boolean {
 }
 
 async function copyToLog(
-  stream: ReadableStream<Uint8Array>,
+  stream: AsyncIterable<Uint8Array>,
   log: LogFile,
   onLine: (line: string) => void,
 ): Promise<void> {
