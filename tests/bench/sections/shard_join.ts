@@ -5,7 +5,12 @@
  */
 import { ShardClerk } from "../../../kv/shards/client/clerk.ts";
 import { ShardController } from "../../../kv/shards/client/controller.ts";
-import { defaultShardCount as shardCount, shardOf } from "../../../kv/shards/config.ts";
+import {
+  defaultShardCount as shardCount,
+  type GroupId,
+  type ShardConfiguration,
+  shardOf,
+} from "../../../kv/shards/config.ts";
 import { LocalShards } from "../../../shell/process/local_cluster.ts";
 import type { Findings } from "../report.ts";
 import { median } from "../measure.ts";
@@ -14,7 +19,8 @@ import type { Sizes } from "../sizes.ts";
 
 const valueBytes = 16 * 1024;
 /**
- * Pause between two reads of a shard, in milliseconds. An outage may be this much longer than the read that meets it.
+ * Pause between two reads of a shard, and between two polls of the groups, in milliseconds. An outage or a transfer may
+ * be this much longer than measured.
  */
 const probePauseMs = 50;
 
@@ -49,32 +55,58 @@ export async function shardJoin({ shardedMebibytes, members: [nodes = 3] }: Size
     }
     return longestMs;
   });
-  await controller.join({ 2: serversOf(store, 2) });
+  const change = await controller.join({ 2: serversOf(store, 2) });
+  if (change.kind !== "changed") throw new Error(`Cannot measure a join: the result is ${change.kind}`);
+  const { configuration } = change;
+  const { shards } = configuration;
   const startMs = performance.now();
-  const { shards } = await controller.settled();
+  const transfersMs = await timeTransfers(controller, configuration, 2);
   const joinMs = performance.now() - startMs;
   isOver = true;
   const outagesMs = await Promise.all(probes);
   const movedMs = outagesMs.filter((_, shard) => shards[shard] === 2);
-  const transferMs = joinMs / movedMs.length;
+  const ratios = [...transfersMs].map(([shard, transferMs]) => (outagesMs[shard] ?? NaN) / transferMs);
   return {
     tables: [{
       title: "A group joins a sharded store",
       note: `${shardedMebibytes} MiB in ${shardCount} shards, ${nodes} nodes per group; every shard has a lock and a ` +
-        "reader. A shard's transfer is the duration of the join divided by the shards that moved",
+        "reader. A shard's transfer lasts from the previous shard's arrival until its own",
       columns: ["measurement", "value"],
       rows: [
         ["join, s", joinMs / 1_000],
-        ["transfer of one shard, ms", transferMs],
+        ["median transfer of a shard, ms", median([...transfersMs.values()])],
+        ["longest transfer of a shard, ms", Math.max(...transfersMs.values())],
         ["median outage of a shard that moved, ms", median(movedMs)],
         ["longest outage of a shard that moved, ms", Math.max(...movedMs)],
         ["longest wait at a shard that stayed, ms", Math.max(...outagesMs.filter((_, shard) => shards[shard] === 1))],
-        ["longest outage, in transfers (goal: 3)", Math.max(...outagesMs) / transferMs],
+        ["highest ratio of a shard's outage to its transfer (goal: 3)", Math.max(...ratios)],
         ["locks lost (goal: 0)", locks.filter(({ isHeld }) => !isHeld).length],
       ],
     }],
     charts: [],
   };
+}
+
+/**
+ * Waits until `group` serves its shards, and returns the milliseconds of each transfer. Large shards move one at a time,
+ * so a transfer begins when the previous one ends. Shards that arrive between the same two polls share that time.
+ */
+async function timeTransfers(
+  controller: ShardController,
+  configuration: ShardConfiguration,
+  group: GroupId,
+): Promise<Map<number, number>> {
+  const transfersMs = new Map<number, number>();
+  const count = configuration.shards.filter((owner) => owner === group).length;
+  for (let previousMs = performance.now(); transfersMs.size < count; await waitMs(probePauseMs)) {
+    const { shards = [] } = (await controller.statuses(configuration)).find((one) => one.group === group)?.latest ?? {};
+    const arrived = shards.filter(({ shard, state }) => state === "serving" && !transfersMs.has(shard));
+    if (arrived.length === 0) continue;
+    const nowMs = performance.now();
+    for (const { shard } of arrived) transfersMs.set(shard, (nowMs - previousMs) / arrived.length);
+    previousMs = nowMs;
+  }
+  return transfersMs;
 }
 
 function keyIn(shard: number): string {
