@@ -5,6 +5,7 @@ import { assertEquals } from "@std/assert";
 import type { RaftConfig } from "../../../raft/core/config.ts";
 import type { Message } from "../../../raft/core/message.ts";
 import { PinnedLog } from "../../../raft/core/pinned_log.ts";
+import { Progress } from "../../../raft/core/progress.ts";
 import { testConfig, type TestNode } from "./cluster.ts";
 import { acknowledge, answer, collect, entryOf, makeLeader, startNode } from "./single.ts";
 
@@ -99,6 +100,20 @@ Deno.test("at most half of maxUncommittedBytes is in flight to a follower", () =
   const countToC = (messages: readonly Message[]): number => messages.filter(({ to }) => to === "c").length;
   assertEquals(countToC([...commit(node, 3), ...commit(node, 3)]), 3);
   assertEquals(countToC(acknowledge(node, "c", 3)), 2);
+});
+
+Deno.test("bytes that were in flight before a probe no longer count against the limit", () => {
+  const config = { ...testConfig("a"), maxUncommittedBytes: 60 };
+  const progress = new Progress("c", 1);
+  progress.becomeReplicate();
+  progress.sent(3, 30);
+  assertEquals(progress.canSend(config), false);
+  // The message is lost, so no reply ever releases its bytes.
+  progress.becomeProbe(1);
+  progress.sent(1, 10);
+  progress.matched(1);
+  progress.becomeReplicate();
+  assertEquals(progress.canSend(config), true);
 });
 
 Deno.test("loaded entries are dropped if the follower has advanced meanwhile", () => {

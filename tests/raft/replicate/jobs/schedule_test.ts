@@ -13,6 +13,8 @@ import { jobAt } from "../../../../raft/replicate/job_record.ts";
 import { currentVersion } from "../../../../raft/core/version.ts";
 import { CborWriter } from "../../../../raft/encoding/cbor_writer.ts";
 import { EffectRunner } from "../../../../raft/replicate/jobs/effects.ts";
+import { TimerRunner } from "../../../../raft/replicate/jobs/timers.ts";
+import { realClock } from "../../../../raft/internal.ts";
 import { ObjectMachine } from "../../../../raft/replicate/object_machine.ts";
 import { encodedUndefined } from "../../../../raft/replicate/object_protocol.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
@@ -52,6 +54,30 @@ Deno.test("schedule: a timer that has run or was cancelled leaves no record of i
   assert(job !== null);
   schedule.remove(job);
   assertEquals([system.count(tables.timers), system.count(tables.timerKeys)], [0, 0]);
+});
+
+Deno.test("schedule: a round keeps pace with new timers, but submits only one batch in each turn", async () => {
+  using _thresholds = setThresholds({ "scheduler.batchTimers": 2 });
+  const system = new SystemArea();
+  const schedule = new Schedule(system, { has: () => true, effect: () => undefined, every: new Map() }, {
+    next: () => 0,
+  });
+  let turn = 0;
+  const turns: number[] = [];
+  const runner = new TimerRunner({
+    // Each callback of the clock begins a turn of the event loop.
+    clock: { ...realClock, after: (delayMs, run) => realClock.after(delayMs, () => (turn++, run())) },
+    emit: () => {},
+    claim: (job) => Promise.resolve(job),
+    fire: () => Promise.resolve(turns.push(turn)),
+    canClaim: () => false,
+  });
+  await runner.run(system, 0);
+  schedule.open();
+  for (let n = 0; n < 5; n++) schedule.after(0, "note", undefined);
+  schedule.commit(0);
+  await runner.run(system, 0);
+  assertEquals(turns, [0, 0, 1, 1, 2]);
 });
 
 test("a command that throws schedules and cancels nothing", {}, async (cluster) => {

@@ -2,6 +2,7 @@
 import { assert, assertEquals, assertLess } from "@std/assert";
 import type { ClerkError } from "../../../../kv/mod.ts";
 import { currentVersion, requestTimeoutsSince } from "../../../../raft/core/version.ts";
+import { FlowControl } from "../../../../raft/service/client/flow_control.ts";
 import { type Action, FakeCluster, operationsIn } from "../../../kv/fake_cluster.ts";
 import { setThresholds } from "../../../support/thresholds.ts";
 
@@ -31,6 +32,18 @@ Deno.test("overload: refused calls are retried with backoff, and one that may ha
   cluster.script = () => actions.pop() ?? refuse;
   assertEquals(await cluster.after(2_000, codeOf(clerk.append("k", "lost"))), "unknown");
   assertEquals(cluster.value("k"), "lost");
+});
+
+Deno.test("overload: refusals of requests that were in flight together lengthen the backoff only once", () => {
+  const pausesMs = (refusals: number): number[] => {
+    const flow = new FlowControl({ next: () => 0 });
+    return [0, 1_000, 2_000].map((nowMs) => {
+      for (let n = 0; n < refusals; n++) flow.pause(nowMs + n);
+      return flow.pausedUntilMs - nowMs;
+    });
+  };
+  assertEquals(pausesMs(1), [25, 50, 100]);
+  assertEquals(pausesMs(10), pausesMs(1));
 });
 
 Deno.test("overload: a renewal is sent while other calls back off, and needs no second connection", async () => {
