@@ -36,7 +36,7 @@ export { isLoopback, parseAddress, portInUse } from "./ports/network.ts";
 export { StorageError } from "./ports/file_system.ts";
 export type { LogPoint, ReplayLimit } from "./admin/replay.ts";
 export { splitAddress } from "./ports/split_address.ts";
-export { pipeReadsHoldThreads } from "./ports/operating_system.ts";
+export { isCrashCode, pipeReadsHoldThreads } from "./ports/operating_system.ts";
 export { readAddress, readPeers, readServers } from "./settings/addresses.ts";
 export {
   bytes,

@@ -87,3 +87,11 @@ export const subprocessesShareLocks: boolean = process.platform !== "win32";
  * threads per core on Windows, so a few quiet subprocesses stop all file I/O of their parent.
  */
 export const pipeReadsHoldThreads: boolean = process.platform === "win32";
+
+/**
+ * Whether an exit code means that the process was killed or has crashed. POSIX systems report 128 plus the signal's
+ * number. Windows reports a status with the highest bit set, which `Deno.Command` takes for a negative number.
+ */
+export function isCrashCode(code: number): boolean {
+  return code > 128 || code < 0;
+}

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { isCrashCode } from "../../raft/internal.ts";
 import { Child } from "../process/child.ts";
 import { CommandFailed } from "../common/failure.ts";
 import { choosePorts, retryIfPortTaken } from "../process/local_cluster.ts";
@@ -201,14 +202,15 @@ export class LocalWorkers implements AsyncDisposable {
 
 /**
  * Returns whether a worker's exit code suggests that the job is to blame. Either the job's code blocked the worker, or
- * a signal killed the worker, for example because the worker ran out of memory.
+ * the worker was killed or has crashed, for example because it ran out of memory.
  */
 export function isKilledByJob(code: number): boolean {
-  return code === exitStuck || code > 128;
+  return code === exitStuck || isCrashCode(code);
 }
 
 /** Describes why a worker process exited. */
 export function describeExit(code: number): string {
   if (code === exitStuck) return "its worker's process had to be terminated, because the job's code blocked it";
-  return `its worker's process exited with code ${code}${code > 128 ? ": it was killed, or ran out of memory" : ""}`;
+  const cause = isCrashCode(code) ? ": it was killed, or ran out of memory" : "";
+  return `its worker's process exited with code ${code}${cause}`;
 }
