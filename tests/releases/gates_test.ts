@@ -26,6 +26,17 @@ const released = {
   scopedShardsSince: 7,
   systemAreaSince: 7,
   timeStepsSince: 7,
+  coordinationQuotaSince: 8,
+  gradualMovesSince: 8,
+  idempotencyKeysSince: 8,
+  jobHistorySince: 8,
+  pollingTurnsSince: 8,
+  requestTimeoutsSince: 8,
+  separateTtlsSince: 8,
+  sessionLimitsSince: 8,
+  ttlsCountDowntimeSince: 8,
+  txnSince: 8,
+  upgradeRequestsSince: 8,
 };
 
 Deno.test("released version gates are unchanged, and a new gate has an unreleased cluster version", () => {

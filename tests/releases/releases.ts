@@ -46,6 +46,11 @@ export const releases: readonly Release[] = [
   { name: "88bbc65", clusterVersion: 3, namesHash: "6d41da8f6d5c16791660b8d8a6a1cf48447af2b773b9718bc407eb78f6467626" },
   { name: "d314ab5", clusterVersion: 6, namesHash: "73bf470959bd29004a4f998c37d528f87fdf46bd02eeb8789026548a838e0d5c" },
   { name: "38b9880", clusterVersion: 7, namesHash: "8a3d3a3d0fd3d4df4b9c77799ca640848f6ca790a2c8695ffefd0e7f2bd27377" },
+  {
+    name: "70b3e3f3",
+    clusterVersion: 8,
+    namesHash: "085286681da474e87b6d55af7848293aef9f67fa0197924838cc0e2bd18cb6f3",
+  },
 ];
 
 /** A release that this code is compared with. It has the files `NAME_replay.json` and `NAME.js.gz`. */
@@ -58,4 +63,5 @@ export interface ComparedRelease extends Pick<Release, "name" | "clusterVersion"
 export const comparedReleases: readonly ComparedRelease[] = [
   { name: "13b5482", clusterVersion: 6, hasApi: false },
   { name: "bc2362f2", clusterVersion: 7, hasApi: true },
+  { name: "70b3e3f3", clusterVersion: 8, hasApi: true },
 ];

@@ -23,12 +23,13 @@ import { releases } from "../../releases/releases.ts";
 type Definition = typeof operationDefinitions[number];
 
 /** The highest operation code in any release. With each release, update this number and {@link releasedSince}. */
-const lastReleasedCode = 28;
+const lastReleasedCode = 39;
 
 /** Returns the cluster version of the released operation that has this code. */
 function releasedSince(code: number): number {
   if (code < 20) return 0;
-  return code === 20 ? 6 : 7;
+  if (code === 20) return 6;
+  return code < 29 ? 7 : 8;
 }
 
 const releasedVersion = Math.max(...releases.map(({ clusterVersion }) => clusterVersion));
