@@ -6,7 +6,8 @@
  */
 import { invalidNodeOption, realPlatform } from "../raft/embed/open.ts";
 import { MemoryPlatform } from "../raft/embed/platform.ts";
-import { type Service, serviceKinds } from "../raft/service/server/server.ts";
+import type { Service } from "../raft/service/server/server.ts";
+import { serviceKinds } from "../raft/service/server/serving_node.ts";
 import { Clerk } from "./client/clerk.ts";
 import type { ClerkOptions } from "./client/options.ts";
 import { maxKeyTtlMs } from "./limits.ts";

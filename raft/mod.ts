@@ -115,7 +115,8 @@ export {
 
 export { connect, type Connected, type ConnectOptions } from "./replicate/connect.ts";
 
-export { Service, type ServiceOptions } from "./service/server/server.ts";
+export { Service } from "./service/server/server.ts";
+export type { ServiceOptions } from "./service/server/serving_node.ts";
 export { ServiceClient } from "./service/client/client.ts";
 export { exposureProblem, type KeptToken, type Token, tokenProblem, type TokenRights } from "./service/tokens.ts";
 export { TokensClient, type TokensClientOptions } from "./service/client/tokens_client.ts";

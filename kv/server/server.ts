@@ -5,7 +5,8 @@
  */
 import { realPlatform } from "../../raft/embed/open.ts";
 import type { Clock } from "../../raft/ports/clock.ts";
-import { Service, type ServiceOptions, type ServiceRules } from "../../raft/service/server/server.ts";
+import { Service, type ServiceRules } from "../../raft/service/server/server.ts";
+import type { ServiceOptions } from "../../raft/service/server/serving_node.ts";
 import { KvMachine } from "../machine/machine.ts";
 import type { KvAnswer } from "../operations/answers.ts";
 import { type Operation, rejectInternalOperation } from "../operations/mod.ts";

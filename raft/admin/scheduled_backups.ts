@@ -20,7 +20,8 @@ import { invalidNodeOption, NodeOptionsError, realPlatform } from "../embed/open
 import { type Kind, OptionsCheck } from "../encoding/arguments.ts";
 import type { Clock, Random, Timer } from "../ports/clock.ts";
 import { createDirectory } from "../ports/nonblocking_files.ts";
-import type { Service, ServiceOptions } from "../service/server/server.ts";
+import type { Service } from "../service/server/server.ts";
+import type { ServiceOptions } from "../service/server/serving_node.ts";
 
 /** When and where a server saves backups. */
 export interface BackupSchedule {

@@ -58,7 +58,8 @@ import { invalidNodeOption, realPlatform } from "../embed/open.ts";
 import type { Clock } from "../ports/clock.ts";
 import { CallError } from "../service/client/call_error.ts";
 import type { ServiceReadOptions } from "../service/client/options.ts";
-import { Service, serviceKinds, type ServiceOptions, type ServiceRules } from "../service/server/server.ts";
+import { Service, type ServiceRules } from "../service/server/server.ts";
+import { serviceKinds, type ServiceOptions } from "../service/server/serving_node.ts";
 import type { ClusterStatus, ServiceStatus } from "../service/status.ts";
 import { OptionsCheck, tolerantNumber } from "../encoding/arguments.ts";
 

@@ -40,7 +40,8 @@ import { CallError } from "../service/client/call_error.ts";
 import type { RepeatContext, ServedMachine } from "../service/served_machine.ts";
 import { realPlatform } from "../embed/open.ts";
 import type { Platform } from "../embed/platform.ts";
-import { Service, type ServiceOptions } from "../service/server/server.ts";
+import { Service } from "../service/server/server.ts";
+import type { ServiceOptions } from "../service/server/serving_node.ts";
 import type { SeededRandom } from "./seeded_random.ts";
 import { Simulation } from "./simulation.ts";
 

@@ -38,7 +38,7 @@ import {
   serviceKinds,
   type ServiceOptions,
   ServingNode,
-} from "../../../raft/service/server/server.ts";
+} from "../../../raft/service/server/serving_node.ts";
 import { OptionsCheck, tolerantNumber } from "../../../raft/encoding/arguments.ts";
 
 /** Options of a {@link ShardServer}; see `NodeOptions` and `MachineOptions` for the inherited ones. */

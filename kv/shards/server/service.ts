@@ -36,7 +36,7 @@ import type { ServiceRequest } from "../../../raft/service/protocol.ts";
 import type { Waiting } from "../../../raft/service/served_machine.ts";
 import { doneToCbor, itemReply, refusalReply } from "../../../raft/service/replies.ts";
 import { answerRequest, refusalOfInvalid, type Served } from "../../../raft/service/server/requests.ts";
-import type { ServingNode } from "../../../raft/service/server/server.ts";
+import type { ServingNode } from "../../../raft/service/server/serving_node.ts";
 import { type ServiceStatus, statusToCbor } from "../../../raft/service/status.ts";
 import { TokenTable } from "../../../raft/service/tokens.ts";
 import { Views } from "../../../raft/service/views.ts";

@@ -12,7 +12,7 @@ import {
 } from "../../../raft/replicate/replicate.ts";
 import type { Simulation } from "../../../raft/testing/mod.ts";
 import { type ClusterOptions, SimulatedCluster } from "../../support/simulated_cluster.ts";
-import type { ServiceOptions } from "../../../raft/service/server/server.ts";
+import type { ServiceOptions } from "../../../raft/service/server/serving_node.ts";
 
 /**
  * The options of a simulated node. Here `version` selects the Balsa release to simulate, so a test must pass the

@@ -25,7 +25,7 @@ import {
   replicate,
   StateError,
 } from "../../../raft/replicate/replicate.ts";
-import type { ServiceOptions } from "../../../raft/service/server/server.ts";
+import type { ServiceOptions } from "../../../raft/service/server/serving_node.ts";
 import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { type ServerKind, SimulatedCluster } from "../../support/simulated_cluster.ts";
 import { shrinkThresholds } from "../../support/thresholds.ts";
