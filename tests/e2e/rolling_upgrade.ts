@@ -7,6 +7,7 @@
  */
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { Clerk, ClerkError, MembersClient } from "../../mod.ts";
+import { separateTtlsSince } from "../../kv/version.ts";
 import { currentVersion } from "../../raft/core/version.ts";
 import { unpackBundle } from "../releases/bundle.ts";
 import { until } from "../support/until.ts";
@@ -193,8 +194,7 @@ async function fillStore(clerk: Clerk, nodes: ProcessCluster): Promise<number> {
 }
 
 /** Switches to the current cluster version, and waits until the quota has dropped. */
-async function finishUpgrade(clerk: Clerk, nodes: ProcessCluster, quotaBytes: number): Promise<void> {
-  await assertRejects(() => clerk.expire("filler/0", 1_000), ClerkError, "balsa upgrade finish");
+async function finishUpgrade(nodes: ProcessCluster, quotaBytes: number): Promise<void> {
   assertEquals(await new MembersClient(nodes.addresses).finishUpgrade(), currentVersion);
   await until("the switch, and a lower quota", async () => {
     const statuses = await Promise.all(nodes.ids.map((id) => nodes.status(id)));
@@ -249,7 +249,10 @@ export async function upgradeUnderLoad(earlier: EarlierRelease): Promise<void> {
   }, { timeoutMs: 30_000 });
   assertEquals((await nodes.status("n1"))?.quotaBytes, quotaBytes, "the quota must not have changed");
   if (earlier.switchesVersion) {
-    await finishUpgrade(clerk, nodes, quotaBytes);
+    if (earlier.clusterVersion < separateTtlsSince) {
+      await assertRejects(() => clerk.expire("filler/0", 1_000), ClerkError, "balsa upgrade finish");
+    }
+    await finishUpgrade(nodes, quotaBytes);
     const { turns } = first.progress;
     await until("old clients to get the lock", () => first.progress.turns > turns + 3, { timeoutMs: 60_000 });
     await untilProgress();

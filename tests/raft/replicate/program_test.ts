@@ -15,7 +15,7 @@ import { ObjectMachine } from "../../../raft/replicate/object_machine.ts";
 import { PlainState } from "../../../raft/replicate/state/state.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { AppCluster } from "./app_cluster.ts";
-import { currentVersion } from "../../../raft/core/version.ts";
+import { jobHistorySince } from "../../../raft/core/version.ts";
 
 type Shop = Record<string, unknown>;
 type Program = ProgramOptions<Shop> & { readonly state: () => Shop; readonly commands: typeof commands };
@@ -44,7 +44,7 @@ class Shops extends AppCluster<Shop, typeof commands> {
    * Restarts nodes with a program. `release` selects the Balsa release, by the highest cluster version that it
    * supports.
    */
-  async deploy(program: Program, ids = this.ids, release = currentVersion): Promise<void> {
+  async deploy(program: Program, ids = this.ids, release = jobHistorySince): Promise<void> {
     for (const id of ids) await this.stop(id);
     const onEvent = ({ event, message }: { event: string; message: string }): void =>
       void this.events.push(`${event}: ${message}`);
@@ -111,7 +111,7 @@ test("a field that was deleted before cluster version 7 stays deleted if `every`
   await shops.simulation.sleep(5000);
   assertEquals([Object.keys(await shops.state()), shops.server("n1").status().clusterVersion], [
     ["price"],
-    currentVersion,
+    jobHistorySince,
   ]);
 });
 
