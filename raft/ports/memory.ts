@@ -12,6 +12,7 @@ import {
   type Listener,
   type Network,
   parseAddress,
+  plainBytes,
   type Socket,
   type SocketHandler,
 } from "./network.ts";
@@ -235,7 +236,7 @@ class MemorySocket implements Socket {
   write(bytes: Uint8Array): void {
     if (this.#state !== "open" || bytes.length === 0) return;
     this.#queuedBytes += bytes.length;
-    this.#other.#arrive({ kind: "data", bytes });
+    this.#other.#arrive({ kind: "data", bytes: plainBytes(bytes) });
   }
 
   setPaused(paused: boolean): void {

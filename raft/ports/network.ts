@@ -14,7 +14,7 @@ import { splitAddress } from "./split_address.ts";
  * run only in later turns.
  */
 export interface SocketHandler {
-  /** Called with received bytes. The array is valid only during the call. */
+  /** Called with received bytes. The array is valid only during the call. It is never a `Buffer`. */
   data(bytes: Uint8Array): void;
   /**
    * Called exactly once when the connection is closed: by the peer, by an error or by {@link Socket.close}.
@@ -311,4 +311,9 @@ export class WriteQueue {
       this.#head = end;
     }
   }
+}
+
+/** Returns a view of the same bytes that is no `Buffer`, whose `slice()` would not copy. */
+export function plainBytes({ buffer, byteOffset, length }: Uint8Array): Uint8Array {
+  return new Uint8Array(buffer, byteOffset, length);
 }

@@ -25,6 +25,7 @@ import {
   type Network,
   type NetworkConnectOptions,
   parseAddress,
+  plainBytes,
   type Refuse,
   type Resolution,
   type Socket,
@@ -434,7 +435,8 @@ export class NodeNetwork implements Network {
       server.once("error", (error) => {
         reject(new Error(`Cannot listen on ${address}: ${describeListenError(error, hostname)}`, { cause: error }));
       });
-      server.listen({ host: hostname, port, backlog }, () => {
+      // Without `exclusive`, the workers of `node:cluster` would share the port.
+      server.listen({ host: hostname, port, backlog, exclusive: true }, () => {
         const bound = server.address();
         if (bound === null || typeof bound === "string") return reject(new Error(`Cannot listen on ${address}`));
         // Accepting fails when the process runs out of file descriptors. That must not crash the process.
@@ -492,7 +494,7 @@ class NodeSocket extends RuntimeSocket {
 
   start(handler: SocketHandler): void {
     const socket = this.#socket;
-    socket.on("data", (bytes: Uint8Array) => this.deliver(handler, bytes));
+    socket.on("data", (bytes: Uint8Array) => this.deliver(handler, plainBytes(bytes)));
     let isFinished = false;
     socket.on("end", () => {
       isFinished = this.state === "open";

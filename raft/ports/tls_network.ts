@@ -19,6 +19,7 @@ import {
   type Network,
   type NetworkConnectOptions,
   parseAddress,
+  plainBytes,
   type Refuse,
   type Resolution,
   type Socket,
@@ -422,7 +423,8 @@ export class TlsSocket implements Socket {
 
   start(handler: SocketHandler): void {
     this.#handler = handler;
-    this.#tls.on("data", (bytes: Uint8Array) => {
+    this.#tls.on("data", (chunk: Uint8Array) => {
+      const bytes = plainBytes(chunk);
       if (this.#isPaused || this.#held.length > 0) this.#held.push(bytes);
       else this.#deliver(bytes);
     });

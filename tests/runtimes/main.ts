@@ -18,6 +18,7 @@ import { runCrashCampaign } from "../campaigns/crash_campaign.ts";
 import { freePorts } from "../support/free_ports.ts";
 import { CommandLine, runProgram } from "../support/command_line.ts";
 import { until } from "../support/until.ts";
+import { bundleSuites } from "./bundle_suites.ts";
 import { chromium, runInChromium } from "./chromium.ts";
 import type { Commands, Counter } from "./unclosed_handles.ts";
 import { traceHashes } from "./seeds.ts";
@@ -89,14 +90,7 @@ async function install(): Promise<void> {
     const command = `${work}/node_modules/runtime${at}/${programs[kind]}${kind === "deno" ? " run --quiet -A" : ""}`;
     await Deno.writeTextFile(program, `#!/bin/sh\nexec ${command} "$@"\n`, { mode: 0o755 });
   }
-  await build({
-    ...forNode,
-    entryPoints: ["tests/runtimes/contracts.ts", "tests/runtimes/seeds.ts"],
-    outdir: work,
-    inject: [...forNode.inject ?? [], "tests/runtimes/register.ts"],
-    define: { ...forNode.define, "Deno.test": "register" },
-    alias: { "@std/assert": "./without_jsr/std_assert/mod.ts" },
-  });
+  await bundleSuites(["contracts.ts", "seeds.ts"], work);
   await build({
     ...forNode,
     entryPoints: ["tests/runtimes/node.ts", "tests/runtimes/speed.ts", "tests/runtimes/unclosed_handles.ts"],

@@ -4,6 +4,7 @@
  * @module
  */
 import { assert, assertEquals, assertRejects, assertStrictEquals } from "@std/assert";
+import { Buffer } from "node:buffer";
 import { ConnectionRefusedError, type Network, type Socket } from "../../../raft/ports/network.ts";
 
 /** A network under test, and a way to advance its time. */
@@ -36,6 +37,7 @@ class End {
       data: (bytes) => {
         assert(!isHandedOver, "data within the turn in which the socket was handed over");
         assertEquals(this.closeReasons, [], "data after closed");
+        assertStrictEquals(bytes.constructor, Uint8Array, "a subclass of Uint8Array crossed the port");
         this.onData(bytes);
         const longer = new Uint8Array(this.received.length + bytes.length);
         longer.set(this.received);
@@ -108,6 +110,13 @@ const checks: Record<string, Check> = {
     assertEquals(near.received, pattern(total));
     assertEquals(far.received, pattern(total));
     await harness.until(() => near.socket.queuedBytes === 0 && far.socket.queuedBytes === 0);
+    await hangUp(harness, near, far, listener);
+  },
+
+  async "a Buffer arrives as a plain Uint8Array"(harness) {
+    const { near, far, listener } = await connect(harness);
+    near.socket.write(Buffer.from([1, 2, 3]));
+    await harness.until(() => far.received.length === 3);
     await hangUp(harness, near, far, listener);
   },
 
