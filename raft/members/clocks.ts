@@ -11,10 +11,13 @@
  *   the majority's time plus or minus that tolerance.
  * - If cluster time is nevertheless ahead of the wall clocks, it advances slightly slower than real time ({@link pace})
  *   until the wall clocks have caught up.
+ * - A node that has just started does not know the majority's time. Until it does, its readings are *unchecked*: it
+ *   does not remember them, and as the leader it appends no command.
  *
  * @module
  */
-import type { Configuration, NodeId } from "../core/types.ts";
+import type { NodeId } from "../core/types.ts";
+import type { ClusterView } from "../node/members_port.ts";
 import type { KnownCluster } from "./known_cluster.ts";
 import { NodeClient } from "./protocol.ts";
 import type { Clock, Timer } from "../ports/clock.ts";
@@ -44,7 +47,7 @@ export class ClusterClock implements Clock {
   /** How far the last returned time was ahead of the clamped wall clock. */
   #aheadMs = 0;
 
-  /** `majorityMs` returns the majority's time, or null while that time is unknown. */
+  /** `majorityMs` returns the majority's time, or null until that time is first known. */
   constructor(clock: Clock, majorityMs: () => number | null) {
     this.#clock = clock;
     this.#majorityMs = majorityMs;
@@ -85,7 +88,8 @@ export class ClusterClock implements Clock {
 
   #compare(wallMs: number): number {
     const nowMs = this.#clock.monotonicMs();
-    const majorityMs = this.#majorityMs() ?? wallMs;
+    const majorityMs = this.#majorityMs();
+    if (majorityMs === null) return Math.max(wallMs, this.#latestMs);
     const clampedMs = Math.min(Math.max(wallMs, majorityMs - toleranceMs), majorityMs + toleranceMs);
     const { latestMs, atMs } = this.#anchor;
     this.#advanceTo(Math.max(this.#latestMs, clampedMs, latestMs + pace * (nowMs - atMs)), nowMs);
@@ -106,34 +110,60 @@ export class ClusterClock implements Clock {
  */
 const refreshMs = 30_000;
 
+/**
+ * The interval for a clock that disagrees with this node's, in milliseconds. It is short, because outdated readings of
+ * two clocks that were wrong one after the other, as in a rolling reboot, would form a majority.
+ */
+const recheckMs = 1_000;
+
+/**
+ * How long a leader waits for the other clocks before it uses those that it knows, in milliseconds. Its requests need
+ * new connections, which can keep failing while its peer links work.
+ */
+const leaderTimeoutMs = 5_000;
+
 /** Tracks the offsets of the other members' clocks from this node's clock. */
 export class MemberClocks {
   readonly #cluster: KnownCluster;
   /** How far each member's wall clock is ahead of this process's monotonic clock, and when it was read. */
   readonly #aheadMs = new Map<NodeId, { readonly byMs: number; readonly askedMs: number }>();
   readonly #inFlight = new Set<NodeId>();
+  /** The members for which a request has ended, with or without a reading, that began while there was a leader. */
+  readonly #tried = new Set<NodeId>();
   #voters: readonly NodeId[] = [];
+  /** The last majority's time minus the monotonic time. It bridges a change of voters. */
+  #majorityAheadMs: number | null = null;
+  /** When this node became the leader, in monotonic milliseconds; Infinity while it does not lead. */
+  #leadsSinceMs = Infinity;
 
   /** Initially, only this node's own clock is known. */
   constructor(cluster: KnownCluster) {
     this.#cluster = cluster;
   }
 
-  /** Reads each voter's clock unless it was read recently. Call it once per election timeout and when voters change. */
-  poll({ voters }: Configuration): void {
+  /** Whether the majority's time is known. Once true, it stays true. */
+  get isKnown(): boolean {
+    return this.#majorityAheadMs !== null || this.majorityMs() !== null;
+  }
+
+  /** Reads each voter's clock unless it was read recently. Call it once per election timeout and when the view changes. */
+  poll({ configuration: { voters }, leader }: ClusterView): void {
     const { id, options: { clock } } = this.#cluster;
     const nowMs = clock.monotonicMs();
     this.#voters = voters;
+    this.#leadsSinceMs = leader === id ? Math.min(this.#leadsSinceMs, nowMs) : Infinity;
     for (const voter of voters) {
-      const isKnown = nowMs - (this.#aheadMs.get(voter)?.askedMs ?? -Infinity) < refreshMs;
-      if (voter !== id && !isKnown && !this.#inFlight.has(voter)) void this.#ask(voter);
+      if (voter === id || this.#inFlight.has(voter)) continue;
+      const { byMs = 0, askedMs = -Infinity } = this.#aheadMs.get(voter) ?? {};
+      const agrees = Math.abs(nowMs + byMs - clock.wallMs()) <= toleranceMs;
+      if (nowMs - askedMs >= (agrees ? refreshMs : recheckMs)) void this.#ask(voter, leader !== null);
     }
   }
 
   /**
    * Returns the majority's time in milliseconds since the Unix epoch. This is the median of the known clocks, so a
    * single wrong clock cannot determine it. If there are two middle values, the earlier value is used, because cluster
-   * time cannot go backwards. Returns null until a majority of the voters' clocks are known.
+   * time cannot go backwards. Returns null until enough clocks are known.
    */
   majorityMs(): number | null {
     const { id, options: { clock } } = this.#cluster;
@@ -142,9 +172,19 @@ export class MemberClocks {
       if (voter === id) return clock.wallMs();
       const ahead = this.#aheadMs.get(voter);
       return ahead === undefined ? [] : nowMs + ahead.byMs;
-    });
-    if (2 * known.length <= this.#voters.length) return null;
-    return known.sort((one, other) => one - other)[Math.floor((known.length - 1) / 2)] ?? null;
+    }).sort((one, other) => one - other);
+    const medianMs = known[Math.floor((known.length - 1) / 2)] ?? clock.wallMs();
+    // Clocks that disagree count only if no further voter can be asked to decide between them.
+    const isComplete = this.#voters.every((voter) =>
+      voter === id || this.#tried.has(voter) || this.#aheadMs.has(voter)
+    );
+    const counted = isComplete ? known : known.filter((timeMs) => Math.abs(timeMs - medianMs) <= toleranceMs);
+    if (2 * counted.length <= this.#voters.length) {
+      if (this.#majorityAheadMs !== null) return nowMs + this.#majorityAheadMs;
+      if (nowMs - this.#leadsSinceMs < leaderTimeoutMs) return null;
+    }
+    this.#majorityAheadMs = medianMs - nowMs;
+    return medianMs;
   }
 
   /** Returns how far this node's clock is ahead of the majority's time, in milliseconds; null while that is unknown. */
@@ -153,13 +193,14 @@ export class MemberClocks {
     return majorityMs === null ? null : this.#cluster.options.clock.wallMs() - majorityMs;
   }
 
-  async #ask(voter: NodeId): Promise<void> {
+  async #ask(voter: NodeId, hasLeader: boolean): Promise<void> {
     const { clock } = this.#cluster.options;
     const address = this.#cluster.addressOf(voter);
     if (address === null) return;
     this.#inFlight.add(voter);
     try {
-      const asked = await this.#cluster.dial(address);
+      // A TLS handshake with a distant member needs more than the usual timeout.
+      const asked = await this.#cluster.dial(address, 2);
       if (!(asked instanceof NodeClient)) return;
       using _asked = asked;
       if (asked.hello.nodeId !== voter) return;
@@ -169,10 +210,10 @@ export class MemberClocks {
       if (answer.kind !== "time") return;
       this.#aheadMs.set(voter, { byMs: answer.wallMs - (startedMs + endedMs) / 2, askedMs: endedMs });
     } catch {
-      // The connection was closed, perhaps by a node of an earlier release that does not know this request. Retry
-      // later.
+      // The connection was closed. The next poll retries.
     } finally {
       this.#inFlight.delete(voter);
+      if (hasLeader) this.#tried.add(voter);
     }
   }
 }

@@ -134,6 +134,11 @@ export class Members extends KnownCluster implements MembersPort {
     this.#discovery.stop();
   }
 
+  /** See {@link MembersPort.isClockChecked}. */
+  get isClockChecked(): boolean {
+    return this.clocks.isKnown;
+  }
+
   /** See {@link MembersPort.attach}. */
   attach(node: ManagedNode): void {
     this.#node = node;
@@ -148,7 +153,7 @@ export class Members extends KnownCluster implements MembersPort {
     if (!wasOutdated && view.configuration.version > this.options.version) {
       this.options.tell?.("outdated", this.waiting);
     }
-    this.clocks.poll(view.configuration);
+    this.clocks.poll(view);
     this.transport?.refresh(membersOf(view.configuration));
     if (view.leader !== null) this.#discovery.found();
   }
@@ -156,7 +161,7 @@ export class Members extends KnownCluster implements MembersPort {
   /** See {@link MembersPort.tick}. */
   tick(): void {
     this.#manager?.tick();
-    this.clocks.poll(this.view.configuration);
+    this.clocks.poll(this.view);
     // Check every connected node, not only the members, because this node's configuration may be outdated.
     for (const id of this.transport?.connectedIds() ?? []) this.checkAddress(id);
     void this.#sendLeaderItsAddress().catch(() => {});

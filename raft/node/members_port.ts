@@ -69,6 +69,8 @@ export interface MembersPort {
    * If so, the node serves no requests.
    */
   readonly isContinued?: boolean;
+  /** False until this node has compared its wall clock with those of the other members; see `members/clocks.ts`. */
+  readonly isClockChecked?: boolean;
   /** Called once with the node, before it runs. */
   attach(node: ManagedNode): void;
   /** Called when the leader or the configuration has changed. */

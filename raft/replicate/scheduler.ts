@@ -146,7 +146,7 @@ export class Scheduler<State extends object> implements Disposable {
   async #step(timers: TimerRunner, signal: AbortSignal): Promise<number> {
     const [machine, service] = [this.#machine, this.#service];
     const { appliedIndex, readableState: { log, currentTerm } } = service.node;
-    if (log.termAt(appliedIndex) !== currentTerm) return catchUpMs;
+    if (log.termAt(appliedIndex) !== currentTerm || !service.node.isClockChecked) return catchUpMs;
     if (service.node.clusterVersion < this.#since) return await this.#upgradeCluster(signal);
     if (!machine.isPrepared) return await this.#prepare(signal);
     const { system } = machine;

@@ -275,10 +275,20 @@ export class Nemesis implements Recovery {
     // The members use the median of their clocks, so a single wrong clock has little effect. Therefore all clocks
     // sometimes jump together, including those of nodes that are down.
     const kind = random.next();
+    if (kind < 0.2) return this.#bootWithWrongClock(id, stepMs);
     const ids = kind < 0.6 ? [id] : cluster.ids;
     if (kind > 0.9) { for (const awake of cluster.awake) this.#kill(awake); }
     for (const one of ids) cluster.process(one).time.jumpWall(stepMs);
     counters.add("wall clock jump");
+  }
+
+  /** Restarts a node with a wrong wall clock, which its time service corrects a few seconds later. */
+  #bootWithWrongClock(id: NodeId, byMs: number): void {
+    const { time } = this.#context.cluster.process(id);
+    this.#kill(id);
+    time.jumpWall(byMs);
+    this.#context.counters.add("wall clock jump");
+    this.later(6_000, 12_000, () => time.jumpWall(-byMs));
   }
 
   /**

@@ -24,7 +24,7 @@ Deno.test("cluster clock: a clock that is far from the majority's time is clampe
 
 Deno.test("cluster clock: never goes backwards, and does not stand still while cluster time is ahead of the wall clock", async () => {
   const clock = new ManualClock();
-  const clusterClock = new ClusterClock(clock, () => null);
+  const clusterClock = new ClusterClock(clock, () => clock.wallMs());
   clock.wallOffsetMs = dayMs;
   const aheadMs = clusterClock.wallMs();
   clock.wallOffsetMs = 0;
@@ -32,7 +32,7 @@ Deno.test("cluster clock: never goes backwards, and does not stand still while c
   assertEquals(clusterClock.wallMs(), aheadMs + 9_000);
   assertEquals(clusterClock.aheadMs(), dayMs - 1_000);
   // Another node, whose clock was never wrong, learns the cluster time, which is a day ahead.
-  const other = new ClusterClock(clock, () => null);
+  const other = new ClusterClock(clock, () => clock.wallMs());
   other.wallMs();
   other.follow(aheadMs);
   await clock.advance(20_000);
@@ -46,7 +46,7 @@ Deno.test("cluster clock: nearly every call reads only the wall clock, not the m
     wallMs: () => clock.wallMs(),
     monotonicMs: () => monotonicReads++,
     after: () => ({ cancel: () => {} }),
-  }, () => null);
+  }, () => clock.wallMs());
   for (let call = 0; call < 1_000; call++) clusterClock.wallMs();
   assertEquals(monotonicReads, 1);
 });
@@ -133,4 +133,15 @@ Deno.test("cluster time: a node reports that its clock is wrong, or that cluster
     await simulation.sleep(61_000);
     assert(events.some((line) => line.endsWith("clusterTimeAhead")), events.join());
   });
+});
+
+Deno.test("cluster clock: does not remember a reading that it could not check", () => {
+  const clock = new ManualClock();
+  let majorityMs: number | null = null;
+  const clusterClock = new ClusterClock(clock, () => majorityMs);
+  clock.wallOffsetMs = dayMs;
+  clusterClock.wallMs();
+  clock.wallOffsetMs = 0;
+  majorityMs = clock.wallMs();
+  assertEquals(clusterClock.wallMs(), majorityMs);
 });

@@ -15,7 +15,7 @@ import { ObjectMachine } from "../../../raft/replicate/object_machine.ts";
 import { PlainState } from "../../../raft/replicate/state/state.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { AppCluster } from "./app_cluster.ts";
-import { jobHistorySince } from "../../../raft/core/version.ts";
+import { currentVersion, jobHistorySince } from "../../../raft/core/version.ts";
 
 type Shop = Record<string, unknown>;
 type Program = ProgramOptions<Shop> & { readonly state: () => Shop; readonly commands: typeof commands };
@@ -44,7 +44,7 @@ class Shops extends AppCluster<Shop, typeof commands> {
    * Restarts nodes with a program. `release` selects the Balsa release, by the highest cluster version that it
    * supports.
    */
-  async deploy(program: Program, ids = this.ids, release = jobHistorySince): Promise<void> {
+  async deploy(program: Program, ids = this.ids, release = currentVersion): Promise<void> {
     for (const id of ids) await this.stop(id);
     const onEvent = ({ event, message }: { event: string; message: string }): void =>
       void this.events.push(`${event}: ${message}`);
