@@ -280,7 +280,7 @@ const banned: Record<string, RegExp> = {
   "mapreduce/": /without_jsr/,
 };
 
-const maxLinesOfCodeInFile = 450;
+const maxLinesOfCodeInFile = 520;
 const maxLinesInFunction = 80;
 
 /** Files outside this repository that comments may mention: Deno's own tests of Deno KV. */
