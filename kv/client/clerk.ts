@@ -258,7 +258,7 @@ export class StoreCalls extends KeyCalls {
       options,
       (limits) => this.#service.execute(operation, limits),
       (limits) => this.#service.spare.execute(operation, limits),
-      () => this.#service.isCrowded,
+      () => this.#service.hasOtherRequestsInFlight,
     ).then((outcome) => toResult(outcome, operation, false));
   }
 

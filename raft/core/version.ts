@@ -72,6 +72,9 @@ export const failedReplySince = 7;
 /** Servers accept requests that carry a timeout; see `service/protocol.ts`. */
 export const requestTimeoutsSince = 8;
 
+/** From this version on, a client accepts progress notices; see `wire/rpc.ts`. */
+export const progressNoticesSince = 9;
+
 /** Sessions can be closed, and their memory is limited by the quota; see `service/session_table.ts`. */
 export const sessionLimitsSince = 8;
 

@@ -28,9 +28,15 @@ export function smoothed(averageMs: number, sampleMs: number): number {
 }
 
 /**
- * A limit on the cost of the requests in flight. It can be exceeded by one request. While replies are prompt, the limit
- * up to doubles with each round trip. While they are late, it halves.
+ * How a window changes in one round trip, as a fraction of its size, by the way in which requests end. "failed" is a refusal or
+ * a missed deadline. "other" is an end that says nothing about the load, such as a redirect.
  */
+const growth = { prompt: 1, slow: 1 / 32, other: 0, late: -1 / 2, failed: -1 } as const;
+
+/** How a request has ended. */
+export type RequestEnd = keyof typeof growth;
+
+/** A limit on the cost of the requests in flight. It can be exceeded by one request. */
 export class Window {
   #limit = windowThresholds.initial;
   #inFlight = 0;
@@ -45,17 +51,29 @@ export class Window {
     return this.#limit <= windowThresholds.min;
   }
 
+  /** Whether so little is in flight that even the smallest window would be open. */
+  get isNearlyEmpty(): boolean {
+    return this.#inFlight < windowThresholds.min;
+  }
+
+  /** Lowers the limit to its initial value, if it is higher. */
+  undoGrowth(): void {
+    this.#limit = Math.min(this.#limit, windowThresholds.initial);
+  }
+
   /** Records that a request has started. */
   add(cost: number): void {
     this.#inFlight += cost;
   }
 
-  /** Records that a request has ended. "other" is an end that says nothing about the load, such as a redirect. */
-  remove(cost: number, end: "prompt" | "late" | "other"): void {
+  /** Records that a request has ended. */
+  remove(cost: number, end: RequestEnd): void {
     // A limit that is not used must not grow, or it would let the next burst through.
     const isUsed = 2 * this.#inFlight >= this.#limit;
+    // A failure shows that even the used part was too large.
+    if (end === "failed") this.#limit = Math.min(this.#limit, this.#inFlight);
     this.#inFlight -= cost;
-    if (end === "late") this.#limit = Math.max(windowThresholds.min, this.#limit - cost / 2);
-    else if (end === "prompt" && isUsed) this.#limit = Math.min(windowThresholds.max, this.#limit + cost);
+    if (!isUsed && growth[end] > 0) return;
+    this.#limit = Math.min(windowThresholds.max, Math.max(windowThresholds.min, this.#limit + growth[end] * cost));
   }
 }

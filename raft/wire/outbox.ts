@@ -15,6 +15,9 @@
  * 6817, BBR). The window never shrinks below {@link minWindowBytes}, because a late echo does not prove that the link
  * is slow: the peer's process may just be busy.
  *
+ * A route that has become longer also makes echoes late, but a smaller window does not help there. So if echoes are still
+ * late at half the window, the outbox lets the link drain, and measures its latency again (ProbeRTT in BBR).
+ *
  * A high-latency link has a large window. Normally that is harmless, because most of those bytes are travelling along
  * the link. But if the outbox sent the whole window at once after a pause, the bytes would pile up in a router's queue.
  * They would then delay heartbeats by a full round trip. That delay may exceed an election timeout. So on a
@@ -57,6 +60,15 @@ const maxChange = 4;
 const burstMs = 100;
 /** The pacing rate as a multiple of the link's estimated rate. It is greater than 1 so that the window can grow. */
 const pacingGain = 2;
+
+/** Minimum number of round trips between two probes of the latency. A probe leaves the link idle for one. */
+const roundTripsPerProbe = 20;
+
+/**
+ * A window that is hardly used for this many round trips, of at least 1 ms each, starts again at its minimum, because
+ * the link may have become narrower (RFC 7661). Growing it again takes about five round trips.
+ */
+const maxIdleRoundTrips = 1_000;
 
 /** Number of parts per window, and the minimum size of a part. */
 const partsPerWindow = 4;
@@ -114,10 +126,17 @@ export class Outbox {
    * reflect the larger window, so they must not shrink the window again.
    */
   #lastPingBeforeShrink = 0;
-  /** The value of `#sentBytes` when the last ping was sent. */
+  /** The value of `#sentBytes` when the last ping was sent, and that time in monotonic milliseconds. */
   #pingedBytes = 0;
-  /** The minimum round-trip time: the link's latency without queueing delay. */
+  #pingedAtMs = 0;
+  /** The minimum round-trip time since the last probe: the link's latency without queueing delay. */
   #minRoundTripMs = Infinity;
+  /** The window at the last reply that was not late. */
+  #timelyWindowBytes = minWindowBytes;
+  /** A probe waits for two pings in turn: the last one behind the bytes in flight, and then one on the empty link. */
+  #probe: { readonly step: "draining" | "measuring"; readonly ping: number } | null = null;
+  /** No probe starts before this time, in monotonic milliseconds. */
+  #nextProbeMs = 0;
   /**
    * Bursts are paced with a leaky bucket: sending fills the bucket, and the bucket drains at the pacing rate. This
    * field is the number of bytes in the bucket at the time `#pacedAtMs`.
@@ -162,6 +181,7 @@ export class Outbox {
 
   /** Queues a frame behind all others. */
   enqueue(frame: Uint8Array, key = ""): void {
+    if (this.#windowBytes > minWindowBytes) this.#resetIdleWindow();
     this.#waiting.push({ frame, key, sentBytes: 0 });
     this.#waitingBytes += frame.length;
     this.#fillWindow();
@@ -176,17 +196,44 @@ export class Outbox {
     this.#arrivedBytes = ping.sentBytes;
     const tookMs = this.#clock.monotonicMs() - ping.atMs;
     this.#minRoundTripMs = Math.min(this.#minRoundTripMs, tookMs);
-    const goalMs = this.#minRoundTripMs + delayMs;
-    if (tookMs > goalMs) {
-      if (number > this.#lastPingBeforeShrink) {
-        this.#windowBytes = Math.max(minWindowBytes, this.#windowBytes * Math.max(1 / maxChange, goalMs / tookMs));
-        this.#lastPingBeforeShrink = this.#lastPing;
-      }
-    } else if (ping.isFull) {
-      const fittingBytes = ping.inFlightBytes * Math.min(maxChange, (this.#minRoundTripMs + growthMs) / tookMs);
-      this.#windowBytes = Math.min(maxWindowBytes, Math.max(this.#windowBytes, fittingBytes));
-    }
+    if (this.#probe === null) this.#resizeWindow(ping, tookMs);
+    else if (number >= this.#probe.ping) this.#advanceProbe(tookMs);
     this.#fillWindow();
+  }
+
+  #resizeWindow({ number, isFull, inFlightBytes, atMs }: Ping, tookMs: number): void {
+    const goalMs = this.#minRoundTripMs + delayMs;
+    if (tookMs <= goalMs) {
+      this.#timelyWindowBytes = this.#windowBytes;
+      if (!isFull) return;
+      const fittingBytes = inFlightBytes * Math.min(maxChange, (this.#minRoundTripMs + growthMs) / tookMs);
+      this.#windowBytes = Math.min(maxWindowBytes, Math.max(this.#windowBytes, fittingBytes));
+    } else if (number > this.#lastPingBeforeShrink) {
+      const hasShrunk = this.#windowBytes <= Math.max(minWindowBytes, this.#timelyWindowBytes / 2);
+      if (hasShrunk && atMs >= this.#nextProbeMs) {
+        this.#ping();
+        this.#probe = { step: "draining", ping: this.#lastPing };
+      } else this.#windowBytes = Math.max(minWindowBytes, this.#windowBytes * Math.max(1 / maxChange, goalMs / tookMs));
+      this.#lastPingBeforeShrink = this.#lastPing;
+    }
+  }
+
+  #resetIdleWindow(): void {
+    // A ping follows each part of a window, so a link without pings is nearly idle.
+    if (this.#clock.monotonicMs() - this.#pingedAtMs < maxIdleRoundTrips * Math.max(1, this.#minRoundTripMs)) return;
+    this.#windowBytes = minWindowBytes;
+    this.#ping();
+  }
+
+  #advanceProbe(tookMs: number): void {
+    if (this.#probe?.step === "draining") {
+      this.#ping();
+      this.#probe = { step: "measuring", ping: this.#lastPing };
+    } else {
+      this.#probe = null;
+      this.#minRoundTripMs = tookMs;
+      this.#nextProbeMs = this.#clock.monotonicMs() + roundTripsPerProbe * Math.max(tookMs, delayMs);
+    }
   }
 
   #clear(): void {
@@ -196,7 +243,7 @@ export class Outbox {
 
   /** Sends queued messages, as far as the window and pacing allow. */
   #fillWindow(): void {
-    if (this.#waiting.length === 0) return;
+    if (this.#waiting.length === 0 || this.#probe?.step === "draining") return;
     const maxBurstBytes = this.#pace();
     const partBytes = Math.max(minPartBytes, Math.floor(Math.min(this.#windowBytes / partsPerWindow, maxBurstBytes)));
     for (let next = this.#waiting[0]; next !== undefined; next = this.#waiting[0]) {
@@ -244,7 +291,8 @@ export class Outbox {
     const inFlightBytes = this.#sentBytes - this.#arrivedBytes;
     const isFull = this.#waiting.length > 0;
     const number = ++this.#lastPing;
-    this.#pings.push({ number, atMs: this.#clock.monotonicMs(), sentBytes: this.#sentBytes, inFlightBytes, isFull });
+    this.#pingedAtMs = this.#clock.monotonicMs();
+    this.#pings.push({ number, atMs: this.#pingedAtMs, sentBytes: this.#sentBytes, inFlightBytes, isFull });
     this.#pingedBytes = this.#sentBytes;
     this.#write(encodeNumberedPing(number));
   }

@@ -10,6 +10,7 @@
  *
  * @module
  */
+import { progressNoticesSince } from "../core/version.ts";
 import { CborError, type CborValue } from "../encoding/cbor.ts";
 import { truncatedMessageOf } from "../encoding/truncate.ts";
 import type { Clock, Timer } from "../ports/clock.ts";
@@ -54,6 +55,8 @@ export interface RpcServerConnection {
   readonly isOpen: boolean;
   /** How long the request that is being handled has waited for a time slice, in milliseconds. */
   readonly delayMs?: number;
+  /** Sends a progress notice, if the client accepts those; see `rpc.ts`. */
+  notifyProgress(): void;
   /** Closes the connection. */
   close(reason: string): void;
 }
@@ -219,6 +222,10 @@ class ServedClient<Request> implements RpcServerConnection, Sender {
   /** Whether any request is still unanswered. */
   get isBusy(): boolean {
     return this.#inflight > 0 || this.#held > 0 || this.#unhandled.length > 0;
+  }
+
+  notifyProgress(): void {
+    if (this.version >= progressNoticesSince) this.#connection.send(encodeCall(0, null));
   }
 
   close(reason: string): void {

@@ -4,7 +4,7 @@
  * @module
  */
 import type { CborWriter } from "../../encoding/cbor_writer.ts";
-import { Batch, type BatchKind } from "./calls.ts";
+import { Batch, type BatchKind, type Lane, lanes } from "./calls.ts";
 import { LinkedList } from "../../collections/linked_list.ts";
 import { clientLimits } from "./options.ts";
 
@@ -14,10 +14,13 @@ const maxWriters = 16;
 /** Batches that are not in flight. */
 export class BatchQueue {
   readonly #urgent = new LinkedList<Batch>();
-  readonly #toRetry = new LinkedList<Batch>();
-  readonly #unsent = new LinkedList<Batch>();
-  /** In send order: urgent batches, batches to retry, then batches that were never sent. */
-  readonly lists: readonly LinkedList<Batch>[] = [this.#urgent, this.#toRetry, this.#unsent];
+  readonly #toRetry = { writes: new LinkedList<Batch>(), reads: new LinkedList<Batch>() };
+  readonly #unsent = { writes: new LinkedList<Batch>(), reads: new LinkedList<Batch>() };
+  /** In send order: urgent batches, then each lane's batches to retry and batches that were never sent. */
+  readonly lists: readonly LinkedList<Batch>[] = [
+    this.#urgent,
+    ...lanes.flatMap((lane) => [this.#toRetry[lane], this.#unsent[lane]]),
+  ];
   /**
    * For each kind, the batch that still accepts calls. This is a plain object, because constantly adding and deleting
    * Map entries would slow down garbage collection; see {@link LinkedList}.
@@ -25,9 +28,9 @@ export class BatchQueue {
   readonly #collecting: { [Kind in BatchKind | "urgent"]?: Batch | undefined } = {};
   readonly #writers: CborWriter[] = [];
 
-  /** Whether no batch is waiting. */
-  get isEmpty(): boolean {
-    return this.lists.every(({ oldest }) => oldest === null);
+  /** Whether a batch that is not urgent is waiting in a lane. */
+  has(lane: Lane): boolean {
+    return this.#toRetry[lane].oldest !== null || this.#unsent[lane].oldest !== null;
   }
 
   /** Returns the batch for the next call of a kind. With `isAlone`, the call gets a separate batch. */
@@ -41,13 +44,13 @@ export class BatchQueue {
     const batch = new Batch(kind, this.#writers.pop());
     batch.isUrgent = isUrgent;
     this.#collecting[key] = isAlone ? undefined : batch;
-    (isUrgent ? this.#urgent : this.#unsent).add(batch);
+    (isUrgent ? this.#urgent : this.#unsent[batch.lane]).add(batch);
     return batch;
   }
 
   /** Queues a batch for a retry. */
   retry(batch: Batch): void {
-    (batch.isUrgent ? this.#urgent : this.#toRetry).add(batch);
+    (batch.isUrgent ? this.#urgent : this.#toRetry[batch.lane]).add(batch);
   }
 
   /** Takes a batch out of one of the {@link lists}. The batch then accepts no further calls. */

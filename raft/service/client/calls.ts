@@ -101,12 +101,18 @@ export class Call {
  */
 export type BatchKind = "commands" | "open" | "wait" | Consistency;
 
+/** Writes and reads are queued and limited separately, so that a read never waits for a slow or full disk. */
+export const lanes = ["writes", "reads"] as const;
+/** One of the {@link lanes}. */
+export type Lane = typeof lanes[number];
+
 /** Calls that are sent together. */
 export class Batch implements Linked<Batch> {
   /** Neighbours in the linked list. */
   previous: Batch | null = null;
   next: Batch | null = null;
   readonly kind: BatchKind;
+  readonly lane: Lane;
   /** The calls, in serial number order. */
   readonly calls: Call[] = [];
   /** The encoded calls. */
@@ -133,6 +139,7 @@ export class Batch implements Linked<Batch> {
   /** Creates an empty batch. */
   constructor(kind: BatchKind, writer: CborWriter = new CborWriter(128)) {
     this.kind = kind;
+    this.lane = kind === "commands" || kind === "open" ? "writes" : "reads";
     this.writer = writer;
   }
 

@@ -18,6 +18,9 @@
  * without missing or repeating events. Long-poll queries use separate connections, can go to any node, and do not count
  * towards the limit on calls in flight. If the node that holds a query stops, the query is retried on another node.
  *
+ * Calls have no individual timers. While calls are pending, a periodic scan checks their deadlines and keeps the
+ * process alive. An idle client does not prevent the process from exiting.
+ *
  * Under overload, calls wait in the client, and fail early if they cannot complete in time (`flow_control.ts`).
  *
  * @module
@@ -27,13 +30,13 @@ import { ShapeError } from "../../encoding/fields.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { expectAddresses } from "../../ports/network.ts";
 import { BatchCodec, type BatchReply } from "./batch_codec.ts";
-import { BatchQueue } from "./batch_queue.ts";
-import { Batch, type BatchKind, Call } from "./calls.ts";
+import { batchesIn, BatchQueue } from "./batch_queue.ts";
+import { Batch, type BatchKind, Call, type Lane, lanes } from "./calls.ts";
 import { CallError, refusedByServer } from "./call_error.ts";
 import { ClientSession } from "./client_session.ts";
 import { FlowControl } from "./flow_control.ts";
 import { SessionRelease } from "./session_release.ts";
-import { PendingCalls } from "./pending_calls.ts";
+import { timeoutScanMs, TimeoutScanner } from "./timeout_scanner.ts";
 import {
   type ClientSettings,
   maxCallBytes,
@@ -55,6 +58,12 @@ import { type Refusal, type Reply, type ReplyItem, replyReader } from "../replie
 import { maxOutstanding } from "../session_table.ts";
 import type { RpcOutcome } from "../../wire/rpc_client.ts";
 
+/** The error message of a call that is shed. */
+const overloadedMessage = "the cluster is overloaded, and would not answer in time; send fewer calls, or retry later";
+
+/** A scan of this many calls delays the next one by a millisecond, so that scans take a small share of the time. */
+const callsPerScanMs = 500;
+
 /** Reads the reply to {@link openRequest}. */
 const readOpened = replyReader((reader) => reader.unsigned());
 
@@ -73,13 +82,18 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   readonly #codec: BatchCodec<Command, Result, Query, Answer>;
   readonly #members: KnownMembers;
   readonly #link: LeaderLink;
-  readonly #pending: PendingCalls;
+  readonly #scanner: TimeoutScanner;
+  /** The number of calls that have no outcome yet. */
+  #pendingCount = 0;
+  /** When the client last got an answer, or last went from idle to busy, in monotonic milliseconds. */
+  #lastProgressMs = 0;
+  #overloaded: CallError | null = null;
   /** A separate client for {@link wait}; created on first use. */
   #longPollClient: ServiceClient<Command, Result, Query, Answer> | null = null;
   /** See {@link spare}. */
   #spare: ServiceClient<Command, Result, Query, Answer> | null = null;
   readonly #queue = new BatchQueue();
-  readonly #flow: FlowControl;
+  readonly #flows: Readonly<Record<Lane, FlowControl>>;
   readonly #release: SessionRelease<Result>;
   #session: ClientSession | null = null;
   /** The cluster in which the session is valid. */
@@ -106,17 +120,13 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     this.#clock = this.#options.clock;
     this.#codec = new BatchCodec(protocol, this.#options.sendsTokenCommands === true);
     this.#link = new LeaderLink(addresses, this.#options, {
-      isWanted: () => this.#pending.count > 0,
+      isWanted: () => this.#pendingCount > 0,
       onOpen: (link) => this.#connected(link),
-      onWrongAddresses: (reasons) => this.#pending.calls().forEach((call) => call.fail("invalid", reasons)),
+      onWrongAddresses: (reasons) => this.#pendingCalls().forEach((call) => call.fail("invalid", reasons)),
       members: this.#members,
     });
-    this.#flow = new FlowControl(this.#options.random);
-    this.#pending = new PendingCalls(this.#options, this.#queue, this.#link, this.#flow, () => {
-      // While no server can be reached, nothing else removes failed calls from the queue.
-      for (const batch of this.#queue.takeSettled()) this.#complete(batch);
-      this.#scheduleSending();
-    });
+    this.#flows = { writes: new FlowControl(this.#options.random), reads: new FlowControl(this.#options.random) };
+    this.#scanner = new TimeoutScanner(this.#clock, () => this.#scan());
     this.#release = new SessionRelease(this.#clock, protocol, () => this.#session, () => this.#link.current?.client);
   }
 
@@ -134,7 +144,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
    *
    * @internal
    */
-  get isCrowded(): boolean {
+  get hasOtherRequestsInFlight(): boolean {
     const link = this.#link.current;
     return link !== null && (link.client.pendingCalls ?? Infinity) > (link.inFlight.oldest?.isUrgent ? 1 : 0);
   }
@@ -206,12 +216,10 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
 
   #close(): Promise<unknown> {
     this.#isClosed = true;
-    this.#pending.scanner.close();
-    for (const call of [...this.#pending.calls(), ...this.#pending.turnedAway.calls]) {
-      call.fail("closed", "the client was closed");
-    }
+    this.#scanner.close();
+    for (const call of this.#pendingCalls()) call.fail("closed", "the client was closed");
     // Closing the session could overtake a command in flight, which would otherwise still take effect.
-    const isWriting = this.#pending.batches().some(({ kind, isInFlight }) => kind === "commands" && isInFlight);
+    const isWriting = this.#pendingBatches().some(({ kind, isInFlight }) => kind === "commands" && isInFlight);
     if (isWriting) this.#session = null;
     const parts = [this.#longPollClient, this.#spare].map((part) => part?.[Symbol.asyncDispose]());
     return Promise.all([this.#release.close(() => this.#link.close()), ...parts]);
@@ -243,14 +251,12 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       const onAbort = signal === undefined ? null : (): void => {
         call.fail("aborted", "its signal was aborted", signal.reason);
       };
-      const isRefused = !isUrgent &&
-        this.#flow.refuses(timeoutMs, this.#pending.count - this.#pending.turnedAway.calls.length, this.#turnMs);
-      const batch = isRefused ? this.#pending.turnedAway : this.#queue.batchFor(kind, isLong, isUrgent);
+      const batch = this.#queue.batchFor(kind, isLong, isUrgent);
       const call = new Call(batch, item, sinceMs, timeoutMs, (outcome, isRepeated) => {
         if (onAbort !== null) signal?.removeEventListener("abort", onAbort);
         // While only long-poll queries are pending, the next timeout scan is scheduled for much later. Cancel that scan
         // when the last query ends, or its timer would keep the process alive.
-        if (--this.#pending.count === 0 && kind === "wait") this.#pending.scanner.stop();
+        if (--this.#pendingCount === 0 && kind === "wait") this.#scanner.stop();
         if (outcome instanceof CallError) return reject(this.#options.explain?.(outcome, item) ?? outcome);
         if (convert === undefined) return resolve(outcome);
         try {
@@ -261,14 +267,13 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       });
       batch.waitMs = options.waitMs ?? 0;
       call.scope = options.scope;
-      if (isRefused) batch.calls.push(call);
-      const problem = isRefused ? null : batch.add(call, shape, item, maxCallBytes);
+      const problem = batch.add(call, shape, item, maxCallBytes);
       if (problem !== null) return reject(this.#error("notDone", "invalid", problem, item));
-      if (this.#pending.count++ === 0) this.#pending.lastProgressMs = this.#turnMs;
+      if (this.#pendingCount++ === 0) this.#lastProgressMs = this.#turnMs;
       if (signal?.aborted) return onAbort?.();
       if (onAbort !== null) signal?.addEventListener("abort", onAbort, { once: true });
-      if (call.deadlineMs <= this.#turnMs) return this.#pending.timeOut(call, this.#turnMs);
-      this.#pending.scanner.repeat(this.#turnMs, call.deadlineMs);
+      if (call.deadlineMs <= this.#turnMs) return this.#timeOut(call, this.#turnMs);
+      this.#scanner.repeat(this.#turnMs, call.deadlineMs);
     });
   }
 
@@ -277,7 +282,6 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       if (!this.#scope.admits(server)) this.#resetSession();
       this.#scope.enter(server);
     }
-    this.#flow.forgetBase(this.#clock.monotonicMs());
     this.#scheduleSending();
   }
 
@@ -285,7 +289,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   #resetSession(): void {
     this.#scope = new ClusterScope();
     this.#session = null;
-    for (const batch of this.#pending.batches()) {
+    for (const batch of this.#pendingBatches()) {
       batch.session = 0;
       if (batch.kind === "commands" && (batch.mayHaveRun || batch.isInFlight)) {
         batch.fail("expired", replacedMessage);
@@ -305,7 +309,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   }
 
   #sendAll(): void {
-    if (this.#pending.count === 0 || this.#isClosed) return;
+    if (this.#pendingCount === 0 || this.#isClosed) return;
     const link = this.#link.current;
     if (link === null) return this.#link.want();
     // A closing connection remains the current one until all its requests have an outcome.
@@ -314,7 +318,10 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     for (let batch = this.#next(link, nowMs); batch !== null; batch = this.#next(link, nowMs)) {
       this.#send(link, batch, nowMs);
     }
-    this.#flow.isBacklogged = !this.#queue.isEmpty && !this.#flow.isOpen(nowMs);
+    for (const lane of lanes) {
+      const flow = this.#flows[lane];
+      flow.isBacklogged = this.#queue.has(lane) && !flow.isOpen(nowMs);
+    }
   }
 
   /** Takes the next batch to send; null if none can be sent now. */
@@ -326,7 +333,8 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     for (const list of this.#queue.lists) {
       if (list.oldest === null) continue;
       for (const batch of list) {
-        if (!batch.isUrgent && !this.#flow.isOpen(nowMs)) return null;
+        const flow = this.#flows[batch.lane];
+        if (!batch.isUrgent && !flow.isOpen(nowMs)) break;
         if (isProbing && batch.kind !== "stale" && batch.kind !== "wait") continue;
         // The session has expired, so the cluster no longer knows whether the batch was executed.
         if (batch.mayHaveRun && batch.session !== 0 && batch.session !== this.#session?.id) this.#failExpired(batch);
@@ -335,8 +343,8 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
         const maySkip = !batch.isUrgent && !batch.mayHaveRun;
         for (const call of batch.calls) {
           if (server !== undefined && call.scope?.admits(server) === false) call.fail("expired", replacedMessage);
-          if (call.deadlineMs <= nowMs && kind !== "wait") this.#pending.timeOut(call, nowMs);
-          else if (maySkip && this.#flow.isHopeless(call, nowMs)) this.#pending.shed(call, nowMs);
+          if (call.deadlineMs <= nowMs && kind !== "wait") this.#timeOut(call, nowMs);
+          else if (maySkip && flow.wouldMissDeadline(call, nowMs)) this.#shed(call, nowMs);
         }
         const isWanted = !batch.isSettled;
         if (isWanted && batch.kind === "commands" && this.#options.sessions && !this.#ensureSerials(batch)) {
@@ -370,7 +378,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     batch.isInFlight = true;
     batch.sentAtMs = nowMs;
     link.inFlight.add(batch);
-    this.#flow.sent(batch);
+    this.#flows[batch.lane].sent(batch);
     if (kind === "commands") this.#release.sent(batch);
     link.inFlightBytes += batch.writer.length;
     if (kind === "open") {
@@ -401,7 +409,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     link.inFlight.remove(batch);
     link.inFlightBytes -= batch.writer.length;
     const nowMs = this.#clock.monotonicMs();
-    this.#flow.ended(batch, outcome.kind === "reply" ? outcome.body.kind : null, nowMs);
+    this.#flows[batch.lane].ended(batch, outcome.kind === "reply" ? outcome.body.kind : null, nowMs);
     if (outcome.kind === "reply") this.#handleReply(link, batch, outcome.body, done, nowMs);
     else {
       if (outcome.kind === "lost") batch.mayHaveRun = true;
@@ -430,7 +438,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       if (batch.kind !== "stale" && !batch.calls[0]?.refusals) {
         this.#link.confirm(link, nowMs, Math.max(0, nowMs - batch.dueMs));
       }
-      this.#pending.lastProgressMs = nowMs;
+      this.#lastProgressMs = nowMs;
       return done(reply.done);
     }
     this.#refused(link, batch, reply, nowMs);
@@ -482,7 +490,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       const isFirst = refusals.add(server, refusal);
       const { length } = refusals.remaining(servers);
       if (length === 0) call.settle(refusal);
-      else if (isFirst) this.#pending.setRefusalDeadline(call, this.#clock.monotonicMs(), length);
+      else if (isFirst) this.#setRefusalDeadline(call, this.#clock.monotonicMs(), length);
       if (!call.isSettled) this.#link.leave(link, refusals.next(servers, this.#members.unreachable));
     }
     this.#retry(batch);
@@ -524,7 +532,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       case "forbidden":
         if (batch.kind !== "open") return this.#failInvalid(batch, "forbidden", refusal.message);
         // Without a session no command can be executed.
-        for (const call of this.#pending.calls()) {
+        for (const call of this.#pendingCalls()) {
           const { kind, isInFlight } = call.batch;
           if (kind === "commands" && !isInFlight) call.fail("forbidden", refusal.message);
         }
@@ -534,11 +542,11 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       case "overloaded":
       case "diskFull":
         for (const call of batch.calls) call.shortage = refusal.kind;
-        if (refusal.kind === "overloaded") this.#pending.shedRefused(batch, nowMs);
+        if (refusal.kind === "overloaded") this.#shedRefused(batch, nowMs);
         this.#retry(batch);
         this.#link.setWaitReason(refusal.kind, address, refusal.message);
-        this.#flow.pause(nowMs);
-        return this.#pending.scanner.at(this.#flow.pausedUntilMs);
+        this.#flows[batch.lane].pause(nowMs);
+        return this.#scanner.at(this.#flows[batch.lane].pausedUntilMs);
       default:
         if (refusal.kind === "unknown") batch.mayHaveRun = true;
         else for (const call of batch.calls) call.lastRefusal = `${address} says: ${refusal.message}`;
@@ -560,8 +568,91 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   }
 
   #failExpired(batch: Batch): void {
-    batch.fail("expired", "its session has expired, because it was idle for too long");
+    batch.fail(
+      "expired",
+      "its session has expired, because it was idle for too long or the cluster lacked memory for its results",
+    );
     batch.isComplete = true;
+  }
+
+  /** After a server has refused a query, sets the deadline by which `count` other servers must answer it. */
+  #setRefusalDeadline(call: Call, fromMs: number, count = 1): void {
+    call.timeoutMs = fromMs - call.startedMs + count * this.#options.attemptTimeoutMs;
+    this.#scanner.at(call.deadlineMs);
+  }
+
+  /** Fails a call that was never executed, because of overload. */
+  #shed(call: Call, nowMs: number): void {
+    if (call.isSettled) return;
+    this.#flows[call.batch.lane].shed(call, nowMs);
+    if (this.#options.explain === undefined) return call.fail("overloaded", overloadedMessage);
+    // Creating an error is most of the cost of shedding. `explain` makes the caller's own error, so this one is shared.
+    call.abandon(this.#overloaded ??= new CallError("notDone", "overloaded", overloadedMessage));
+  }
+
+  /** Fails the calls of a refused batch that have no time to wait as long again. Retrying them would only add load. */
+  #shedRefused({ calls, sentAtMs, isUrgent, mayHaveRun }: Batch, nowMs: number): void {
+    if (isUrgent || mayHaveRun) return;
+    for (const call of calls) if (call.deadlineMs - nowMs < nowMs - sentAtMs) this.#shed(call, nowMs);
+  }
+
+  /** Handles a call whose deadline has passed. */
+  #timeOut(call: Call, nowMs: number): void {
+    if (call.shortage === "diskFull") return call.fail("diskFull", "the leader's disk is full");
+    const { batch } = call;
+    // If the cluster has answered nothing since the call began, or for long, it is not overloaded, but unavailable.
+    const recentMs = nowMs - Math.max(this.#options.attemptTimeoutMs, call.timeoutMs / 2);
+    const isBehindBacklog = this.#flows[batch.lane].isBacklogged &&
+      this.#lastProgressMs > Math.max(call.startedMs, recentMs);
+    const isQueued = !batch.isInFlight && !batch.mayHaveRun && !batch.isUrgent && this.#link.current !== null;
+    if (isQueued && (isBehindBacklog || call.shortage === "overloaded")) return this.#shed(call, nowMs);
+    if (call.refusals !== null) {
+      // Some servers have refused this long-poll query. But the current server may have accepted the query, and may
+      // still be waiting for an answer to become available. In that case, extend the deadline past the query's wait
+      // time.
+      if (batch.isInFlight && nowMs < batch.dueMs) return this.#setRefusalDeadline(call, batch.dueMs);
+      return call.settle(call.refusals.last);
+    }
+    const cause = this.#options.unavailableReason?.() || call.lastRefusal || this.#link.timeoutDetail;
+    const within = `no answer within ${Math.round(call.timeoutMs)} ms`;
+    call.fail("timeout", cause === "" ? within : `${within}; ${cause}`);
+  }
+
+  /** Returns the batches that are queued or in flight. */
+  #pendingBatches(): Batch[] {
+    return batchesIn([...this.#queue.lists, ...this.#link.links.map(({ inFlight }) => inFlight)]);
+  }
+
+  /** Returns the calls of those batches that have no outcome. */
+  #pendingCalls(): Call[] {
+    return this.#pendingBatches().flatMap(({ calls }) => calls.filter(({ isSettled }) => !isSettled));
+  }
+
+  /** Fails calls that have timed out, and disconnects from unresponsive servers. */
+  #scan(): void {
+    const nowMs = this.#clock.monotonicMs();
+    let nextMs = Infinity;
+    let oldestMs = Infinity;
+    const calls = this.#pendingCalls();
+    for (const call of calls) {
+      if (call.deadlineMs <= nowMs) this.#timeOut(call, nowMs);
+      // A long-poll query is not late until its wait time has passed.
+      const dueMs = call.batch.isInFlight ? Math.max(nowMs, call.batch.dueMs) : nowMs;
+      nextMs = Math.min(nextMs, call.deadlineMs, dueMs + timeoutScanMs);
+      if (dueMs === nowMs) oldestMs = Math.min(oldestMs, call.startedMs);
+    }
+    this.#link.checkSilence(nowMs);
+    if (oldestMs < nowMs) this.#link.notify(nowMs, oldestMs, Math.max(oldestMs, this.#lastProgressMs));
+    // While no server can be reached, nothing else removes failed calls from the queue.
+    for (const batch of this.#queue.takeSettled()) this.#complete(batch);
+    this.#scheduleSending();
+    for (const { pausedUntilMs } of Object.values(this.#flows)) {
+      if (pausedUntilMs > nowMs) nextMs = Math.min(nextMs, pausedUntilMs);
+    }
+    nextMs = Math.max(nextMs, nowMs + Math.floor(calls.length / callsPerScanMs));
+    if (this.#pendingCount === 0) this.#scanner.stop();
+    else if (oldestMs === Infinity) this.#scanner.pauseUntil(nextMs);
+    else this.#scanner.repeat(nowMs, nextMs);
   }
 
   #error(outcome: CallError["outcome"], reason: CallError["reason"], message: string, item: unknown): Error {

@@ -1,18 +1,16 @@
 /**
  * A client's behaviour under overload: how much it sends, and which calls it gives up early.
  *
- * The client sends only as much as the cluster answers well within the calls' timeouts. The rest waits in the client,
- * where failing a call costs the cluster nothing, and where the outcome is certain. A waiting call is *shed* when it
- * has less time left than a request takes.
- *
- * Shedding proves that calls arrive faster than they can complete. Only then does the client predict how long a new
- * call would wait, and refuse it if that is too long. So a burst that fits its timeouts never depends on a prediction.
+ * The client sends less only after a request was refused or answered too late. Latency alone proves nothing, because
+ * sending less shortens neither an fsync nor a route. The excess waits in the client, where failing a call costs the
+ * cluster nothing, and where the outcome is certain. A waiting call is *shed* when it has less time left than a request
+ * takes.
  *
  * @module
  */
 import { Backoff, type Random } from "../../ports/clock.ts";
 import type { Reply } from "../replies.ts";
-import { costOf, smoothed, Window } from "../window.ts";
+import { costOf, type RequestEnd, smoothed, Window } from "../window.ts";
 import type { Batch, Call } from "./calls.ts";
 import { clientLimits } from "./options.ts";
 
@@ -20,15 +18,12 @@ import { clientLimits } from "./options.ts";
 const minPauseMs = 50;
 const maxPauseMs = 400;
 
-/** A reply is late if the request was queued for this fraction of the time that its calls can spare. */
-const lateShare = 1 / 8;
-/** A reply is always late if the request was queued for this many milliseconds. */
-const maxQueuedMs = 1_000;
+/** Under overload, the window grows quickly only while answers take less than this fraction of their timeout. */
+const promptShare = 1 / 4;
+/** Under overload, a call may always wait in the client for this fraction of the time that it can spare. */
+const waitShare = 1 / 4;
 
-/** If the window stays smallest for this many milliseconds, the cluster may have become slower for good. */
-const baseLifetimeMs = 5_000;
-
-/** The flow control of one client. Times are in monotonic milliseconds. */
+/** The flow control of one client's writes, or of its reads. Times are in monotonic milliseconds. */
 export class FlowControl {
   /** Whether calls are waiting in the client because the cluster takes no more. */
   isBacklogged = false;
@@ -36,14 +31,11 @@ export class FlowControl {
   readonly #pauses: Backoff;
   #pausedUntilMs = -Infinity;
   #inFlightCalls = 0;
-  /** The lowest latency of a read and of a write on the current connection. */
-  #baseMs = { reads: Infinity, commands: Infinity };
-  #baseCheckedMs = 0;
   /** The smoothed latency; 0 until the second round trip. */
   #latencyMs = 0;
   /** The latency of the latest answer. */
   #latestMs = 0;
-  /** Until when waiting times are predicted, and the longest timeout of a call that was shed during that period. */
+  /** Until when calls need a margin to be sent, and the longest timeout of a call that was shed during that period. */
   #sheddingUntilMs = 0;
   #shedTimeoutMs = 0;
 
@@ -61,12 +53,6 @@ export class FlowControl {
     return nowMs >= this.#pausedUntilMs && this.#window.isOpen && this.#inFlightCalls < clientLimits.maxInFlightCalls;
   }
 
-  /** Measures the base latency anew. Call it for a new connection, whose server may be further away. */
-  forgetBase(nowMs: number): void {
-    this.#baseCheckedMs = nowMs;
-    this.#baseMs = { reads: Infinity, commands: Infinity };
-  }
-
   /** Records that a batch was sent. Long polls do not count, because they wait on purpose. */
   sent(batch: Batch): void {
     const { kind, calls, writer } = batch;
@@ -82,14 +68,9 @@ export class FlowControl {
     if (kind === "wait") return;
     this.#inFlightCalls -= calls.length;
     const cost = costOf(calls.length, writer.length);
-    if (end !== "done") return this.#window.remove(cost, end === "overloaded" ? "late" : "other");
+    if (end !== "done") return this.#window.remove(cost, end === "overloaded" ? "failed" : "other");
     const tookMs = nowMs - sentAtMs;
-    const lane = kind === "commands" || kind === "open" ? "commands" : "reads";
-    if (!this.#window.isSmallest) this.#baseCheckedMs = nowMs;
-    else if (nowMs - this.#baseCheckedMs > baseLifetimeMs) this.forgetBase(nowMs);
-    const baseMs = this.#baseMs[lane] = Math.min(this.#baseMs[lane], tookMs);
-    const spareMs = (calls[0]?.timeoutMs ?? Infinity) - baseMs;
-    this.#window.remove(cost, tookMs - baseMs > Math.min(lateShare * spareMs, maxQueuedMs) ? "late" : "prompt");
+    this.#window.remove(cost, this.#classify(calls[0], tookMs, nowMs));
     // One stall delays all requests in flight, but none after them. So a latency counts only if two round trips in a row
     // have shown it.
     this.#latencyMs = smoothed(this.#latencyMs, Math.min(tookMs, priorLatencyMs));
@@ -103,17 +84,8 @@ export class FlowControl {
   }
 
   /** Whether a call at the front of the queue has too little time left to be sent. */
-  isHopeless({ deadlineMs, timeoutMs }: Call, nowMs: number): boolean {
+  wouldMissDeadline({ deadlineMs, timeoutMs }: Call, nowMs: number): boolean {
     return this.isBacklogged && deadlineMs - nowMs < this.#latencyMs + this.#marginMs(timeoutMs, nowMs);
-  }
-
-  /** Whether a new call would spend more than a quarter of its spare time in the queue, behind `pendingCalls` others. */
-  refuses(timeoutMs: number, pendingCalls: number, nowMs: number): boolean {
-    const queued = pendingCalls - this.#inFlightCalls;
-    if (!this.isBacklogged || queued <= 0 || !this.#isShedding(timeoutMs, nowMs)) return false;
-    // Little's law: the calls in flight complete once per latency.
-    const waitMs = this.#latencyMs * queued / Math.max(1, this.#inFlightCalls);
-    return waitMs > (timeoutMs - this.#latencyMs) / 4;
   }
 
   /** Records that a call has failed because of overload. */
@@ -122,14 +94,21 @@ export class FlowControl {
     this.#sheddingUntilMs = nowMs + this.#shedTimeoutMs;
   }
 
+  /** Rates an answer for the window. A high latency counts only if failures show that the cluster is overloaded. */
+  #classify(call: Call | undefined, tookMs: number, nowMs: number): RequestEnd {
+    if (call === undefined) return "other";
+    const { deadlineMs, timeoutMs } = call;
+    if (nowMs > deadlineMs) return "failed";
+    return tookMs > promptShare * timeoutMs && this.#isShedding(timeoutMs, nowMs) ? "slow" : "prompt";
+  }
+
   /** While calls are being shed anyway, prefer those that are sure to complete: they have this much time to spare. */
   #marginMs(timeoutMs: number, nowMs: number): number {
     if (!this.#isShedding(timeoutMs, nowMs)) return 0;
+    const maxMs = (1 - waitShare) * (timeoutMs - this.#latencyMs);
+    // A server refuses the requests that it would answer last, so the latency of the others understates its queue.
     const wasRefused = nowMs - this.#pausedUntilMs < timeoutMs;
-    if (!wasRefused) return this.#latencyMs;
-    // A server with a queue refuses a request that has no time for that queue and two executions (`admission.ts`). With
-    // a narrow margin, the oldest calls of a backlog would be sent only to be refused.
-    return Math.max(this.#latencyMs, Math.min(3 * this.#latencyMs, (timeoutMs - this.#latencyMs) / 2));
+    return wasRefused ? maxMs : Math.min(this.#latencyMs, maxMs);
   }
 
   /** Whether calls with this timeout are being shed. A call with a longer timeout may still fit. */

@@ -3,7 +3,8 @@
  *
  * An accepted command cannot be withdrawn, and heartbeats travel behind it. So a node keeps only about 100 ms of work
  * in progress. Other requests wait here, where refusing them is cheap and certain. Connections take turns, so one
- * client's import delays another client's call by one batch at most.
+ * client's import delays another client's call by one batch at most. A request waits as long as its timeout allows: if it
+ * were refused earlier, its client would upload it again, and later requests would overtake it.
  *
  * Requests are divided into *lanes*, each with its own limit and queue. Renewals therefore never wait behind writes,
  * and reads do not wait for a slow disk. A lane's requests must also take about equally long on an idle node, or the
@@ -24,13 +25,25 @@ const thresholds = defineThresholds("admission", {
   maxQueuedCost: { normal: 64 * 1024 * 1024, tiny: 16 * 1024 },
 });
 
-/** Maximum time that a request waits, in milliseconds. After two seconds, a client would suspect a dead server. */
-const maxQueueMs = 1_000;
+/** The timeout of a request that states none, in milliseconds: the default of the clients that cannot state it. */
+const assumedTimeoutMs = 10_000;
 /** A request waits for at most this fraction of its timeout. */
-const maxQueueShare = 0.8;
+const maxQueueShare = 0.9;
 
 /** A request is late if it takes this many milliseconds longer than twice the latency of an idle node. */
 const toleranceMs = 100;
+
+/**
+ * Returns the highest idle latency that a burst may show, in milliseconds. Its first request is replicated together with
+ * the others, so its latency may be due to a slow disk, or to a distant link that is still speeding up, but also to the
+ * burst itself.
+ */
+function maxBurstLatencyMs(idleLatencyMs: number): number {
+  return Math.max(150, 10 * idleLatencyMs);
+}
+
+/** Minimum interval between progress notices, in milliseconds. By default, a client disconnects after 2 s of silence. */
+const noticeMs = 500;
 
 /** Interval between checks for requests that have waited too long, in milliseconds. */
 const sweepMs = 20;
@@ -40,7 +53,7 @@ export interface Demand {
   readonly lane: "urgent" | "commands" | "reads" | "leaseReads";
   /** See {@link costOf}. */
   readonly cost: number;
-  /** How long the client waits for the reply, in milliseconds; Infinity if it did not say. */
+  /** How long the client waits for the reply, in milliseconds. */
   readonly timeoutMs: number;
 }
 
@@ -51,10 +64,10 @@ export function demandOf<Command, Query>(
 ): Demand | null {
   if (request.kind === "read" && request.consistency !== "stale") {
     const lane = request.consistency === "lease" ? "leaseReads" : "reads";
-    return { lane, cost: costOf(request.queries.length, 0), timeoutMs: request.timeoutMs ?? Infinity };
+    return { lane, cost: costOf(request.queries.length, 0), timeoutMs: request.timeoutMs ?? assumedTimeoutMs };
   }
   if (request.kind !== "execute") return null;
-  const { command, entry, timeoutMs = Infinity } = request;
+  const { command, entry, timeoutMs = assumedTimeoutMs } = request;
   // A renewal may need a new session, and an operator must be able to revoke the token of a client that floods the
   // node.
   if (command.kind === "open" || command.kind === "tokens") {
@@ -64,12 +77,13 @@ export function demandOf<Command, Query>(
   return { lane, cost: costOf(command.commands.length, entry.length), timeoutMs };
 }
 
-type Client = Pick<RpcServerConnection, "isOpen" | "delayMs">;
+type Client = Pick<RpcServerConnection, "isOpen" | "delayMs" | "notifyProgress">;
 
 /** A request that has not started. */
 interface Ticket {
   readonly cost: number;
-  /** When it is refused, in monotonic milliseconds. */
+  /** When its client gives up, and when it is refused, in monotonic milliseconds. */
+  readonly deadlineMs: number;
   readonly refuseAtMs: number;
   readonly respond: Respond;
   readonly handle: (respond: Respond) => void;
@@ -97,7 +111,6 @@ export class Admission {
 }
 
 const overloaded: Refusal = { kind: "overloaded", message: "too many calls are waiting" };
-const stalled: Refusal = { kind: "unavailable", message: "this server has completed no call for a second" };
 const stopping: Refusal = { kind: "unavailable", message: "this server has stopped" };
 
 class Lane {
@@ -109,12 +122,17 @@ class Lane {
    */
   readonly #queues = new Map<Client, Ticket[]>();
   #queuedCost = 0;
-  /** The latency of a request that waits for no other, in milliseconds. */
-  #baseMs = Infinity;
+  /**
+   * The latency of the latest request that had almost no work ahead of it, in milliseconds. It is due to the disks and
+   * the network, so a smaller window would not shorten it.
+   */
+  #idleLatencyMs = Infinity;
   /** The smoothed time from the start of a request to its end, in milliseconds. */
   #latencyMs = 0;
-  /** When a request last started or ended, in monotonic milliseconds. */
-  #progressMs = 0;
+  /** When the waiting clients last got a progress notice, in monotonic milliseconds. */
+  #notifiedMs = 0;
+  /** When a request last filled the window, in monotonic milliseconds. */
+  #fullAtMs = -Infinity;
   #sweep: Timer | null = null;
   #isStartDue = false;
 
@@ -127,8 +145,8 @@ class Lane {
     const nowMs = this.#clock.monotonicMs();
     const leftMs = timeoutMs - (client.delayMs ?? 0);
     // Leave time for executing the request, or for the refusal to reach the client.
-    const waitMs = Math.min(leftMs - 2 * this.#latencyMs, leftMs * maxQueueShare, maxQueueMs);
-    const ticket = { cost, refuseAtMs: nowMs + waitMs, respond, handle };
+    const waitMs = Math.min(leftMs - 1.5 * this.#latencyMs, leftMs * maxQueueShare);
+    const ticket = { cost, deadlineMs: nowMs + leftMs, refuseAtMs: nowMs + waitMs, respond, handle };
     if (leftMs > 0 && this.#queues.size === 0 && this.#window.isOpen) return this.#start(ticket, nowMs);
     if (waitMs <= 0 || this.#queuedCost >= thresholds.maxQueuedCost) return this.#refuse(ticket, overloaded);
     const queue = this.#queues.get(client) ?? [];
@@ -138,10 +156,10 @@ class Lane {
     this.#scheduleSweep();
   }
 
-  /** Refuses the requests that may not wait beyond `untilMs`. */
+  /** Refuses the requests that may not wait beyond `untilMs`, and those of closed connections. */
   refuse(untilMs: number, refusal: Refusal): void {
     for (const [client, queue] of this.#queues) {
-      const overdue = queue.filter(({ refuseAtMs }) => refuseAtMs <= untilMs);
+      const overdue = queue.filter(({ refuseAtMs }) => refuseAtMs <= untilMs || !client.isOpen);
       if (overdue.length === queue.length) this.#queues.delete(client);
       else if (overdue.length > 0) this.#queues.set(client, queue.filter(({ refuseAtMs }) => refuseAtMs > untilMs));
       for (const ticket of overdue) {
@@ -166,19 +184,21 @@ class Lane {
     }
     this.#sweep ??= this.#clock.after(sweepMs, () => {
       this.#sweep = null;
-      const nowMs = this.#clock.monotonicMs();
-      // A client stays with an overloaded server. If this node is cut off or stuck, the client must try another one.
-      this.refuse(nowMs, nowMs - this.#progressMs >= maxQueueMs ? stalled : overloaded);
+      this.refuse(this.#clock.monotonicMs(), overloaded);
     });
   }
 
-  #start({ cost, respond, handle }: Ticket, startedMs: number): void {
+  #start(ticket: Ticket, startedMs: number): void {
+    const { cost, respond, handle } = ticket;
+    // Requests that leave the queue together take as long as all of them, unless they are few.
+    const wasIdle = this.#window.isSmallest || this.#window.isNearlyEmpty && this.#queues.size === 0;
+    const maxIdleMs = this.#window.isSmallest ? Infinity : maxBurstLatencyMs(this.#idleLatencyMs);
     this.#window.add(cost);
-    this.#progressMs = startedMs;
+    if (!this.#window.isOpen) this.#fullAtMs = startedMs;
     let [isWaiting, hasEnded] = [false, false];
     const end: Respond = (reply) => {
       // A request that ends at once, such as a forbidden one, says nothing about the latency of the others.
-      if (!hasEnded && isWaiting) this.#ended(cost, startedMs);
+      if (!hasEnded && isWaiting) this.#ended(ticket, startedMs, wasIdle ? maxIdleMs : null);
       else if (!hasEnded) this.#window.remove(cost, "other");
       hasEnded = true;
       respond(reply);
@@ -191,22 +211,35 @@ class Lane {
     isWaiting = true;
   }
 
-  #ended(cost: number, startedMs: number): void {
-    this.#progressMs = this.#clock.monotonicMs();
-    const tookMs = this.#progressMs - startedMs;
+  /** `maxIdleMs` is null unless the request measures the idle latency. It applies if a burst has filled the window. */
+  #ended({ cost, deadlineMs }: Ticket, startedMs: number, maxIdleMs: number | null): void {
+    const nowMs = this.#clock.monotonicMs();
+    const tookMs = nowMs - startedMs;
     this.#latencyMs = smoothed(this.#latencyMs, tookMs);
-    // With the smallest window, any latency is due to the disk or the network. This tracks a base latency that rises.
-    if (tookMs < this.#baseMs || this.#window.isSmallest) this.#baseMs = tookMs;
-    this.#window.remove(cost, tookMs > 2 * this.#baseMs + toleranceMs ? "late" : "prompt");
+    const wasFull = this.#fullAtMs >= startedMs;
+    if (maxIdleMs !== null) this.#setIdleLatency(wasFull ? Math.min(tookMs, maxIdleMs) : tookMs);
+    // Under lasting overload there is no new measurement, so one that met a stall must not keep the window large.
+    else if (wasFull && nowMs > deadlineMs) this.#idleLatencyMs /= 2;
+    this.#window.remove(cost, tookMs > 2 * this.#idleLatencyMs + toleranceMs ? "late" : "prompt");
     if (this.#isStartDue || this.#queues.size === 0) return;
     // Requests end while the node applies entries, which is no time to start others.
     this.#isStartDue = true;
     queueMicrotask(() => this.#startWaiting());
   }
 
+  #setIdleLatency(latencyMs: number): void {
+    // A window that has grown for a much higher latency holds too much work now.
+    if (this.#idleLatencyMs > 2 * latencyMs + toleranceMs) this.#window.undoGrowth();
+    this.#idleLatencyMs = latencyMs;
+  }
+
   #startWaiting(): void {
     this.#isStartDue = false;
     const nowMs = this.#clock.monotonicMs();
+    if (nowMs - this.#notifiedMs >= noticeMs) {
+      this.#notifiedMs = nowMs;
+      for (const client of this.#queues.keys()) client.notifyProgress();
+    }
     // A connection that is set again goes to the end of the map, where this loop reaches it again.
     for (const [client, queue] of this.#queues) {
       if (!this.#window.isOpen) break;

@@ -55,9 +55,9 @@ const mutants: readonly Omit<Mutant, "origin">[] = [
   {
     name: "overload-doomed-calls-sent",
     file: "raft/service/client/flow_control.ts",
-    find: "if (!wasRefused) return",
-    replace: "if (wasRefused || timeoutMs > 0) return",
-    whyItMatters: "a fifth of what an overloaded client sends is refused",
+    find: "return wasRefused ?",
+    replace: "return wasRefused && timeoutMs < 0 ?",
+    whyItMatters: "much of what an overloaded client sends is refused",
   },
   {
     name: "overload-calls-fail-late",
@@ -76,8 +76,8 @@ const mutants: readonly Omit<Mutant, "origin">[] = [
   {
     name: "overload-no-backoff",
     file: "raft/service/client/client.ts",
-    find: "this.#flow.pause(nowMs);",
-    replace: 'if (refusal.kind === "diskFull") this.#flow.pause(nowMs);',
+    find: "this.#flows[batch.lane].pause(nowMs);",
+    replace: 'if (refusal.kind === "diskFull") this.#flows[batch.lane].pause(nowMs);',
     whyItMatters: "a refused request is sent again at once, so refusing it adds load",
   },
   {

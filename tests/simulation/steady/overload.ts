@@ -21,7 +21,7 @@ export const overload: SteadyCase = {
     const burst = Array.from({ length: 1.5 * capacity }, (_, n) => importer.put(`import/${n % 10}`, value));
     const failed = (await Promise.allSettled(burst)).filter(({ status }) => status === "rejected").length;
     if (failed > 0) throw new Violation("cost", `${failed} calls of a burst that fits its timeout have failed`);
-    await offerTooMuch(world, 3, 1.12);
+    await offerTooMuch(world, 3, 1.35);
   },
 };
 

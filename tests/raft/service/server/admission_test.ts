@@ -6,7 +6,18 @@ import { Admission, type Demand, demandOf } from "../../../../raft/service/serve
 import { windowThresholds } from "../../../../raft/service/window.ts";
 import { ManualClock } from "../../../support/manual_clock.ts";
 
-const [unavailable, overloaded] = [3, 6];
+const overloaded = 6;
+
+class Client {
+  isOpen = true;
+  notices = 0;
+
+  constructor(readonly delayMs = 0) {}
+
+  notifyProgress(): void {
+    this.notices++;
+  }
+}
 
 /** A node whose requests end when the test says so. By default, each request fills the initial window. */
 class Node {
@@ -17,7 +28,7 @@ class Node {
   readonly refused: Record<string, unknown> = {};
   readonly running: (() => void)[] = [];
 
-  request(name: string, client: { isOpen: boolean; delayMs?: number }, demand: Partial<Demand> = {}): void {
+  request(name: string, client: Client, demand: Partial<Demand> = {}): void {
     const full = { lane: "commands", cost: windowThresholds.max, timeoutMs: Infinity, ...demand } as const;
     this.admission.admit(full, client, (reply) => {
       if (typeof reply !== "function") return;
@@ -38,7 +49,7 @@ class Node {
 
 Deno.test("admission: connections take turns, other lanes do not wait, and a closed connection's requests never start", async () => {
   const node = new Node();
-  const [importer, other, gone] = [{ isOpen: true }, { isOpen: true }, { isOpen: true }];
+  const [importer, other, gone] = [new Client(), new Client(), new Client()];
   for (const name of ["a1", "a2", "a3"]) node.request(name, importer);
   node.request("gone", gone);
   node.request("b", other);
@@ -50,45 +61,67 @@ Deno.test("admission: connections take turns, other lanes do not wait, and a clo
   assertEquals(node.clock.pendingTimers, 0);
 });
 
-Deno.test("admission: a request is refused before its timeout, and a node that completes nothing sends clients elsewhere", () => {
+Deno.test("admission: a request waits until shortly before its own timeout, or until its connection closes", () => {
   const node = new Node();
-  const client = { isOpen: true };
-  node.request("late", { isOpen: true, delayMs: 100 }, { timeoutMs: 100 });
+  const client = new Client();
+  node.request("late", new Client(100), { timeoutMs: 100 });
   node.request("running", client);
   node.request("patient", client);
   node.request("hurried", client, { timeoutMs: 200 });
   node.clock.advanceNow(199);
   assertEquals(node.refused, { late: overloaded, hurried: overloaded });
-  node.clock.advanceNow(821);
-  assertEquals([node.refused.patient, node.started], [unavailable, ["running"]]);
+  node.clock.advanceNow(5_000);
+  assertEquals([node.refused.patient, node.started], [undefined, ["running"]]);
+  client.isOpen = false;
+  node.clock.advanceNow(20);
+  assertEquals([node.refused.patient, node.clock.pendingTimers], [overloaded, 0]);
+});
+
+Deno.test("admission: a waiting client gets progress notices, but only while the queue advances", async () => {
+  const node = new Node();
+  const client = new Client();
+  for (let n = 0; n < 5; n++) node.request("", client);
+  node.clock.advanceNow(1_000);
+  assertEquals(client.notices, 0);
+  await node.endAll();
+  await node.endAll();
+  assertEquals(client.notices, 1);
 });
 
 Deno.test("admission: the queue has a size limit, and is emptied when the node stops", () => {
   const node = new Node();
-  for (let n = 0; n < 6; n++) node.request(`${n}`, { isOpen: true });
+  for (let n = 0; n < 6; n++) node.request(`${n}`, new Client());
   assertEquals(node.refused, { 5: overloaded });
   node.admission.close();
   assertEquals([Object.keys(node.refused).length, node.clock.pendingTimers], [5, 0]);
 });
 
-Deno.test("admission: the window shrinks when latency rises, and recovers if that is the new base latency", async () => {
-  const node = new Node();
+/** Keeps a queue waiting, and returns how many requests run in each round, whose duration depends on that number. */
+async function widthsUnderBacklog(latencyMsOf: (width: number) => number): Promise<number[]> {
+  const [node, client] = [new Node(), new Client()];
+  node.request("idle", client, { cost: 1 });
+  await node.endAll();
+  for (let n = 0; n < 4_000; n++) node.request("", client, { cost: 8 * 1024 });
   const widths: number[] = [];
-  for (const latencyMs of [1, ...Array(25).fill(300)]) {
-    for (let n = 0; n < 200; n++) node.request("", { isOpen: true }, { cost: 8 * 1024 });
+  for (let round = 0; round < 16; round++) {
     widths.push(node.running.length);
-    node.clock.advanceNow(latencyMs);
-    node.admission.close();
+    node.clock.advanceNow(latencyMsOf(node.running.length));
     await node.endAll();
   }
+  return widths;
+}
+
+Deno.test("admission: the window stays small if latency grows with the load, and recovers if it does not", async () => {
+  assertLess(Math.max(...(await widthsUnderBacklog((width) => 20 * width)).slice(3)), 33);
+  const widths = await widthsUnderBacklog(() => 600);
   assertLess(Math.min(...widths), 8);
   assert((widths.at(-1) ?? 0) > 100, `${widths}`);
 });
 
 Deno.test("admission: a request whose time runs out between two sweeps never starts", async () => {
   const node = new Node();
-  node.request("running", { isOpen: true });
-  node.request("hurried", { isOpen: true }, { timeoutMs: 10 });
+  node.request("running", new Client());
+  node.request("hurried", new Client(), { timeoutMs: 10 });
   node.clock.advanceNow(10);
   await node.endAll();
   assertEquals([node.started, node.refused], [["running"], { hurried: overloaded }]);
@@ -96,7 +129,7 @@ Deno.test("admission: a request whose time runs out between two sweeps never sta
 
 Deno.test("admission: with distant peers, lease reads and instant refusals do not make quorum reads seem late", async () => {
   const node = new Node();
-  const client = { isOpen: true };
+  const client = new Client();
   const demand = (consistency: "lease" | "linearizable"): Demand =>
     demandOf({ kind: "read", consistency, queries: Array(32).fill(null) }, {}) as Demand;
   for (let round = 0; round < 10; round++) {
