@@ -6,6 +6,7 @@
 import type { CborValue } from "../../raft/encoding/cbor.ts";
 import type { Clock, Timer } from "../../raft/ports/clock.ts";
 import type { Network } from "../../raft/ports/network.ts";
+import { isSameOrSuccessor } from "../../raft/service/client/cluster_scope.ts";
 import { RpcClient } from "../../raft/wire/rpc_client.ts";
 
 interface ConnectionsOptions {
@@ -74,8 +75,8 @@ export class Connections {
   async open(destination: Destination): Promise<SharedConnection> {
     const connection = await this.#shared(destination);
     const { address, clusterId: expected = "" } = destination;
-    const { clusterId, origin } = connection.client.server;
-    if (expected === "" || clusterId === expected || origin?.formerIds.includes(expected)) return connection;
+    if (isSameOrSuccessor(connection.client.server, expected)) return connection;
+    const { clusterId } = connection.client.server;
     // A connection learns the cluster id only in the handshake. A server without a cluster may join one later, so close
     // this connection to get a new handshake next time.
     if (clusterId === "") connection.client.close("the server is in no cluster yet");

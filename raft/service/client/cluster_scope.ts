@@ -20,6 +20,11 @@ export interface ServerCluster {
   readonly origin?: ClusterOrigin | undefined;
 }
 
+/** Whether a server is in the cluster `id` or in a successor of it. An empty `id` means unknown, and matches all. */
+export function isSameOrSuccessor({ clusterId, origin }: ServerCluster, id: string): boolean {
+  return id === "" || id === clusterId || origin?.formerIds.includes(id) === true;
+}
+
 /**
  * Ties a series of calls to one cluster, for example the calls that acquire, renew and release a lock. The scope
  * belongs to the cluster that answers the first call. If the client later reaches an unrelated cluster, calls with this
@@ -38,9 +43,8 @@ export class ClusterScope {
   }
 
   /** Whether identifiers of this scope are valid at a server. If not, sets {@link isReplaced}. */
-  admits({ clusterId, origin }: ServerCluster): boolean {
-    const own = this.#clusterId;
-    const isValid = own === "" || own === clusterId || origin?.formerIds.includes(own) === true;
+  admits(server: ServerCluster): boolean {
+    const isValid = isSameOrSuccessor(server, this.#clusterId);
     this.#isReplaced ||= !isValid;
     return isValid;
   }

@@ -5,7 +5,7 @@
  *
  * @module
  */
-import type { ServerCluster } from "./cluster_scope.ts";
+import { isSameOrSuccessor, type ServerCluster } from "./cluster_scope.ts";
 
 /** Returns the cluster of the server at an address. Rejects if the server times out. */
 export type Identify = (address: string, signal: AbortSignal) => Promise<ServerCluster>;
@@ -52,6 +52,5 @@ export async function findRival(
  * clients; see `members/continued.ts`.
  */
 function areRelated(one: ServerCluster, other: ServerCluster): boolean {
-  const historyOf = ({ clusterId, origin }: ServerCluster): string[] => [clusterId, ...origin?.formerIds ?? []];
-  return historyOf(one).some((id) => historyOf(other).includes(id));
+  return [other.clusterId, ...other.origin?.formerIds ?? []].some((id) => isSameOrSuccessor(one, id));
 }

@@ -123,7 +123,7 @@ export class Connector {
 
   /** Whether the client may use a server, as far as its cluster is concerned. */
   isInCluster(address: string, { server }: ServerConnection): boolean {
-    return server === undefined || this.#servers.isInCluster(address, server.clusterId, server.origin?.formerIds);
+    return server === undefined || this.#servers.isInCluster(address, server);
   }
 
   /**

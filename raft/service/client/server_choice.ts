@@ -8,6 +8,7 @@
  * @module
  */
 import { slowestBytesPerMs } from "../../node/timing.ts";
+import { isSameOrSuccessor, type ServerCluster } from "./cluster_scope.ts";
 
 /**
  * One in this many rounds is a *full* round, which also tries the servers that other rounds leave out. Because of the
@@ -136,12 +137,13 @@ export class ServerList {
    * client moves on to a successor of its cluster, but never back to a predecessor. It moves to an unrelated cluster
    * only if all given servers belong to that cluster, which means that the client's cluster was replaced.
    */
-  isInCluster(address: string, clusterId: string, formerIds: readonly string[] = []): boolean {
+  isInCluster(address: string, server: ServerCluster): boolean {
+    const { clusterId, origin } = server;
     const isGiven = this.#given.includes(address);
     const own = this.#known.clusterId;
-    this.#known.formerIds.set(clusterId, formerIds);
+    this.#known.formerIds.set(clusterId, origin?.formerIds ?? []);
     if (own === clusterId) this.#known.foreign.delete(address);
-    if (own === "" || own === clusterId || formerIds.includes(own)) return true;
+    if (isSameOrSuccessor(server, own)) return true;
     // A server that is not in a cluster serves no calls, but it can tell the client why it is waiting.
     if (!this.#known.isConfirmed || clusterId === "") return isGiven;
     if (!isGiven || this.#isPredecessor(clusterId)) return false;

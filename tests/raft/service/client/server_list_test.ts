@@ -53,7 +53,7 @@ Deno.test("ServerList: an outdated member list from a former member does not rep
 Deno.test("ServerList: a client sticks to the cluster that has answered, and moves only to a successor of that cluster", () => {
   const servers = new ServerList(["a", "b", "c"], 0);
   const isUsed = (address: string, cluster: string, ...former: string[]) =>
-    servers.isInCluster(address, cluster, former);
+    servers.isInCluster(address, { clusterId: cluster, origin: { isBegun: true, formerIds: former } });
   assertEquals([isUsed("a", "old"), isUsed("c", "new", "old")], [true, true], "no cluster has answered yet");
   servers.settle("old");
   assertEquals([isUsed("a", "old"), isUsed("b", "other"), isUsed("d", "new", "old")], [true, false, true]);
@@ -68,11 +68,17 @@ Deno.test("ServerList: a client sticks to the cluster that has answered, and mov
 Deno.test("ServerList: a client moves to an unrelated cluster only if all given servers belong to that cluster", () => {
   const servers = new ServerList(["a", "b"], 0);
   servers.settle("one");
-  assertEquals([servers.isInCluster("a", "two"), servers.isInCluster("a", "two")], [false, false]);
+  assertEquals([servers.isInCluster("a", { clusterId: "two" }), servers.isInCluster("a", { clusterId: "two" })], [
+    false,
+    false,
+  ]);
   assertEquals(
-    [servers.isInCluster("a", "one"), servers.isInCluster("b", "two")],
+    [servers.isInCluster("a", { clusterId: "one" }), servers.isInCluster("b", { clusterId: "two" })],
     [true, false],
     "server a is back in the first cluster",
   );
-  assertEquals([servers.isInCluster("a", "two"), servers.isInCluster("c", "two")], [true, false]);
+  assertEquals([servers.isInCluster("a", { clusterId: "two" }), servers.isInCluster("c", { clusterId: "two" })], [
+    true,
+    false,
+  ]);
 });
