@@ -51,7 +51,7 @@ import type { Connect, ServiceWaitOptions } from "../../raft/service/client/opti
 import { excerptRequest } from "../../raft/service/protocol.ts";
 import { innerSlices } from "../../raft/service/session_snapshot.ts";
 import { askStatus } from "../../raft/service/status.ts";
-import { FetchError, fetchView } from "../../raft/service/views.ts";
+import { FetchError, fetchView } from "../../raft/service/client/view_fetch.ts";
 import type { BodyWriter } from "../../raft/wire/rpc.ts";
 import { isWrongAddress } from "../../raft/wire/rpc_client.ts";
 

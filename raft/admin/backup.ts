@@ -49,7 +49,7 @@ import { networkWith } from "../ports/tls_network.ts";
 import type { ServiceClientOptions } from "../service/client/options.ts";
 import { sequenceAfterLoss } from "../service/sequence.ts";
 import { withSequenceGap } from "../service/session_snapshot.ts";
-import { FetchError, fetchView } from "../service/views.ts";
+import { FetchError, fetchView } from "../service/client/view_fetch.ts";
 import { finishRestoring, restoringName } from "../storage/directory.ts";
 import { FileStorage } from "../storage/file_storage.ts";
 

@@ -10,10 +10,10 @@ import type { ReplicatedStatus } from "../embed/replicated_state_machine.ts";
 import type { OpenedRaft } from "../embed/open.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Network } from "../ports/network.ts";
-import { readRequest, statusRequest } from "./protocol.ts";
+import { statusRequest } from "./protocol.ts";
 import { type Reply, replyReader } from "./replies.ts";
-import type { BodyReader } from "../wire/rpc.ts";
-import { RpcClient, type RpcOutcome } from "../wire/rpc_client.ts";
+import { type BodyReader, type BodyWriter, readAnyBody } from "../wire/rpc.ts";
+import { RpcClient } from "../wire/rpc_client.ts";
 
 /** Whether a node is connected to a peer. */
 export interface PeerConnection {
@@ -209,11 +209,8 @@ interface AskStatusOptions {
   readonly lookupTimeoutMs?: number | undefined;
   /** Aborts the request. */
   readonly signal: AbortSignal;
-  /**
-   * Whether a leader must first confirm that the node is up to date. The request may then have to wait for an election.
-   * Defaults to false.
-   */
-  readonly isConfirmed?: boolean;
+  /** A request whose reply is awaited first. A linearizable read delays the status until an election is over. */
+  readonly barrier?: BodyWriter;
 }
 
 /**
@@ -221,24 +218,14 @@ interface AskStatusOptions {
  * operators.
  */
 export async function askStatus(address: string, options: AskStatusOptions): Promise<ServiceStatus> {
-  const { clock, timeoutMs, signal } = options;
   const client = await RpcClient.connect(options.network, address, options);
-  const abort = (): void => client.close("the request was aborted");
-  const timer = clock.after(timeoutMs, () => client.close(`no answer within ${timeoutMs} ms`));
-  signal.addEventListener("abort", abort, { once: true });
   try {
-    if (options.isConfirmed) {
-      await new Promise((resolve) => client.call(readRequest("linearizable", 0, new Uint8Array()), resolve));
-    }
-    const outcome = await new Promise<RpcOutcome<Reply<ServiceStatus>>>((resolve) => {
-      client.call(statusRequest, resolve, readStatus);
-    });
+    if (options.barrier !== undefined) await client.ask(options.barrier, readAnyBody, options);
+    const outcome = await client.ask(statusRequest, readStatus, options);
     if (outcome.kind !== "reply") throw new Error(outcome.reason);
     if (outcome.body.kind === "done") return outcome.body.done;
     throw new Error("message" in outcome.body ? outcome.body.message : `it answered ${outcome.body.kind}`);
   } finally {
-    timer.cancel();
-    signal.removeEventListener("abort", abort);
     client.close();
   }
 }

@@ -5,7 +5,7 @@
  */
 import { NumberedSlots } from "../collections/numbered_slots.ts";
 import { CborError, type CborValue } from "../encoding/cbor.ts";
-import type { Clock } from "../ports/clock.ts";
+import type { Clock, Timer } from "../ports/clock.ts";
 import type { Network } from "../ports/network.ts";
 import { type Connection, diallerTerms } from "./connection.ts";
 import { dial, type DialTiming } from "./dial.ts";
@@ -65,6 +65,17 @@ export function isWrongAddress(error: unknown): boolean {
   return error instanceof RpcConnectError && error.isWrongAddress;
 }
 
+/** The limits of {@link RpcClient.ask}. */
+interface AskOptions {
+  readonly clock: Clock;
+  /** In milliseconds. It starts again while {@link RpcClient.bulkBytes} grows. */
+  readonly timeoutMs: number;
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** A reply of at least this many bytes may noticeably delay the replies behind it. */
+const largeReplyBytes = 4096;
+
 /** A request without an outcome yet. `readBody` decodes the reply's body for the callback. */
 interface PendingCall {
   readonly readBody: BodyReader<unknown>;
@@ -86,6 +97,8 @@ export class RpcClient {
   readonly #onClosed: ((reason: string) => void) | undefined;
   /** The id of the latest request. No id in `#calls` is higher. */
   #lastId = 0;
+  /** The total size of the complete replies below {@link largeReplyBytes}. */
+  #smallReplyBytes = 0;
 
   private constructor(
     connection: Connection,
@@ -132,6 +145,14 @@ export class RpcClient {
     return this.#connection.receivedBytes;
   }
 
+  /**
+   * The number of bytes received in large or incomplete replies. While it grows, an overdue reply may be arriving, or be
+   * queued behind another, so the server does not count as silent. Small replies to other requests prove neither.
+   */
+  get bulkBytes(): number {
+    return this.#connection.receivedBytes - this.#smallReplyBytes;
+  }
+
   /** Number of calls in flight. */
   get pendingCalls(): number {
     return this.#calls.size;
@@ -176,6 +197,36 @@ export class RpcClient {
     };
   }
 
+  /**
+   * Sends a request and waits for its outcome, which is "lost" after a timeout or an abort. If nothing at all has
+   * arrived during the timeout, the connection is probably dead, and is closed.
+   */
+  ask<Body>(body: CborValue | BodyWriter, readBody: BodyReader<Body>, options: AskOptions): Promise<RpcOutcome<Body>> {
+    const { clock, timeoutMs, signal } = options;
+    return new Promise((resolve) => {
+      const end = (outcome: RpcOutcome<Body>): void => {
+        cancel();
+        timer.cancel();
+        signal?.removeEventListener("abort", abort);
+        resolve(outcome);
+      };
+      const abort = (): void => end({ kind: "lost", reason: "the request was aborted" });
+      const startTimer = (): Timer => {
+        const { bulkBytes, receivedBytes } = this;
+        return clock.after(timeoutMs, () => {
+          if (this.bulkBytes > bulkBytes) return void (timer = startTimer());
+          const reason = `no answer within ${timeoutMs} ms`;
+          end({ kind: "lost", reason });
+          if (this.receivedBytes === receivedBytes) this.close(reason);
+        });
+      };
+      let timer = startTimer();
+      const cancel = this.call(body, end, readBody);
+      if (signal?.aborted) abort();
+      else signal?.addEventListener("abort", abort);
+    });
+  }
+
   /** Closes the connection. Calls in flight end with the outcome "lost". */
   close(reason = "closed by the client"): void {
     this.#connection.close(reason);
@@ -201,6 +252,7 @@ export class RpcClient {
   }
 
   #receive(item: Uint8Array, isOwn: boolean): void {
+    if (item.length < largeReplyBytes) this.#smallReplyBytes += frameHeaderBytes + item.length;
     const { correlationId, body } = decodeCall(item, isOwn, this.#readerOf);
     if (correlationId > this.#lastId) {
       return this.#connection.close(`${this.server.nodeId} replied to request ${correlationId}, which was never sent`);

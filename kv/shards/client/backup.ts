@@ -81,7 +81,7 @@ import { defineThresholds } from "../../../raft/ports/thresholds.ts";
 import { networkWith } from "../../../raft/ports/tls_network.ts";
 import { refusalReply } from "../../../raft/service/replies.ts";
 import type { BodyWriter } from "../../../raft/wire/rpc.ts";
-import { FetchError, fetchView } from "../../../raft/service/views.ts";
+import { FetchError, fetchView } from "../../../raft/service/client/view_fetch.ts";
 import type { Caller } from "../../../raft/wire/rpc_server.ts";
 
 /** Time without progress, in milliseconds, after which a backup stops waiting for shards that are moving. */

@@ -29,7 +29,7 @@ import { askTimeoutMs, Connector, type Link, NotInClusterError } from "./connect
 import { type ClientSettings, type ClientWaiting, noticeMs, notifyWaiting, type WaitingReason } from "./options.ts";
 import { WrongAddresses } from "./wrong_addresses.ts";
 import { timeoutScanMs } from "./timeout_scanner.ts";
-import { statusRequest } from "../protocol.ts";
+import { readRequest, statusRequest } from "../protocol.ts";
 import { AdaptiveTimeout, type KnownMembers, ServerList } from "./server_choice.ts";
 import { askStatus, readStatus } from "../status.ts";
 
@@ -311,7 +311,7 @@ export class LeaderLink {
       network: this.#network,
       signal,
       timeoutMs: askTimeoutMs,
-      isConfirmed: true,
+      barrier: readRequest("linearizable", 0, new Uint8Array()),
     })
       .catch(() => null);
     // If the silent server has answered in the meantime, keep the connection: newer requests may be in flight on it.

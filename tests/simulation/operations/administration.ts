@@ -18,7 +18,7 @@ import { excerptRequest } from "../../../raft/service/protocol.ts";
 import { Sessions } from "../../../raft/service/server/sessions.ts";
 import { presentedToken, type Token } from "../../../raft/service/tokens.ts";
 import { TokensClient, tokensProtocol } from "../../../raft/service/client/tokens_client.ts";
-import { fetchView } from "../../../raft/service/views.ts";
+import { fetchView } from "../../../raft/service/client/view_fetch.ts";
 import type { Client, Connection } from "./client.ts";
 import { codeOf } from "./error_code.ts";
 import { expectSame } from "./model.ts";

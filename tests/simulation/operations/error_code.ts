@@ -5,7 +5,7 @@
  */
 import { ClerkError } from "../../../kv/client/errors.ts";
 import { CallError } from "../../../raft/service/client/call_error.ts";
-import { FetchError } from "../../../raft/service/views.ts";
+import { FetchError } from "../../../raft/service/client/view_fetch.ts";
 
 /**
  * Returns the code of a client's error; rethrows any other error. "overloaded" counts as "timeout", because it is a

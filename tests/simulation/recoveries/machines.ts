@@ -12,7 +12,7 @@ import { MembersClient, MembersError } from "../../../raft/members/client.ts";
 import { electionTimeoutMs, type Timing } from "../../../raft/node/timing.ts";
 import { openSnapshot } from "../../../raft/node/state_machine.ts";
 import type { Platform } from "../../../raft/embed/platform.ts";
-import { fetchView } from "../../../raft/service/views.ts";
+import { fetchView } from "../../../raft/service/client/view_fetch.ts";
 import type { Simulation } from "../../../raft/testing/mod.ts";
 import type { NodeFlags } from "../outsiders.ts";
 import { Violation } from "../violation.ts";

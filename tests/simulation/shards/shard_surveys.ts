@@ -10,7 +10,7 @@ import type { ShardClerk } from "../../../kv/shards/client/clerk.ts";
 import { shardOf } from "../../../kv/shards/config.ts";
 import { contentsOfShards, entriesOfShards } from "../../../kv/shards/client/backup.ts";
 import { BackupError } from "../../../raft/admin/backup.ts";
-import { FetchError } from "../../../raft/service/views.ts";
+import { FetchError } from "../../../raft/service/client/view_fetch.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import type { ShardClients } from "./shard_clients.ts";
 import { inOneStep, maxStepMs } from "./shard_healing.ts";

@@ -5,7 +5,7 @@ import { CallError } from "../../../../raft/service/client/call_error.ts";
 import { excerptRequest } from "../../../../raft/service/protocol.ts";
 import type { Waiting } from "../../../../raft/service/served_machine.ts";
 import { failureReply } from "../../../../raft/service/replies.ts";
-import { fetchView } from "../../../../raft/service/views.ts";
+import { fetchView } from "../../../../raft/service/client/view_fetch.ts";
 import { Simulation } from "../../../../raft/testing/simulation.ts";
 import { Line, LineCluster, protocol } from "../line_cluster.ts";
 
