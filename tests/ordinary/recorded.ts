@@ -1,0 +1,21 @@
+/**
+ * The recorded metrics of the releases: one file for each in `recorded/`, with a line for each cell.
+ *
+ * @module
+ */
+import { existsSync } from "node:fs";
+import type { Metrics } from "./cells.ts";
+
+export const releases = ["0.2.0", "0.3.0"];
+
+const urlOf = (release: string) => new URL(`recorded/${release}.jsonl`, import.meta.url);
+
+/** Returns a release's metrics by the name of the cell. */
+export function readRecorded(release: string): Map<string, Metrics> {
+  const lines = existsSync(urlOf(release)) ? Deno.readTextFileSync(urlOf(release)).trim().split("\n") : [];
+  return new Map(lines.map((line) => JSON.parse(line)));
+}
+
+export function writeRecorded(release: string, metrics: Iterable<readonly [cell: string, Metrics]>): void {
+  Deno.writeTextFileSync(urlOf(release), [...metrics].map((entry) => `${JSON.stringify(entry)}\n`).sort().join(""));
+}
