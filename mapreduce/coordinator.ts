@@ -239,5 +239,5 @@ export const CoordinatorServer = {
   /** Starts a coordinator; see {@link Service.start}. */
   start: (options: ServiceOptions): Promise<CoordinatorServer> =>
     serverCheck.rejection("CoordinatorServer.start()", options) ??
-      Service.start(new CoordinatorMachine(), options, { objection: validate }),
+      Service.start(new CoordinatorMachine(), { ...options, machineKind: "coordinator" }, { objection: validate }),
 };

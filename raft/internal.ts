@@ -13,8 +13,9 @@ export {
   chooseDirectory,
   type DecidedDirectory,
   type DirectoryReport,
+  findForeignCommands,
   inspectDataDirectory,
-  recoverDataDirectory,
+  recoverWithout,
 } from "./admin/disk.ts";
 export {
   type Backup,

@@ -95,6 +95,7 @@ export async function startKvService(
   const role = createRole?.({ store: () => machine.state.store, service: () => running });
   const service = running = await Service.start(machine, {
     ...options,
+    machineKind: "store",
     onStatus: (status) => {
       onLeader();
       options.onStatus?.(status);

@@ -52,6 +52,7 @@ import { withSequenceGap } from "../service/session_snapshot.ts";
 import { FetchError, fetchView } from "../service/client/view_fetch.ts";
 import { finishRestoring, restoringName } from "../storage/directory.ts";
 import { FileStorage } from "../storage/file_storage.ts";
+import { realDisk } from "./disk.ts";
 
 const magic = "balsa-backup";
 const formatVersion = 1;
@@ -287,7 +288,7 @@ export interface RestoreOptions {
  * nothing.
  */
 export async function restoreBackup({ info, chunks }: Backup, options: RestoreOptions): Promise<void> {
-  const { id, peers, dataDir, clusterName = "balsa", platform = realPlatform } = options;
+  const { id, peers, dataDir, clusterName = "balsa", platform = realDisk } = options;
   validateNodeOptions({ ...options, listen: "127.0.0.1:0" });
   const [first = id] = Object.keys(peers).sort();
   if (id !== first) {

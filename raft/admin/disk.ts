@@ -4,15 +4,16 @@
  * @module
  */
 import { simpleConfiguration } from "../core/configuration.ts";
-import { type ConfigurationEntry, type EntryId, nameOf } from "../core/types.ts";
+import { type ConfigurationEntry, type Entry, type EntryId, nameOf } from "../core/types.ts";
 import { currentVersion } from "../core/version.ts";
 import { originFrom } from "../members/continued.ts";
 import { mintClusterId } from "../members/bootstrap.ts";
+import { describeKind, kindsOf, kindsOfEntry } from "../embed/machine_kind.ts";
 import type { Platform } from "../embed/platform.ts";
 import { type Random, realClock, realRandom } from "../ports/clock.ts";
 import { type FileSystem, messageOf, StorageError } from "../ports/file_system.ts";
 import { RealFileSystem } from "../ports/real_file_system.ts";
-import { latestConfiguration } from "../storage/directory.ts";
+import { latestConfiguration, readDirectory } from "../storage/directory.ts";
 import { type DirectoryReport, examineDirectory } from "../storage/examine.ts";
 import { FileStorage } from "../storage/file_storage.ts";
 import { agreement } from "../storage/known_log.ts";
@@ -31,10 +32,11 @@ export type {
 /** The parts of a platform that the offline tools need. */
 export type DiskPlatform = Pick<Platform, "clock" | "random" | "fileSystem">;
 
-const realDisk: DiskPlatform = {
+/** The local machine, for offline tools. */
+export const realDisk: DiskPlatform = {
   clock: realClock,
   random: realRandom,
-  fileSystem: (directory) => new RealFileSystem(directory),
+  fileSystem: (directory) => new RealFileSystem(directory, { keepsOwner: true }),
 };
 
 /**
@@ -155,6 +157,51 @@ export async function recoverDataDirectory(
   const recoveredAtMs = Math.max(0, Math.floor(platform.clock.wallMs()));
   await startSingleNodeCluster(storage.opened, platform.random, { isRecovery: true, recoveredAtMs });
   return storage.decided;
+}
+
+/**
+ * Finds the commands that another kind of server has logged, as it could before release 0.4. Such a server stopped at
+ * the owner's first command, so it acknowledged nothing. A custom machine's commands may merely look foreign, so the
+ * operator decides. Returns null if there are none.
+ */
+export async function findForeignCommands(
+  directory: string,
+  platform: DiskPlatform = realDisk,
+): Promise<{ readonly owner: string; readonly indexes: readonly number[] } | null> {
+  const fileSystem = platform.fileSystem(directory);
+  const meta = await metaOf(fileSystem, "read");
+  const content = await readDirectory(fileSystem, meta);
+  const [owner] = await kindsOf(content).finally(() => content.found.intact.forEach((file) => file.close()));
+  if (owner === undefined) return null;
+  const commands = content.state.suffix.map(({ entry }) => entry).filter(({ kind }) => kind === "command");
+  // The entries of a term are from one leader, so they are all foreign or none is.
+  const foreign = [...Map.groupBy(commands, ({ term }) => term).values()].filter((entries) => {
+    const kinds = entries.map(kindsOfEntry).filter(({ length }) => length === 1).flat();
+    return kinds.length > 0 && !kinds.includes(owner) && !kinds.includes("custom");
+  });
+  const indexes = foreign.flat().map(({ index }) => index);
+  return indexes.length === 0 ? null : { owner: describeKind(owner, meta.clusterName), indexes };
+}
+
+/** Like {@link recoverDataDirectory}, and replaces the commands at `indexes` with no-ops. After a crash, run it again. */
+export async function recoverWithout(
+  directory: string,
+  indexes: readonly number[],
+  platform: DiskPlatform = realDisk,
+): Promise<DecidedDirectory> {
+  // Leave the cluster first, so that no former member can meet the changed log.
+  const decided = await recoverDataDirectory(directory, platform);
+  const [first] = indexes;
+  if (first === undefined) return decided;
+  await using storage = await openOffline(directory, "recover", platform);
+  const { initial, meta } = storage.opened;
+  // An index and a term identify an entry, so the new entries get the new cluster's term.
+  const term = meta.meta.firstEntry?.term ?? 0;
+  const entries = initial.entries.filter(({ index }) => index >= first).map((entry): Entry =>
+    indexes.includes(entry.index) ? { ...entry, term, kind: "noop" } : { ...entry, term }
+  );
+  await storage.opened.write({ hardState: { currentTerm: term, votedFor: null }, logStart: null, entries });
+  return decided;
 }
 
 /**

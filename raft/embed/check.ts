@@ -7,6 +7,7 @@
 import { X509Certificate } from "node:crypto";
 import { lookup } from "node:dns/promises";
 import { stat } from "node:fs/promises";
+import { kindCheck } from "./machine_kind.ts";
 import { type NodeOptions, validateNodeOptions } from "./options.ts";
 import { realNetwork } from "../ports/real_network.ts";
 import { messageOf } from "../ports/file_system.ts";
@@ -141,11 +142,13 @@ async function problemOfHosts(certificate: X509Certificate, options: NodeOptions
 }
 
 /** Throws if the node cannot use its directory. */
-async function checkDataDirectory({ id, dataDir, clusterName = "balsa" }: NodeOptions): Promise<string> {
+async function checkDataDirectory({ id, dataDir, clusterName = "balsa", machineKind }: NodeOptions): Promise<string> {
   const nearest = await writableFolder(dataDir);
+  const fileSystem = new RealFileSystem(dataDir);
+  const kind = machineKind && { checkKind: kindCheck(fileSystem, machineKind, clusterName) };
   const meta = nearest !== dataDir
     ? null
-    : await checkDirectory({ fileSystem: new RealFileSystem(dataDir), clusterName, newMemberId: `${id}#` });
+    : await checkDirectory({ ...kind, fileSystem, clusterName, newMemberId: `${id}#` });
   return meta === null ? `${dataDir} has no data: the node would start empty` : `${dataDir} has the data of ${id}`;
 }
 

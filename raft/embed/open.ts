@@ -12,18 +12,20 @@ import { ClusterClock } from "../members/clocks.ts";
 import { mintMemberId } from "../members/bootstrap.ts";
 import type { OperatorRefusal } from "../members/known_cluster.ts";
 import { Members } from "../members/members.ts";
-import { openStorage } from "../members/open_storage.ts";
+import { openStorage, type OpenStorageOptions } from "../members/open_storage.ts";
 import { planConnections } from "./connection_budget.ts";
+import { kindCheck } from "./machine_kind.ts";
 import { type ClusterStatusSource, Monitor } from "./monitor.ts";
 import type { Tell } from "../monitoring/events.ts";
 import type { NodePorts } from "../node/options.ts";
 import { defaultTiming, electionTimeoutMs } from "../node/timing.ts";
 import { contactsOf, type NodeOptions, validateNodeOptions } from "./options.ts";
 import type { Platform } from "./platform.ts";
-import { type Clock, realClock, realRandom } from "../ports/clock.ts";
+import { type Clock, type Random, realClock, realRandom } from "../ports/clock.ts";
 import { isDenoBefore, realNetwork } from "../ports/real_network.ts";
 import type { Network } from "../ports/network.ts";
 import { freeDescriptors } from "../ports/descriptors.ts";
+import type { FileSystem } from "../ports/file_system.ts";
 import { RealFileSystem } from "../ports/real_file_system.ts";
 import { networkWith, tlsFilesOf } from "../ports/tls_network.ts";
 import { latestConfiguration } from "../storage/directory.ts";
@@ -148,8 +150,8 @@ async function openMonitored<Request>(
   const timeoutMs = electionTimeoutMs({ ...defaultTiming, ...options.timing });
   const fileSystem = platform.fileSystem(dataDir);
   const shared = { contacts: contactsOf(options), network, clock, tell, metrics, electionTimeoutMs: timeoutMs };
-  const mintId = () => mintMemberId(name, random);
-  const storage = await openStorage({ ...shared, name, clusterName, listen, walLimits, fileSystem, mintId });
+  const owner = ownerOf(options, fileSystem, random);
+  const storage = await openStorage({ ...shared, ...owner, listen, walLimits, fileSystem });
   const id = storage.meta.meta.memberId;
   const limits = peerLimits(timeoutMs);
   let address = listen;
@@ -214,6 +216,16 @@ async function openMonitored<Request>(
     await storage[Symbol.asyncDispose]();
     throw error;
   }
+}
+
+/** Returns the options that say whose directory is opened. */
+function ownerOf(
+  { id: name, clusterName = "balsa", machineKind = "custom" }: NodeOptions,
+  fileSystem: FileSystem,
+  random: Random,
+): Pick<OpenStorageOptions, "name" | "clusterName" | "machineKind" | "checkKind" | "mintId"> {
+  const checkKind = kindCheck(fileSystem, machineKind, clusterName);
+  return { name, clusterName, machineKind, checkKind, mintId: () => mintMemberId(name, random) };
 }
 
 function peerTransport(

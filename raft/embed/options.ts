@@ -6,6 +6,7 @@
 import type { NodeEvent } from "../monitoring/events.ts";
 import type { RaftLimits } from "../node/options.ts";
 import { defaultTiming, type Timing } from "../node/timing.ts";
+import type { MachineKind } from "./machine_kind.ts";
 import type { Platform } from "./platform.ts";
 import { type Address, isLoopback, isUnspecified, parseAddress } from "../ports/network.ts";
 import type { TlsOptions } from "../ports/tls_files.ts";
@@ -71,6 +72,12 @@ export interface NodeOptions {
    */
   readonly apiUrl?: (() => string) | undefined;
   /**
+   * The kind of state machine that the data directory must belong to. Balsa's own servers set it.
+   *
+   * @internal
+   */
+  readonly machineKind?: MachineKind | undefined;
+  /**
    * Maximum number of client connections; defaults to 4,096. Connections of members and operators do not count. A
    * single remote address may use at most three quarters of these connections. The node lowers the limit if the process
    * cannot open enough files.
@@ -117,6 +124,7 @@ export const nodeKinds: Kinds<NodeOptions> = {
   platform: "object",
   http: "string",
   apiUrl: "unchecked",
+  machineKind: "unchecked",
   maxConnections: "number",
   onEvent: "function",
 };

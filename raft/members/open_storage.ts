@@ -36,13 +36,14 @@ import {
   readDamagedLog,
   writePatchedLog,
 } from "../storage/damaged_log.ts";
+import type { OpenOptions } from "../storage/directory.ts";
 import { FileStorage } from "../storage/file_storage.ts";
 import type { WalLimits } from "../storage/wal.ts";
 import { anonymousHello } from "../wire/hello.ts";
 import { WireListener } from "../wire/listener.ts";
 
 /** Options for opening and repairing a data directory. */
-export interface OpenStorageOptions {
+export interface OpenStorageOptions extends Pick<OpenOptions, "machineKind" | "checkKind"> {
   /** The node's name. */
   readonly name: string;
   /** The cluster's name. */

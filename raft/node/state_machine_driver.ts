@@ -183,7 +183,8 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
       const text = cause instanceof Error ? `${cause.name}: ${cause.message}` : String(cause);
       throw new Error(
         `Cannot apply the command at index ${index}, term ${term}: the state machine threw ${text}. The node stops, ` +
-          `because a replica that skips a command would differ from the others; fix the machine and restart`,
+          `because a replica that skips a command would differ from the others; fix the machine and restart. ` +
+          "If another kind of server has run on this directory, see balsa disk verify",
         { cause },
       );
     }

@@ -226,10 +226,15 @@ export class RealFileSystem implements FileSystem {
   /** The directory's path, as passed to the constructor. */
   readonly directory: string;
   readonly #latency = new SyncLatency();
+  readonly #keepsOwner: boolean;
 
-  /** `directory` does not have to exist yet. */
-  constructor(directory: string) {
+  /**
+   * `directory` does not have to exist yet. With `keepsOwner`, what root creates is given to the directory's user, so
+   * that a node can open it after an offline command under `sudo`.
+   */
+  constructor(directory: string, { keepsOwner = false }: { readonly keepsOwner?: boolean } = {}) {
     this.directory = directory;
+    this.#keepsOwner = keepsOwner;
   }
 
   /** Creates the directory (mode 0700), and opens its lock file to check that it can be written. */
@@ -237,6 +242,7 @@ export class RealFileSystem implements FileSystem {
     try {
       if (!fs.existsSync(this.directory)) await this.#create();
       fs.closeSync(fs.openSync(this.#path(lockFileName), "a", 0o600));
+      this.#inheritOwner(this.#path(lockFileName));
     } catch (error) {
       // Windows refuses to open a locked file. That is not a write error, so leave it to `lock` to report.
       if (isHeld(error)) return;
@@ -275,6 +281,7 @@ export class RealFileSystem implements FileSystem {
     const flags = options.create === true ? "wx+" : "r+";
     const file = await promisify<number>((done) => fs.open(this.#path(name), flags, 0o600, done));
     try {
+      if (options.create === true) this.#inheritOwner(this.#path(name));
       // A running node writes large amounts only to new files and to the log.
       const largeWrites = options.create || options.isUrgent ? await openForLargeWrites(this.#path(name)) : null;
       const blockingBytes = options.isUrgent === true ? blockingUrgentBytes : blockingTransferBytes;
@@ -328,7 +335,21 @@ export class RealFileSystem implements FileSystem {
       parents.push(path);
     }
     await fs.promises.mkdir(this.directory, { recursive: true, mode: 0o700 });
+    // The last parent existed before.
+    for (const created of [this.directory, ...parents].slice(0, -1).reverse()) this.#inheritOwner(created);
     for (const parent of parents) await syncDirectory(parent);
+  }
+
+  /** Gives a path of root's to the owner of the lock file, who ran the node, or else to the owner of its folder. */
+  #inheritOwner(path: string): void {
+    if (!this.#keepsOwner || fs.lstatSync(path).uid !== 0) return;
+    const owner = [this.#path(lockFileName), folderOf(path)]
+      .map((model) => fs.statSync(model, { throwIfNoEntry: false })).find((found) => found?.uid);
+    try {
+      if (owner !== undefined) fs.lchownSync(path, owner.uid, owner.gid);
+    } catch {
+      // Some containers and file systems forbid it. A node that runs as root does not need it.
+    }
   }
 
   #path(name: string): string {
@@ -376,8 +397,8 @@ export async function whyNotWritable(path: string, existing: string): Promise<st
     const write = await Deno.permissions.query({ name: "write", path });
     if (write.state !== "granted") return `Deno lacks the permission; start it with --allow-write=${path}`;
     // Deno implements `access` by comparing the file's mode with the user and group ids. Reading those ids needs the
-    // sys permission, so without it the check is skipped.
-    if ((await Deno.permissions.query({ name: "sys" })).state !== "granted") return null;
+    // sys permission, so without it the check is skipped. The mode does not restrict root.
+    if ((await Deno.permissions.query({ name: "sys" })).state !== "granted" || Deno.uid() === 0) return null;
   }
   const { W_OK, X_OK } = fs.constants;
   return await fs.promises.access(existing, W_OK | X_OK).then(() => null, messageOf);

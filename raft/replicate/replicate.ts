@@ -260,6 +260,7 @@ export async function serveObject<State extends object, Commands>(
   let scheduler: Scheduler<State> | null = null;
   const service = await Service.start(machine, {
     ...options,
+    machineKind: "program",
     onStatus(status) {
       scheduler?.onStatus();
       return options.onStatus?.(status);

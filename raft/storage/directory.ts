@@ -55,6 +55,10 @@ export interface OpenOptions {
    * and the name must be the same in the stored id and in `newMemberId`.
    */
   readonly newMemberId: NodeId;
+  /** The kind of state machine to record, if the node is not in a cluster yet. */
+  readonly machineKind?: string;
+  /** Throws if the directory belongs to another kind of state machine. Gets the content if it has been read already. */
+  readonly checkKind?: (meta: Meta, content?: ReadDirectory) => Promise<void>;
   /** The clock for timers and latency measurements. */
   readonly clock: Clock;
   /** The metrics in which the storage records its measurements. */
@@ -121,6 +125,10 @@ export async function openDirectory(
   if (names.includes(restoringName) && options.isRestoring !== true) throw interruptedError(fileSystem.directory);
   if (!names.includes(metaName)) await createDirectory(options);
   let foundMeta = await readMeta(fileSystem);
+  // An unrecorded kind is checked further down, so that the owner reads its data only once.
+  const checksKindLater = foundMeta.meta.machineKind === undefined &&
+    foundMeta.meta.clusterName === options.clusterName;
+  if (!checksKindLater) await options.checkKind?.(foundMeta.meta);
   checkOwner(foundMeta.meta, options);
   if (foundMeta.isCopy && options.acceptsCopy !== true) {
     if (foundMeta.meta.clusterId !== "") throw copyError(fileSystem.directory, foundMeta.meta);
@@ -130,10 +138,15 @@ export async function openDirectory(
     await createDirectory(options);
     foundMeta = await readMeta(fileSystem);
   }
-  const { meta } = foundMeta;
-  const { names: present, found, log, state } = await readDirectory(fileSystem, meta);
+  // Until the node is in a cluster, it has no data, and any kind may take the directory over.
+  const { machineKind = foundMeta.meta.machineKind } = options;
+  const changesKind = foundMeta.meta.clusterId === "" && machineKind !== foundMeta.meta.machineKind;
+  const meta = changesKind ? { ...foundMeta.meta, machineKind } : foundMeta.meta;
+  const content = await readDirectory(fileSystem, meta);
+  const { names: present, found, log, state } = content;
   const opened: { close(): void }[] = [...found.intact];
   try {
+    if (checksKindLater) await options.checkKind?.(meta, content);
     if (options.refusesUncertainTail === true) checkTail(fileSystem.directory, log);
     await cleanUpAfterCrash(fileSystem, present, found, log);
     const wal = await Wal.open(fileSystem, meta.memberId, log, options.walLimits);
@@ -152,7 +165,7 @@ export async function openDirectory(
     const snapshots = new SnapshotStore(fileSystem, meta.memberId, found.intact);
     // If the directory is a copy (see `acceptsCopy`), rewrite the meta file, so that the directory counts as the
     // original from now on. Also rewrite the file if one of its two redundant halves is damaged.
-    if (foundMeta.isCopy || !foundMeta.isWhole) await writeMeta(fileSystem, meta);
+    if (foundMeta.isCopy || !foundMeta.isWhole || changesKind) await writeMeta(fileSystem, meta);
     const entries: readonly Entry[] = state.suffix.map(({ entry }) => entry);
     return {
       initial: { hardState: log.hardState, snapshot: state.snapshot, entries },
@@ -213,7 +226,7 @@ function checkTail(directory: string, { torn, unproven }: RecoveredLog): void {
 }
 
 /** The content of a directory. */
-interface ReadDirectory {
+export interface ReadDirectory {
   /** Names of all files. */
   readonly names: readonly string[];
   /** The snapshots. The files of the intact snapshots are open. */
@@ -246,10 +259,10 @@ export async function readDirectory(
   }
 }
 
-type Owner = Pick<OpenOptions, "fileSystem" | "clusterName" | "newMemberId">;
+type Owner = Pick<OpenOptions, "fileSystem" | "clusterName" | "newMemberId" | "checkKind">;
 
 /**
- * Throws a `StorageError` if the `meta` file or the `restoring` file shows that a node cannot open the directory.
+ * Throws a `StorageError` if the directory has another owner, is a copy, or is being restored.
  * Returns the content of the meta file, or null for a new directory. Modifies no file, and is safe while a node has the
  * directory open.
  */
@@ -259,6 +272,7 @@ export async function checkDirectory(owner: Owner): Promise<Meta | null> {
   if (names.includes(restoringName)) throw interruptedError(fileSystem.directory);
   if (!names.includes(metaName)) return null;
   const { meta, isCopy } = await readMeta(fileSystem);
+  await owner.checkKind?.(meta);
   checkOwner(meta, owner);
   if (isCopy && meta.clusterId !== "") throw copyError(fileSystem.directory, meta);
   return meta;
@@ -298,7 +312,9 @@ export function latestConfiguration({ snapshot, entries }: Pick<StoredState, "sn
 }
 
 /** Creates the files of a new directory. `meta.ts` describes the order of the steps and the effect of a crash. */
-async function createDirectory({ fileSystem, clusterName, newMemberId: memberId }: OpenOptions): Promise<void> {
+async function createDirectory(
+  { fileSystem, clusterName, newMemberId: memberId, machineKind }: OpenOptions,
+): Promise<void> {
   const names = await fileSystem.list();
   await checkNothingLost(fileSystem, names);
   for (const name of names) {
@@ -315,6 +331,7 @@ async function createDirectory({ fileSystem, clusterName, newMemberId: memberId 
     firstEntry: null,
     origin: null,
     successorId: "",
+    machineKind,
   });
 }
 

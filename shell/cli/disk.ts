@@ -10,9 +10,10 @@ import {
   chooseDirectory,
   type DecidedDirectory,
   type DirectoryReport,
+  findForeignCommands,
   inspectDataDirectory,
   nameOf,
-  recoverDataDirectory,
+  recoverWithout,
 } from "../../raft/internal.ts";
 import { type Command, type Flags, jsonOption } from "../common/command.ts";
 import { CommandFailed, exitFailed, exitOk, exitUsage } from "../common/failure.ts";
@@ -44,7 +45,10 @@ export const diskCommands: readonly Command<Output>[] = [
     name: "disk recover",
     arguments: "<directory:string>",
     description: "Start a new cluster from this node's data, after a majority of the disks has been lost.",
-    options: [["--accept-loss", "Recover; without this flag, only print what would change and what may be lost"]],
+    options: [["--accept-loss", "Recover; without this flag, only print what would change and what may be lost"], [
+      "--drop-foreign",
+      "Also drop the commands that another kind of server has logged in this directory",
+    ]],
     run: recover,
   },
   {
@@ -64,6 +68,8 @@ async function verify(output: Output, flags: Flags, directories: readonly string
     if (flags.isSet("json")) {
       output.result(JSON.stringify({ directory, isSound: problems.length === 0, torn, repair, problems }));
     } else output.result([...renderProblems(report, palette(output.colors)), renderVerdict(report)].join("\n"));
+    // Another kind of server fails on a snapshot before it logs anything.
+    if (report.state?.snapshot.index === 0) await noteForeignCommands(output, directory);
     reports.push(report);
   }
   if (reports.length > 1) {
@@ -178,14 +184,28 @@ function describeRange([first, last]: readonly [number, number]): string {
 async function recover(output: Output, flags: Flags, [directory = ""]: readonly string[]): Promise<number> {
   if (!flags.isSet("acceptLoss")) {
     output.note(await describeRecovery(directory));
+    await noteForeignCommands(output, directory);
     return exitUsage;
   }
-  const { name, others, lastIndex } = await recoverDataDirectory(directory);
+  const dropped = flags.isSet("dropForeign") ? (await findForeignCommands(directory))?.indexes ?? [] : null;
+  const { name, others, lastIndex } = await recoverWithout(directory, dropped ?? []);
+  if (dropped === null) await noteForeignCommands(output, directory);
+  else output.result(`Dropped ${counted(dropped.length, "command")} of another kind of server.`);
   output.result(
     `${name} is now a single-node cluster. Everything up to entry ${lastIndex} of its log is kept; anything that other members ` +
       `committed after that is lost.\n${nextSteps(name, others)}`,
   );
   return exitOk;
+}
+
+async function noteForeignCommands(output: Output, directory: string): Promise<void> {
+  const found = await findForeignCommands(directory);
+  if (found === null) return;
+  output.note(
+    `${directory} has the data of ${found.owner}, but another kind of server seems to have logged ` +
+      `${counted(found.indexes.length, "command")}, from entry ${found.indexes[0]} on. If the node stops there, run: ` +
+      `balsa disk recover ${directory} --accept-loss --drop-foreign`,
+  );
 }
 
 /** Allows a node to start on a copy of its data directory. Normally a node refuses to start on a copy. */

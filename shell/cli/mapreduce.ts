@@ -5,7 +5,7 @@
  * @module
  */
 import { resolve } from "node:path";
-import { readServers, readTls } from "../../raft/internal.ts";
+import { checkNode, readServers, readTls } from "../../raft/internal.ts";
 import {
   CoordinatorClient,
   CoordinatorServer,
@@ -98,7 +98,13 @@ export const mapReduceCommands: readonly Command<Output>[] = [
       checkOption,
     ],
     choices: serverChoices,
-    run: (output, flags) => runOrCheck(output, flags, (options) => CoordinatorServer.start(options)),
+    run: (output, flags) =>
+      runOrCheck(
+        output,
+        flags,
+        (options) => CoordinatorServer.start(options),
+        (options) => checkNode({ ...options, machineKind: "coordinator" }),
+      ),
   },
   {
     name: "mapreduce worker",

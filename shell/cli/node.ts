@@ -51,7 +51,13 @@ export const nodeCommand: Command<Output> = {
     checkOption,
   ],
   choices: serverChoices,
-  run: (output, flags) => runOrCheck(output, flags, (options) => KvServer.start(options)),
+  run: (output, flags) =>
+    runOrCheck(
+      output,
+      flags,
+      (options) => KvServer.start(options),
+      (options) => checkNode({ ...options, machineKind: "store" }),
+    ),
 };
 
 /** The command-line flag of each server option. An option is listed only if its flag has a different name. */
@@ -62,7 +68,7 @@ export async function runOrCheck(
   output: Output,
   flags: Flags,
   start: StartServer,
-  check: (options: KvServerOptions) => Promise<NodeFindings> = checkNode,
+  check: (options: KvServerOptions) => Promise<NodeFindings>,
   shards?: ShardSettings,
 ): Promise<number> {
   const settings = { ...readNodeSettings(flags), shards };

@@ -3,6 +3,8 @@
  *
  * @module
  */
+import { statSync } from "node:fs";
+import process from "node:process";
 import type { RangeEntry } from "../../mod.ts";
 import {
   type BackupContents,
@@ -268,6 +270,9 @@ async function restore(output: Output, flags: Flags, [file = ""]: readonly strin
       describe(backup.info)
     }, and now belongs to node ${id} of a new cluster.\nNext: start ${id} on this directory as usual${next}.`,
   );
+  if (process.platform !== "win32" && statSync(dataDir).uid === 0) {
+    output.note(`${dataDir} belongs to root. If the node runs as another user: chown -R USER: ${dataDir}`);
+  }
   output.note(tokensNote);
 }
 

@@ -211,18 +211,21 @@ export class ShardServer implements AsyncDisposable {
     // `historiesPerGroup` full-size histories. Dividing by that number limits them to the same fraction of the quota as
     // the single history of an unsharded store.
     const fitBytes = quotaFor(options.platform) / historiesPerGroup;
-    const { server } = await ServingNode.start({ ...options, clusterName: clusterNameOf(group) }, {
-      readRequest: readGroupRequest,
-      isCommand: (request) => request.kind === "shard" && request.request.kind === "execute",
-      featureDelayMs: () => options.upgradeAfterMs ?? 0,
-      demandOf: (request) => request.kind === "shard" ? demandOf(request.request, kvProtocol) : null,
-      machine: (clock) => machine = new ShardGroupMachine(group, () => wake(), { clock, fitBytes }),
-      createHandler: (node) => {
-        const server = new ShardServer(options, machine, node);
-        wake = () => server.wake();
-        return server.#handler;
+    const { server } = await ServingNode.start(
+      { ...options, clusterName: clusterNameOf(group), machineKind: "group" },
+      {
+        readRequest: readGroupRequest,
+        isCommand: (request) => request.kind === "shard" && request.request.kind === "execute",
+        featureDelayMs: () => options.upgradeAfterMs ?? 0,
+        demandOf: (request) => request.kind === "shard" ? demandOf(request.request, kvProtocol) : null,
+        machine: (clock) => machine = new ShardGroupMachine(group, () => wake(), { clock, fitBytes }),
+        createHandler: (node) => {
+          const server = new ShardServer(options, machine, node);
+          wake = () => server.wake();
+          return server.#handler;
+        },
       },
-    });
+    );
     return server;
   }
 
@@ -281,7 +284,7 @@ export class ShardServer implements AsyncDisposable {
 /** Checks whether a server of a group could start with these options; see {@link checkNode}. */
 export async function checkShardServer(options: ShardServerOptions): Promise<NodeFindings> {
   validateShardOptions(options);
-  return await checkNode({ ...options, clusterName: clusterNameOf(options.group) });
+  return await checkNode({ ...options, clusterName: clusterNameOf(options.group), machineKind: "group" });
 }
 
 /** Validates the options that `openRaft` does not check. Throws a NodeOptionsError if one is invalid. */
