@@ -133,7 +133,7 @@ export interface MachineOptions<Command, Result, Query = never, Answer = never> 
    * snapshot) exceeds this size. The default is 32 MiB, and -1 disables snapshots.
    *
    * The leader throttles commands to bound the log tail. The bound is the size of the state, but at least four times
-   * this threshold (see `snapshots.ts`). Besides the log tail, the data directory holds the two newest snapshots, the
+   * this threshold (see `log_pace.ts`). Besides the log tail, the data directory holds the two newest snapshots, the
    * log entries between them, and a fixed overhead of 20 to 28 KiB. While a follower catches up, the leader also keeps
    * the snapshot that it is sending, and more log: at most the size of the state plus twice this threshold.
    */

@@ -6,7 +6,8 @@
  */
 import type { CommandEntry, Entry, LogIndex, SnapshotMeta } from "../core/types.ts";
 import type { Commands } from "./commands.ts";
-import { LogPace, Snapshotter, type SnapshotView } from "./snapshots.ts";
+import { LogPace } from "./log_pace.ts";
+import { Snapshotter, type SnapshotView } from "./snapshots.ts";
 import type { RaftNode } from "./node.ts";
 import type { MachineContext } from "./context.ts";
 import type { Applier, LogQuota } from "./options.ts";

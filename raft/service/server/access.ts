@@ -22,7 +22,7 @@ import type { OperatorRefusal } from "../../embed/open.ts";
 import type { SessionCommand, SessionResult } from "../protocol.ts";
 import { noKeys, type Waiting } from "../served_machine.ts";
 import type { Refusal } from "../replies.ts";
-import { submitInParts } from "./batch_entries.ts";
+import { type Backend, withPreflight } from "./preflight.ts";
 import type { Served } from "./requests.ts";
 import { type PresentedToken, presentedToken, type TokenRights, type TokenTable } from "../tokens.ts";
 import type { Views } from "../views.ts";
@@ -78,19 +78,21 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
   readonly views: Served<Command, Result, Query, Answer>["views"];
   readonly countCalls: Served<Command, Result, Query, Answer>["countCalls"];
   readonly #options: AccessOptions<Command, Result, Query, Answer>;
+  readonly #backend: Backend<Command, Result, Query, Answer>;
   readonly #caller: KnownCaller;
 
   constructor(options: AccessOptions<Command, Result, Query, Answer>, caller: Caller) {
     const { served } = options;
     const { protocol, waiting } = served.machine;
     this.#options = options;
+    this.#backend = withPreflight(served, options.node);
     this.#caller = knownCaller(caller);
     this.machine = { protocol, waiting: waiting && this.#checkedWaiting(waiting) };
     this.node = served.node;
     this.refusal = served.refusal;
     this.status = served.status;
     this.countCalls = served.countCalls;
-    this.views = served.views === undefined ? undefined : this.#checkedViews(served.views);
+    this.views = this.#backend.views && this.#checkedViews(this.#backend.views);
   }
 
   /** See {@link Served}. */
@@ -104,10 +106,9 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
     if (node.state !== "running") return served.submit(command, entry, callback);
     const isLeader = node.leader === node.id;
     if (isLeader && this.#isCurrent) {
-      const refusal = this.#checkCommand(command) ??
-        (command.kind === "batch" || command.kind === "plain" ? this.#withheld(command.commands) : null);
+      const refusal = this.#checkCommand(command);
       if (refusal !== null) return callback({ kind: "done", result: refusal });
-      return submitInParts(served, command, entry, callback, timeoutMs);
+      return this.#backend.submit(command, entry, callback, timeoutMs);
     }
     // A follower must not pass the command to `served` and rely on `served` to refuse it. The node might become the
     // leader in the meantime, and `served` would then run the command unchecked.
@@ -126,9 +127,9 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
     consistency: Consistency,
     callback: (outcome: ReadOutcome<readonly Answer[] | Refusal>) => void,
   ): void {
-    this.#options.served.read(queries, consistency, (outcome) => {
+    this.#backend.read(queries, consistency, (outcome) => {
       if (outcome.kind !== "done" || queries.length === 0) return callback(outcome);
-      const refusal = this.#checkQueries(queries) ?? (consistency === "stale" ? null : this.#withheld(queries));
+      const refusal = this.#checkQueries(queries);
       callback(refusal === null ? outcome : { kind: "done", answer: refusal });
     });
   }
@@ -164,15 +165,6 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
   get #isCurrent(): boolean {
     const { appliedIndex, readableState: { currentTerm, log } } = this.#options.node;
     return appliedIndex >= log.last.index || log.termAt(appliedIndex + 1) === currentTerm;
-  }
-
-  /** Returns a refusal if one of the items cannot be served yet; see `Preflight.withholds`. */
-  #withheld(items: readonly (Command | Query | null)[]): Refusal | null {
-    const { served: { machine: { preflight } }, node: { readableState: { currentTerm } } } = this.#options;
-    if (preflight === undefined || !items.some((item) => item !== null && preflight.withholds(item, currentTerm))) {
-      return null;
-    }
-    return { kind: "unavailable", message: "this node is still deleting expired keys" };
   }
 
   #checkCommand(command: SessionCommand<Command>): Refusal | null {
@@ -244,7 +236,7 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
     const refusalOf = (query: Query | undefined): Refusal | null =>
       query === undefined ? this.authorize("admin", null) : this.#checkQueries([query]);
     return {
-      first: async (query) => refusalOf(query) ?? this.#withheld([query ?? null]) ?? await views.first(query),
+      first: async (query) => refusalOf(query) ?? await views.first(query),
       next: async (view, query) => refusalOf(query) ?? await views.next(view, query),
     };
   }

@@ -6,7 +6,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { entryOverheadBytes } from "../../../raft/core/log.ts";
 import { NotDoneError } from "../../../raft/node/errors.ts";
-import { logBoundBytes, LogPace, urgentLogBytes } from "../../../raft/node/snapshots.ts";
+import { logBoundBytes, LogPace, urgentLogBytes } from "../../../raft/node/log_pace.ts";
 import type { SnapshotSource } from "../../../raft/node/state_machine.ts";
 import { ManualClock } from "../../support/manual_clock.ts";
 import { Cluster, type Member } from "../node/support/cluster.ts";

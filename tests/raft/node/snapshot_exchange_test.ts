@@ -7,7 +7,7 @@ import { assertEquals } from "@std/assert";
 import { simpleConfiguration } from "../../../raft/core/configuration.ts";
 import type { InstallSnapshot, PeerMessage, RaftEvent } from "../../../raft/core/message.ts";
 import type { SnapshotMeta } from "../../../raft/core/types.ts";
-import { SnapshotExchange } from "../../../raft/node/snapshots.ts";
+import { SnapshotExchange } from "../../../raft/node/snapshot_exchange.ts";
 import type { ChunkOutcome, SnapshotChunk, Storage } from "../../../raft/storage/storage.ts";
 import { settle } from "../../support/manual_clock.ts";
 import { contextWith } from "./support/context.ts";
