@@ -78,6 +78,9 @@ export const progressNoticesSince = 9;
 /** Sessions can be closed, and their memory is limited by the quota; see `service/session_table.ts`. */
 export const sessionLimitsSince = 8;
 
+/** Sessions that are in use may exceed that limit; see `service/session_table.ts`. */
+export const busySessionsSince = 9;
+
 /** The state of `replicate()` has a system area; see `replicate/system_area.ts`. */
 export const systemAreaSince = 7;
 

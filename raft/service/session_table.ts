@@ -13,10 +13,11 @@
  *
  * From cluster version 8 on, a client can close its session, and the table is also full when its estimated memory use
  * reaches a limit. The estimate depends only on what a snapshot stores, so that a restored replica agrees with the
- * others.
+ * others. From version 9 on, *busy* sessions have a higher limit, because their clients may still ask for results.
  *
  * @module
  */
+import { busySessionsSince, sessionLimitsSince } from "../core/version.ts";
 import { ShapeError } from "../encoding/fields.ts";
 import { defineThresholds } from "../ports/thresholds.ts";
 import { countWork } from "../ports/work.ts";
@@ -58,6 +59,13 @@ export const slotBytes = 32;
 /** The share of the memory limit that one session cannot take from the others. It must be the same on all nodes. */
 const reservedShare = 1 / 8;
 
+/**
+ * A session is busy for this many milliseconds after a command, which is three default timeouts. Busy sessions may use
+ * this many times {@link sessionMemoryFor}. Both must be the same on all nodes.
+ */
+const busyMs = 30_000;
+const busyFactor = 4;
+
 /** These affect the replicated state, so they must be the same on all nodes. */
 const thresholds = defineThresholds("sessions", {
   /** The range of {@link sessionMemoryFor}. */
@@ -70,6 +78,22 @@ const thresholds = defineThresholds("sessions", {
 /** Returns how many bytes of memory the sessions of a machine with this quota may use. */
 export function sessionMemoryFor(quotaBytes = Infinity): number {
   return Math.min(thresholds.maxBytes, Math.max(thresholds.minBytes, Math.floor(quotaBytes / 8)));
+}
+
+/** Limits on the memory of all sessions, in bytes. */
+export interface SessionLimits {
+  /** Above this, sessions are evicted unless they are busy. */
+  readonly softBytes: number;
+  /** Above this, any session may be evicted. */
+  readonly hardBytes: number;
+}
+
+/** Returns the limits for a machine with this quota; null if the cluster version has none. */
+export function sessionLimitsFor(quotaBytes: number | undefined, clusterVersion: number): SessionLimits | null {
+  if (clusterVersion < sessionLimitsSince) return null;
+  const bytes = sessionMemoryFor(quotaBytes);
+  if (clusterVersion < busySessionsSince) return { softBytes: Infinity, hardBytes: bytes };
+  return { softBytes: bytes, hardBytes: Math.min(thresholds.maxBytes, busyFactor * bytes) };
 }
 
 /** Settings of a {@link SessionTable}. Only tests change the defaults. */
@@ -278,11 +302,12 @@ export class SessionTable<Result> {
 
   /**
    * Expires sessions that were idle for too long, or that do not fit. Call it before each command, with the command's
-   * cluster time. `maxMemoryBytes` limits {@link memoryBytes}; it is null before cluster version 8.
+   * cluster time. The other arguments are the {@link SessionLimits}, if there are any.
    */
-  expire(clusterTimeMs: number, maxMemoryBytes: number | null = null): void {
+  expire(clusterTimeMs: number, maxMemoryBytes: number | null = null, softBytes = Infinity): void {
     let left = maxMemoryBytes === null ? Infinity : thresholds.expiredAtOnce;
-    while (this.#oldest !== null && clusterTimeMs - this.#oldest.lastActiveMs > this.#idleMs && left-- > 0) {
+    while (this.#oldest !== null && left-- > 0) {
+      if (clusterTimeMs - this.#oldest.lastActiveMs <= (this.memoryBytes > softBytes ? busyMs : this.#idleMs)) break;
       this.#remove(this.#oldest);
     }
     const maxBytes = maxMemoryBytes === null ? null : this.#isolateOversized(maxMemoryBytes);

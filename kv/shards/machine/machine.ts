@@ -80,7 +80,7 @@
  *
  * @module
  */
-import { sessionLimitsSince, timeStepsSince } from "../../../raft/core/version.ts";
+import { timeStepsSince } from "../../../raft/core/version.ts";
 import type { Allowance } from "../../state/memory.ts";
 import { historiesPerGroup } from "../../state/watches.ts";
 import type { KvAnswer } from "../../operations/answers.ts";
@@ -306,7 +306,7 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
       if (hosted === undefined) return { kind: "elsewhere", number: this.number };
       const state = this.#state;
       const bytesBefore = hosted.bytesIn(state);
-      if (this.#clusterVersion >= sessionLimitsSince) hosted.sessionAllowance = sessionAllowanceOf(hosted, state);
+      hosted.sessionAllowance = sessionAllowanceOf(hosted, state, this.#clusterVersion);
       const result = hosted.applyWithin(state, state.quotaBytes - this.#storeBytes, command.command, context);
       this.#storeBytes += hosted.bytesIn(state) - bytesBefore;
       this.onLeases?.(hosted.store.nextExpiryMs(0));

@@ -22,7 +22,7 @@ import { defineThresholds } from "../../../raft/ports/thresholds.ts";
 import type { Restoring } from "../../../raft/service/served_machine.ts";
 import type { SessionCommand, SessionResult } from "../../../raft/service/protocol.ts";
 import { Sessions } from "../../../raft/service/server/sessions.ts";
-import { sessionMemoryFor } from "../../../raft/service/session_table.ts";
+import { type SessionLimits, sessionLimitsFor } from "../../../raft/service/session_table.ts";
 
 /**
  * Sequence numbers reserved per millisecond of cluster time. When a shard's newest commands are lost in a failure, the
@@ -38,8 +38,17 @@ type Accounting = Pick<GroupState, "countsMemory">;
  * Returns how much memory the sessions of a served shard may use, in bytes: what the other shards leave of the group's
  * limit, and at least an equal share.
  */
-export function sessionAllowanceOf({ sessionBytes }: HostedShard, { serving, quotaBytes }: GroupState): number {
-  const limit = sessionMemoryFor(quotaBytes);
+export function sessionAllowanceOf(
+  hosted: HostedShard,
+  state: GroupState,
+  clusterVersion: number,
+): SessionLimits | null {
+  const limits = sessionLimitsFor(state.quotaBytes, clusterVersion);
+  return limits &&
+    { softBytes: shareOf(limits.softBytes, hosted, state), hardBytes: shareOf(limits.hardBytes, hosted, state) };
+}
+
+function shareOf(limit: number, { sessionBytes }: HostedShard, { serving }: GroupState): number {
   const share = limit / serving.size;
   if (sessionBytes <= share) return share;
   let othersBytes = -sessionBytes;
@@ -67,7 +76,7 @@ export class HostedShard extends Sessions<Operation, Outcome, KvQuery, KvAnswer>
   /** The shard's key/value store. */
   readonly store: KvMachine;
   /** How much memory the shard's sessions may use, in bytes. The group sets it before each command. */
-  sessionAllowance: number | null = null;
+  sessionAllowance: SessionLimits | null = null;
 
   /** The first cluster version whose members can decode the results in the restored sessions. */
   #resultsSince = 0;
@@ -88,7 +97,7 @@ export class HostedShard extends Sessions<Operation, Outcome, KvQuery, KvAnswer>
     this.#resultsSince = Math.max(this.#resultsSince, sinceOfOutcome(result));
   }
 
-  protected override get maxSessionBytes(): number | null {
+  protected override get sessionLimits(): SessionLimits | null {
     return this.sessionAllowance;
   }
 

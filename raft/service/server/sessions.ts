@@ -6,7 +6,6 @@
  *
  * @module
  */
-import { sessionLimitsSince } from "../../core/version.ts";
 import { mixWord } from "../../encoding/checksums.ts";
 import { ShapeError } from "../../encoding/fields.ts";
 import { endFrame, FrameReader } from "../../encoding/snapshot_frames.ts";
@@ -36,7 +35,8 @@ import {
   type FrozenSessions,
   maxOutstanding,
   type Session,
-  sessionMemoryFor,
+  type SessionLimits,
+  sessionLimitsFor,
   type SessionOptions,
   SessionTable,
 } from "../session_table.ts";
@@ -110,9 +110,9 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
     return this.#sessions.memoryBytes;
   }
 
-  /** The limit on {@link sessionBytes}; null if the cluster's version has no such limit. */
-  protected get maxSessionBytes(): number | null {
-    return this.#clusterVersion >= sessionLimitsSince ? sessionMemoryFor(this.inner.quotaBytes) : null;
+  /** The limits on {@link sessionBytes}; null if the cluster's version has none. */
+  protected get sessionLimits(): SessionLimits | null {
+    return sessionLimitsFor(this.inner.quotaBytes, this.#clusterVersion);
   }
 
   /** See `StateMachine.usesVersion`. */
@@ -184,7 +184,7 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
         const { firstSerial, lowestSerial, commands } = command;
         const session = this.#sessions.find(command.session, lowestSerial, nowMs);
         if (session === null) return expired;
-        if (lowestSerial === closingSerial && commands.length === 0 && this.maxSessionBytes !== null) {
+        if (lowestSerial === closingSerial && commands.length === 0 && this.sessionLimits !== null) {
           this.#sessions.close(session.id);
         }
         // A correct client never has this many outstanding commands.
@@ -197,7 +197,8 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
   /** Advances cluster time to an entry's timestamp, expires idle sessions, and returns the current cluster time. */
   protected advanceTime(clusterTimeMs: number): number {
     if (clusterTimeMs > this.#clusterTimeMs) this.#clusterTimeMs = clusterTimeMs;
-    this.#sessions.expire(this.#clusterTimeMs, this.maxSessionBytes);
+    const limits = this.sessionLimits;
+    this.#sessions.expire(this.#clusterTimeMs, limits?.hardBytes, limits?.softBytes);
     return this.#clusterTimeMs;
   }
 

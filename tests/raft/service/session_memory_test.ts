@@ -1,6 +1,6 @@
 /** The memory of sessions: clients release it, and from cluster version 8 on the quota limits it. */
 import { assert, assertEquals, assertLessOrEqual } from "@std/assert";
-import { sessionLimitsSince } from "../../../raft/core/version.ts";
+import { busySessionsSince, sessionLimitsSince } from "../../../raft/core/version.ts";
 import { Sessions } from "../../../raft/service/server/sessions.ts";
 import { closingSerial, sessionMemoryFor } from "../../../raft/service/session_table.ts";
 import { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
@@ -89,4 +89,21 @@ Deno.test("sessions: closing a Clerk does not raise the cluster's version, nor c
       assertEquals([status.sessions, status.keys, server.service.node.clusterVersion], [sessions, 3, version]);
     });
   }
+});
+
+Deno.test("sessions: from version 9 on, busy sessions keep their results up to four times the limit, for 30 s", () => {
+  using _small = setThresholds({ "sessions.minBytes": 10_000 });
+  const survives = (version: number, results: number, afterMs: number): boolean => {
+    const machine = machineOf(version, 0);
+    send(machine, open(machine), 1, 1, results);
+    open(machine, afterMs);
+    open(machine, afterMs);
+    return machine.size === 3;
+  };
+  // A result takes 32 bytes.
+  assert(survives(busySessionsSince, 1_200, 30_000));
+  assert(survives(busySessionsSince, 200, 30_001));
+  assert(!survives(busySessionsSince, 1_200, 30_001));
+  assert(!survives(busySessionsSince, 1_300, 0));
+  assert(!survives(busySessionsSince - 1, 1_200, 0));
 });

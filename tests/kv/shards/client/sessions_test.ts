@@ -1,6 +1,7 @@
 /** The memory of sessions in a sharded store. */
 import { assert, assertEquals } from "@std/assert";
 import { KvServer, MemoryPlatform, ShardClerk, ShardController, ShardServer } from "../../../../mod.ts";
+import { type GroupState, type HostedShard, sessionAllowanceOf } from "../../../../kv/shards/machine/state.ts";
 import { setThresholds } from "../../../support/thresholds.ts";
 import { until } from "../../../support/until.ts";
 import { inWorld } from "../in_world.ts";
@@ -36,4 +37,11 @@ Deno.test("shards: a closed client frees its session in each shard", async () =>
   assertEquals(server.status().sessions, 4);
   await clerk.close();
   await until("the sessions are closed", () => server.status().sessions === 0);
+});
+
+Deno.test("shards: busy sessions have a higher limit, as in a plain store", () => {
+  const hosted = { sessionBytes: 0 } as HostedShard;
+  const state = { quotaBytes: 80e6, serving: new Map([[0, hosted], [1, hosted]]) } as GroupState;
+  assertEquals(sessionAllowanceOf(hosted, state, 8), { softBytes: Infinity, hardBytes: 5e6 });
+  assertEquals(sessionAllowanceOf(hosted, state, 9), { softBytes: 5e6, hardBytes: 20e6 });
 });
