@@ -18,6 +18,8 @@ import type { Sizes } from "../sizes.ts";
 const [clients, keys, valueBytes, timeoutMs] = [32, 2_000, 8_192, 1_000];
 /** The number of calls in flight with which the peak rate is measured. */
 const inFlight = 1_024;
+/** The peak is the best of this many runs after a warm-up, each as long as a phase. */
+const peakRuns = 3;
 
 /** Each phase offers a multiple of the peak rate. A fault strikes after a third of the phase. */
 const phases = [
@@ -56,8 +58,10 @@ export async function overload({ seconds }: Sizes): Promise<Findings> {
 }
 
 async function rowsOf(system: System, seconds: number): Promise<(string | number)[][]> {
-  await system.peak(seconds);
-  const peak = await system.peak(seconds);
+  // A cluster speeds up over its first several seconds, so a single early run would flatter all other rates.
+  await system.offer(2 * await system.peak(seconds), 2 * seconds);
+  let peak = 0;
+  for (let run = 0; run < peakRuns; run++) peak = Math.max(peak, await system.peak(2 * seconds));
   const rows = [];
   for (const phase of phases) {
     const term = await system.term();

@@ -26,11 +26,13 @@ class Link {
   /** Whether all frames are lost. */
   isCut = false;
 
-  constructor(bytesPerMs: number) {
+  latencyMs = 0;
+
+  constructor(public bytesPerMs: number) {
     this.outbox = new Outbox((frame) => {
       if (this.isCut) return;
-      this.#busyUntilMs = Math.max(this.#busyUntilMs, this.clock.monotonicMs()) + frame.length / bytesPerMs;
-      this.#frames.push({ atMs: this.#busyUntilMs, item: frame.slice(frameHeaderBytes) });
+      this.#busyUntilMs = Math.max(this.#busyUntilMs, this.clock.monotonicMs()) + frame.length / this.bytesPerMs;
+      this.#frames.push({ atMs: this.#busyUntilMs + this.latencyMs, item: frame.slice(frameHeaderBytes) });
     }, this.clock);
   }
 
@@ -197,4 +199,26 @@ Deno.test("outbox: on a high-latency link, a heartbeat during a snapshot transfe
     outbox.answered(ping);
   }
   assert(released > 0, "no heartbeat released any parts; only new chunks and ping replies did");
+});
+
+Deno.test("outbox: a link that is never idle regains its speed after its route has become longer", async () => {
+  const link = new Link(1_000);
+  for (let index = 2; index < 100; index++) link.send(append(index, 50_000));
+  await link.pass(200);
+  link.latencyMs = 90;
+  await link.pass(1_500);
+  const before = link.arrived.length;
+  await link.pass(500);
+  assertLess(7, link.arrived.length - before, "the link carries 10 messages in that time");
+});
+
+Deno.test("outbox: heartbeats stay prompt on a link that has become narrow while it was idle", async () => {
+  const link = new Link(1_000_000);
+  link.send(append(2, 2_000_000));
+  await link.pass(1_100);
+  link.bytesPerMs = 1_000;
+  link.send(append(3, 2_000_000));
+  link.send(append(4, 0));
+  await link.pass(50);
+  assertEquals(link.arrived.length, 2);
 });
