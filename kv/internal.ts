@@ -44,5 +44,5 @@ export { parseTransaction, transactionResultToJson } from "./client/transaction_
 export { maxKeyBytes, maxKeyTtlMs, maxTtlMs, minTtlMs } from "./limits.ts";
 export { describeQuota } from "./server/quota.ts";
 export { type PastKeys, pastKeysIn } from "./past_keys.ts";
-export { backupGroup } from "./shards/config.ts";
+export { backupGroup, groupOfCluster } from "./shards/config.ts";
 export { checkShardServer } from "./shards/server/server.ts";

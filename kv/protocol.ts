@@ -214,6 +214,8 @@ export interface KvStatus extends Omit<ServiceStatus, "figures"> {
   readonly quotaBytes: number;
   /** A hash of all keys and values. Servers with the same `lastApplied` have the same hash. */
   readonly hash: string;
+  /** Present if the store serves, but needs an operator: it is above its quota, or a move of shards is blocked. */
+  readonly degraded?: string;
   /** Present if the node runs a `replicate()` program instead of a store. */
   readonly program?: {
     /**
@@ -243,14 +245,24 @@ export interface KvStatus extends Omit<ServiceStatus, "figures"> {
 /** Converts the status of a node to a {@link KvStatus}, with the store's statistics as top-level fields. */
 export function kvStatusOf({ figures, ...status }: ServiceStatus): KvStatus {
   const { keys = 0, storeBytes = 0, quotaBytes = 0, hash = "" } = figures;
+  const degraded = String(figures.moveProblem || whyAboveQuota(figures));
   return {
     ...status,
     keys: Number(keys),
     storeBytes: Number(storeBytes),
     quotaBytes: Number(quotaBytes),
     hash: String(hash),
+    ...degraded !== "" && { degraded },
     ...figures.commands !== undefined && { program: programOf(figures) },
   };
+}
+
+/** Idempotency keys do not count: a store that is merely full accepts those of deletes and locks beyond its quota. */
+function whyAboveQuota({ storeBytes, quotaBytes, idempotencyBytes = 0 }: ServiceStatus["figures"]): string {
+  if (!(Number(quotaBytes) > 0 && Number(storeBytes) - Number(idempotencyBytes) > Number(quotaBytes))) return "";
+  const [size, quota] = [storeBytes, quotaBytes].map((bytes) => `${(Number(bytes) / 2 ** 20).toFixed(1)} MiB`);
+  return `the store holds ${size}, above its quota of ${quota}, and refuses writes that add data: ` +
+    "delete keys, or raise the quota";
 }
 
 function programOf(figures: ServiceStatus["figures"]): NonNullable<KvStatus["program"]> {

@@ -57,6 +57,14 @@ groups:
           summary: "{{ $labels.instance }} is not ready"
           description: "/readyz reports the reason."
 
+      - alert: BalsaNoNodeReady
+        expr: max by (job) (balsa_ready) == 0 and max by (job) (balsa_has_leader) == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.job }} has a leader, but no node is ready"
+          description: "/readyz reports the reason. A shard group needs the controller after each election."
+
       - alert: BalsaLeaderChangesOften
         expr: increase(balsa_leader_changes_total[15m]) > 5
         labels: { severity: warning }
@@ -136,6 +144,14 @@ groups:
           summary: "The store of {{ $labels.job }} is nearly full"
           description: When it is full, keys can only be read and deleted.
 
+      - alert: BalsaStoreAboveQuota
+        expr: max by (job) (balsa_store_size_bytes / balsa_store_quota_bytes) > 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "The store of {{ $labels.job }} is above its quota"
+          description: It refuses writes that add data. Delete keys, or raise the quota.
+
       - alert: BalsaExpiryOverdue
         expr: max by (job) (balsa_expiry_overdue_seconds and balsa_is_leader == 1) > 5
         for: 5m
@@ -159,6 +175,14 @@ groups:
         annotations:
           summary: "{{ $value }} jobs of {{ $labels.job }} have failed"
           description: They are not retried automatically. The leader's log has their errors.
+
+      - alert: BalsaShardMoveBlocked
+        expr: max by (job) (balsa_shard_move_blocked) == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.job }} cannot receive its shards"
+          description: Their former owner is down, or they do not fit in memory. See "balsa shards status".
 
       - alert: BalsaShardsStuck
         expr: max by (job) (balsa_shards{state="arriving"}) > 0

@@ -336,6 +336,8 @@ export interface RaftStatus {
   readonly configuration: Configuration;
   /** Index of the active configuration's entry. */
   readonly configurationIndex: LogIndex;
+  /** Whether the node votes in the committed configuration; during a change, both before and after that change. */
+  readonly hasVote?: boolean;
   /** Bytes of commands proposed and not committed; 0 unless this node is the leader. */
   readonly uncommittedBytes: number;
   /** The target of the leadership transfer in progress, or null. */
@@ -346,8 +348,10 @@ export interface RaftStatus {
 
 function statusOf(state: RaftState): RaftStatus {
   const { log, leadership } = state;
+  const { id } = state.config;
+  const { voters, outgoing } = log.configurationAt(log.commitIndex);
   return {
-    id: state.config.id,
+    id,
     role: state.role,
     currentTerm: state.currentTerm,
     votedFor: state.votedFor,
@@ -360,6 +364,7 @@ function statusOf(state: RaftState): RaftStatus {
     snapshot: log.snapshot,
     configuration: log.configuration,
     configurationIndex: log.configurationIndex,
+    hasVote: voters.includes(id) && (outgoing.length === 0 || outgoing.includes(id)),
     uncommittedBytes: leadership?.uncommittedBytes ?? 0,
     transferTarget: leadership?.transfer?.to ?? null,
     progress: [...(leadership?.progress.values() ?? [])].map((progress) => ({

@@ -17,12 +17,13 @@ export function whyNotAlive(node: ManagedNode | null): string | null {
 export const stalledMs = 5_000;
 
 /**
- * Returns the reason the node does not work right now, or null. A ready node is a member, knows a leader, can write to
- * its disk and keeps up with the log, and its service reports no problem.
+ * Returns why the node does not serve, or does not count towards its majority; otherwise null. Nothing else belongs
+ * here: a rule about the replicated state fails all nodes at once, so load balancers drop them all and rollouts stop.
  */
 export function whyNotReady(node: ManagedNode | null, serviceProblem: string | null = null): string | null {
   if (node === null) return "the node is opening its data directory";
-  const { leader, role, waiting, commitIndex, lastApplied, isDiskFull, lagMs = 0, storage } = node.status();
+  const status = node.status();
+  const { leader, role, waiting, commitIndex, lastApplied, isDiskFull, lagMs = 0, storage } = status;
   const problem = whyNotAlive(node) ?? (waiting === "" ? null : waiting);
   if (problem !== null) return problem;
   const { inFlightMs = 0 } = storage;
@@ -32,24 +33,11 @@ export function whyNotReady(node: ManagedNode | null, serviceProblem: string | n
   if (leader === null) return "the node knows no leader: a majority of the members must run and reach each other";
   if (isDiskFull) return "the disk is full: the node accepts no writes until space is freed";
   if (!node.hasCaughtUp) return `the node is catching up: it has applied ${lastApplied} of ${commitIndex} entries`;
+  if (status.hasVote === false) return "the node has no vote: it is being added or removed; see: balsa member list";
   if (lagMs < stalledMs) return serviceProblem;
   return role === "leader"
     ? `writes take at least ${seconds(lagMs)}: check the disks and links of the other members`
     : `the node is at least ${seconds(lagMs)} behind the leader: check its disk, its link and its CPU`;
-}
-
-/**
- * Returns why a store is not ready if it exceeds its quota; otherwise null. A store that is merely full is ready. So
- * idempotency keys do not count: a full store accepts those of deletes and locks beyond its quota.
- */
-export function whyAboveQuota(
-  { storeBytes, quotaBytes, idempotencyBytes = 0 }: Readonly<Record<string, unknown>>,
-): string | null {
-  const [size, quota] = [Number(storeBytes), Number(quotaBytes)];
-  if (!(quota > 0 && size - Number(idempotencyBytes) > quota)) return null;
-  return `the store holds ${mebibytes(size)}, above its quota of ${
-    mebibytes(quota)
-  }, and refuses writes that add data: delete keys, or raise the quota`;
 }
 
 /** Measurements that are checked periodically. */
@@ -183,10 +171,6 @@ function storeWarnings(
     ]);
   }
   return warnings;
-}
-
-function mebibytes(bytes: number): string {
-  return `${(bytes / 2 ** 20).toFixed(1)} MiB`;
 }
 
 function formatMinute(timeMs: number): string {

@@ -38,7 +38,6 @@ import { type RequestFailure, type RpcHandler, RpcServer } from "../wire/rpc_ser
 import { TcpTransport, type TcpTransportOptions } from "../wire/tcp_transport.ts";
 
 export { checkNode, type NodeFindings } from "./check.ts";
-export { whyAboveQuota } from "./health.ts";
 export { invalidNodeOption, nodeKinds, type NodeOptions, NodeOptionsError, validateNodeOptions } from "./options.ts";
 export type { OperatorRefusal } from "../members/known_cluster.ts";
 export { advertisedAddress } from "../members/own_address.ts";

@@ -8,10 +8,12 @@ import { isJoint, membersOf } from "../core/configuration.ts";
 import { type LogIndex, nameOf, type NodeId } from "../core/types.ts";
 import type { KnownCluster } from "./known_cluster.ts";
 import {
+  type CatchUpRound,
   changedMembership,
   delayedText,
   type LeaderView,
   nextMembership,
+  nextRound,
   validateChange,
   withVersion,
 } from "./next_membership.ts";
@@ -37,6 +39,8 @@ export class MembershipManager {
    * has reached this index has caught up.
    */
   #formerLastIndex: LogIndex = Infinity;
+  /** The current round of each learner. Empty unless this node leads. */
+  #rounds = new Map<NodeId, CatchUpRound>();
   /** The current term, and when it was first seen, in monotonic milliseconds. */
   #latestTerm = { term: -1, sinceMs: 0 };
 
@@ -69,6 +73,7 @@ export class MembershipManager {
     this.#isNewTerm(status);
     if (status.role !== "leader") this.#supportedSinceMs.clear();
     if (status.role === "leader" && status.configuration.version > version) this.#transferToNewer(status);
+    this.#advanceRounds(status);
     const next = isSettled(status) ? nextMembership(this.#view(status)) : null;
     this.#formerLastIndex = status.role === "leader" ? status.last.index : Infinity;
     if (next === null) return;
@@ -82,6 +87,16 @@ export class MembershipManager {
     node.changeConfiguration(next.membership, ({ kind }) => {
       if (kind === "accepted") tell?.("membersChanged", next.reason);
     });
+  }
+
+  #advanceRounds({ configuration, progress, last }: NodeStatus): void {
+    const { electionTimeoutMs } = this.#cluster.options;
+    const learners = progress.filter(({ id }) => configuration.learners.includes(id));
+    this.#rounds = new Map(
+      learners.map((
+        { id, matchIndex },
+      ) => [id, nextRound(this.#rounds.get(id), matchIndex, last.index, electionTimeoutMs)]),
+    );
   }
 
   /**
@@ -335,7 +350,9 @@ export class MembershipManager {
       configuration,
       isHeard: (id) => this.#isHeard(id),
       versionOf: (id) => id === cluster.id ? cluster.options.version : this.#versionOf(id),
-      hasCaughtUp: (id) => (progress.find((one) => one.id === id)?.matchIndex ?? 0) >= this.#formerLastIndex,
+      hasCaughtUp: (id) =>
+        (progress.find((one) => one.id === id)?.matchIndex ?? 0) >= this.#formerLastIndex ||
+        this.#rounds.get(id)?.keepsUp === true,
       configuredAddress: (name) => cluster.options.peers?.[name] ?? "",
       // Use the address at which this node dials the member. It may differ from the address in the configuration.
       newcomerInPlaceOf: (id) => this.#newcomerAt(cluster.addressOf(id) ?? "", members, configuration.version),

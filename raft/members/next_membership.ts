@@ -14,7 +14,7 @@
  * @module
  */
 import { hasQuorum, jointConfiguration, type Membership, membersOf } from "../core/configuration.ts";
-import { type Configuration, nameOf, type NodeId } from "../core/types.ts";
+import { type Configuration, type LogIndex, nameOf, type NodeId } from "../core/types.ts";
 import type { MemberChange } from "./protocol.ts";
 
 /** The leader's view of the cluster. */
@@ -30,7 +30,7 @@ export interface LeaderView {
    * not connected.
    */
   readonly versionOf: (id: NodeId) => number;
-  /** Returns whether a learner has caught up to where the leader's log ended one election timeout ago. */
+  /** Returns whether a learner is at most one election timeout behind, or keeps up; see {@link nextRound}. */
   readonly hasCaughtUp: (id: NodeId) => boolean;
   /** Returns the id of a new node that answers at a member's address and could replace the member, or null. */
   readonly newcomerInPlaceOf: (id: NodeId) => NodeId | null;
@@ -60,6 +60,36 @@ interface RefusedChange {
 
 /** Maximum length of `Configuration.formerAddresses`, the list of addresses that members no longer use. */
 const maxFormerAddresses = 32;
+
+/** In each round, a learner stores what the leader's log held when the round began (thesis section 4.2.1). */
+export interface CatchUpRound {
+  readonly lastIndex: LogIndex;
+  /** Duration of this round so far, and of the previous one, in milliseconds. */
+  readonly durationMs: number;
+  readonly previousMs: number;
+  /** Whether the round that has just ended shows that the learner keeps up. */
+  readonly keepsUp: boolean;
+}
+
+/** Longest round of a learner that keeps up, in milliseconds. Once it votes, commits may wait this long for it. */
+const maxRoundMs = 3_000;
+
+/**
+ * Advances a learner's round by `stepMs`. Under steady writes, no round is shorter than a round trip and an fsync, which
+ * may exceed the election timeout. So a learner keeps up when its rounds are short and no longer shrink.
+ */
+export function nextRound(
+  round: CatchUpRound | undefined,
+  matchIndex: LogIndex,
+  lastIndex: LogIndex,
+  stepMs: number,
+): CatchUpRound {
+  if (round === undefined) return { lastIndex, durationMs: 0, previousMs: Infinity, keepsUp: false };
+  const durationMs = round.durationMs + stepMs;
+  if (matchIndex < round.lastIndex) return { ...round, durationMs, keepsUp: false };
+  const keepsUp = round.previousMs <= durationMs && durationMs <= maxRoundMs;
+  return { lastIndex, durationMs: 0, previousMs: durationMs, keepsUp };
+}
 
 /** Returns the next automatic change; null if there is none. */
 export function nextMembership(view: LeaderView): NextMembership | null {

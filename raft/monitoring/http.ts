@@ -6,7 +6,7 @@
  * | `/` | a page that shows the cluster |
  * | `/status.json` | the status of all members, cached for up to a second; 503 while the node is starting |
  * | `/livez` | 200 while the node runs; 503 when it has stopped, so that a supervisor restarts the process |
- * | `/readyz` | 200 for a member that works right now (`embed/health.ts`); otherwise 503 and the reason |
+ * | `/readyz` | 200 for a member that serves and votes (`embed/health.ts`); otherwise 503 and the reason |
  * | `/metrics` | the metrics, for Prometheus |
  *
  * @module

@@ -91,6 +91,11 @@ export const nodeMetrics = {
   sessions: ["gauge", "balsa_sessions", "Client sessions in the replicated state."],
   sessionBytes: ["gauge", "balsa_sessions_size_bytes", "Memory that client sessions and their stored results use."],
   shards: ["gauge", "balsa_shards", "Shards of a group, by state: serving, arriving or leaving."],
+  moveBlocked: [
+    "gauge",
+    "balsa_shard_move_blocked",
+    "1 if arriving shards lack memory or, on the leader, their former owner sends nothing.",
+  ],
   shardConfiguration: [
     "gauge",
     "balsa_shard_configuration",

@@ -4,11 +4,26 @@
  *
  * @module
  */
+import { groupOfCluster } from "../../kv/internal.ts";
 import { type MemberList, readAddress, realClock, sleep, stalledMs } from "../../raft/internal.ts";
 import { type Flags, jsonOption, wideOption } from "../common/command.ts";
 import { CommandFailed, exitUnknown, UsageError } from "../common/failure.ts";
-import { clusterProblems, palette, renderStatus, renderTable } from "../common/render.ts";
-import { columnsFor, Interrupted, type MemberCalls, type ShellCommand, type ShellContext } from "../common/session.ts";
+import {
+  clusterProblems,
+  findLeader,
+  palette,
+  renderStatus,
+  renderTable,
+  type ServerReport,
+} from "../common/render.ts";
+import {
+  askServer,
+  columnsFor,
+  Interrupted,
+  type MemberCalls,
+  type ShellCommand,
+  type ShellContext,
+} from "../common/session.ts";
 
 /** The `status`, `leader` and `member` commands. */
 export const memberCommands: readonly ShellCommand[] = [
@@ -105,16 +120,25 @@ async function printStatus(context: ShellContext, flags: Flags): Promise<void> {
     throw new CommandFailed("Cannot get the status: no server answers");
   }
   if (!flags.isSet("check")) return;
+  checkReports(reports);
+  const leader = (await checkMembers(context)).members.find(({ isLeader }) => isLeader);
+  // Only a group's leader notices that a former owner of its shards is down.
+  const isGroup = reports.some((report) => report.kind === "up" && groupOfCluster(report.clusterName) !== null);
+  if (isGroup && leader !== undefined && findLeader(reports) === null) {
+    checkReports([...reports, await askServer(context.clerk, leader.address, signal, timeoutMs ?? 2000)]);
+  }
+}
+
+function checkReports(reports: readonly ServerReport[]): void {
   const [problem] = clusterProblems(reports);
   if (problem !== undefined) throw new CommandFailed(problem);
-  await checkMembers(context);
 }
 
 /**
  * Fails unless there is a leader, it has heard from every member within the last election timeout, and every member
  * stores the entries that are committed now. This also covers members that are not among the servers.
  */
-async function checkMembers(context: ShellContext): Promise<void> {
+async function checkMembers(context: ShellContext): Promise<MemberList> {
   const named = (members: MemberList["members"]): string =>
     members.map(({ name, address }) => `${name} at ${address}`).join(", ");
   let list = await listMembers(context);
@@ -124,7 +148,7 @@ async function checkMembers(context: ShellContext): Promise<void> {
     const silent = list.members.filter(({ isHeard }) => !isHeard);
     if (silent.length > 0) throw new CommandFailed(`The leader gets no response from ${named(silent)}`);
     const behind = list.members.filter(({ matchIndex }) => matchIndex < commitIndex);
-    if (behind.length === 0) return;
+    if (behind.length === 0) return list;
     if (performance.now() >= deadlineMs) {
       throw new CommandFailed(
         `${named(behind)} did not store entry ${commitIndex} in time; check its disk and its link`,

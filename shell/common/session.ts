@@ -177,7 +177,8 @@ async function explainWaiting(context: ShellContext, state: ClientWaiting): Prom
   if (context.callsInFlight > 0) context.waiting.show(describeWaiting(state, reports), state.sinceMs);
 }
 
-async function askServer(
+/** Requests the status of one server; see {@link ShellContext.askServers}. */
+export async function askServer(
   clerk: Clerk | ShardClerk,
   address: string,
   cancel: AbortSignal,

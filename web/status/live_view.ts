@@ -134,12 +134,12 @@ export function changesBetween(before: ClusterStatus, now: ClusterStatus): strin
 /** Returns the reason a member needs attention, or an empty string. */
 export function problemOf(report: MemberReport): string {
   if (report.kind === "down") return report.reason;
-  const { state, waiting, leader, isDiskFull, notReady } = report.status;
+  const { state, waiting, leader, isDiskFull, notReady, figures } = report.status;
   if (state === "waiting") return waiting;
   if (state !== "running") return `The node has ${state}; see its log for the reason`;
   if (isDiskFull) return "The disk is full: the node accepts no writes until space is freed";
   // The page reports a missing leader once, not for each member.
-  return notReady && leader !== null ? `Not ready: ${notReady}` : "";
+  return notReady && leader !== null ? `Not ready: ${notReady}` : String(figures.moveProblem ?? "");
 }
 
 /**

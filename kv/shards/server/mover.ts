@@ -41,6 +41,7 @@ import {
   replacementFor,
 } from "../machine/state.ts";
 import type { GroupResult, ShardGroupMachine } from "../machine/machine.ts";
+import { waitFor, waitText } from "../machine/status.ts";
 import {
   chunkFromReply,
   dropToCbor,
@@ -85,6 +86,9 @@ interface Step {
 /** Transfers run concurrently only while each takes less than this, in milliseconds. */
 const quickTransferMs = 100;
 
+/** A move is blocked once its fetches have failed for this long, in milliseconds. This outlasts an election. */
+const blockedAfterMs = 3_000;
+
 /** Performs the steps that the group's state requires, while this server is the leader. */
 export class Mover {
   readonly #options: MoverOptions;
@@ -94,6 +98,8 @@ export class Mover {
   readonly #pause: Pause;
   /** For each group, the server that gave the last useful answer. That server is asked first. */
   readonly #answering = new Map<GroupId, string>();
+  /** For each former owner, the monotonic times of the first and the last of its consecutive failed fetches. */
+  readonly #failedFetches = new Map<GroupId, { readonly firstMs: number; readonly lastMs: number }>();
 
   /** Creates the mover. Call {@link run} to start it. */
   constructor(options: MoverOptions) {
@@ -111,11 +117,25 @@ export class Mover {
       const what = waiting.neededVersion === keyTtlsSince ? "keys with a TTL" : "idempotency keys or results";
       return `an arriving shard has ${what}, which need cluster version ${waiting.neededVersion}: upgrade and start all its servers`;
     }
-    return this.memoryProblem;
+    return this.#memoryProblem;
   }
 
-  /** Like {@link problem}, but only if the group lacks memory. */
-  get memoryProblem(): string {
+  /**
+   * Why a move needs an operator; empty if none does. Only the leader notices a dead former owner. A wait for an upgrade
+   * does not count, or a rolling upgrade could not continue.
+   */
+  get blockage(): string {
+    const { group, state: { gaining } } = this.#options.machine;
+    for (const [shard, { source }] of gaining) {
+      const failed = this.#failedFetches.get(source.group);
+      if (failed === undefined || failed.lastMs - failed.firstMs < blockedAfterMs) continue;
+      const wait = waitFor(group, "nothing arrives; start its servers, or see: balsa shards status");
+      return waitText({ ...wait, for: source.group, shards: [shard] });
+    }
+    return this.#memoryProblem;
+  }
+
+  get #memoryProblem(): string {
     const { machine } = this.#options;
     if (!machine.isOverfull || machine.state.gaining.size === 0) return "";
     return "the arriving shards do not fit in its memory: move shards that it serves to another group, delete keys, " +
@@ -136,6 +156,7 @@ export class Mover {
     const { machine, leader, pollMs } = this.#options;
     while (!leader.stopped.aborted) {
       if (machine.state.gaining.size === 0) this.#transfers.reset();
+      if (machine.state.gaining.size === 0 || !leader.leads) this.#failedFetches.clear();
       if (leader.leads) {
         for (const step of this.#steps()) this.#start(step);
       }
@@ -198,12 +219,15 @@ export class Mover {
       const answer = await this.#askAll(source.group, (version) => fetchToCbor(wanted, version), (reply) => {
         const found = chunkFromReply(shard, reply);
         isUnclear ||= found === null;
+        // A former owner that is itself still fetching the shard reports its own blockage.
+        if (found === "coming") this.#failedFetches.delete(source.group);
         if (typeof found !== "string") return found;
         // The server has refused to send the copy. If the copy is not a replacement, it exists or will exist, so keep
         // retrying. For a replacement, `#stepAfter` handles two refusals: "gone" (the copy was dropped already) and
         // "givenUp" (the request must name a newer configuration).
         return isReplacement(source) && (found === "gone" || found === "givenUp") ? found : null;
       });
+      this.#recordFetch(source.group, answer === "later" || answer === "silent");
       // A server that gave no reason may have frozen the shard. Going on with other shards could freeze them all.
       if (answer === "later" || answer === "silent") return isUnclear ? "silent" : answer;
       const isComplete = typeof answer !== "string" && answer.isLast;
@@ -217,6 +241,12 @@ export class Mover {
       if (result?.kind !== "accepted") return "silent";
     }
     return "done";
+  }
+
+  #recordFetch(group: GroupId, hasFailed: boolean): void {
+    if (!hasFailed) return void this.#failedFetches.delete(group);
+    const lastMs = this.#options.clock.monotonicMs();
+    this.#failedFetches.set(group, { firstMs: this.#failedFetches.get(group)?.firstMs ?? lastMs, lastMs });
   }
 
   /**

@@ -15,7 +15,6 @@ import { ConfigurationWatch, ConfigurationWriter } from "./configuration_watch.t
 import { AddressWatch } from "./address_watch.ts";
 import { type GroupReplica, GroupService } from "./service.ts";
 import { GroupLeader, Mover } from "./mover.ts";
-import { SourceWatch } from "./source_watch.ts";
 import { clusterNameOf, type GroupId, maxGroupId } from "../config.ts";
 import { copyThresholds } from "../machine/state.ts";
 import type { GroupCommand } from "../commands.ts";
@@ -116,13 +115,13 @@ export class ShardServer implements AsyncDisposable {
   /** The underlying node. */
   readonly node: RaftNode;
   readonly #serving: ServingNode<GroupCommand, GroupResult, GroupQuery, GroupAnswer>;
+  readonly #machine: ShardGroupMachine;
   readonly #service: GroupService;
   readonly #controller: ConfigurationWriter;
   readonly #connections: Connections;
   readonly #leader: GroupLeader;
   readonly #watch: ConfigurationWatch;
   readonly #addresses: AddressWatch;
-  readonly #sources: SourceWatch;
   readonly #mover: Mover;
   readonly #leaseExpirer: LeaseExpirer;
   readonly #versions: VersionUpgrader;
@@ -140,6 +139,7 @@ export class ShardServer implements AsyncDisposable {
     this.address = opened.address;
     this.node = replica.node;
     this.#serving = serving;
+    this.#machine = machine;
     const { platform = realPlatform, controllers, pollMs = defaultPollMs, askTimeoutMs = defaultAskTimeoutMs } =
       options;
     const { clock, random } = platform;
@@ -162,8 +162,8 @@ export class ShardServer implements AsyncDisposable {
     const watching = { ...common, id: this.id, controller, members, quota, askTimeoutMs, tell };
     this.#watch = new ConfigurationWatch(watching);
     this.#addresses = new AddressWatch(watching);
-    this.#sources = new SourceWatch(watching);
     this.#mover = new Mover({ ...common, configurations: controller, askTimeoutMs, onFailed });
+    opened.metrics?.onRead(({ moveBlocked }) => moveBlocked.set(this.#mover.blockage !== ""));
     this.#leaseExpirer = startLeaseExpirer(machine, replica, opened.clock);
     this.#versions = new VersionUpgrader({
       clock: opened.clock,
@@ -192,7 +192,7 @@ export class ShardServer implements AsyncDisposable {
       connections,
       askTimeoutMs,
     });
-    const tasks = [this.#watch, this.#addresses, this.#sources, this.#mover];
+    const tasks = [this.#watch, this.#addresses, this.#mover];
     this.#running = Promise.all(tasks.map((task) => task.run())).then(() => {}, onFailed);
   }
 
@@ -235,11 +235,20 @@ export class ShardServer implements AsyncDisposable {
       server: this,
       handle: (request, respond, client, hold) => service.handle(request, respond, client, hold),
       authorizeOperator: (caller) => service.authorizeOperator(caller),
-      figures: () => service.figures(),
+      figures: () => {
+        const { sessions, figures } = service.figures();
+        return { sessions, figures: { ...figures, moveProblem: this.#mover.blockage } };
+      },
       onStatus: () => this.wake(),
-      // A shard that waits for an upgrade does not count, or a rolling upgrade could not continue.
-      whyNotReady: () => this.#sources.problem ?? (this.#mover.memoryProblem || null),
+      whyNotReady: () => this.#whyClosed(),
     };
+  }
+
+  /** A group without a configuration is ready, so that it can be deployed before the store exists. */
+  #whyClosed(): string | null {
+    if (this.#machine.state.configuration === null || this.#machine.isOpenIn(this.#leader.term)) return null;
+    const reason = this.#watch.problem || "the controller has not confirmed its configuration";
+    return `group ${this.group} serves no keys: ${reason}`;
   }
 
   /** Returns this server's status. The key statistics cover all shards that the group serves. */

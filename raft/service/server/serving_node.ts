@@ -8,14 +8,7 @@ import type { NotDoneReason } from "../../node/errors.ts";
 import type { MachineOptions } from "../../node/options.ts";
 import { ReplicatedStateMachine } from "../../embed/replicated_state_machine.ts";
 import type { StateMachine } from "../../node/state_machine.ts";
-import {
-  nodeKinds,
-  type NodeOptions,
-  type OpenedRaft,
-  openRaft,
-  type OperatorRefusal,
-  whyAboveQuota,
-} from "../../embed/open.ts";
+import { nodeKinds, type NodeOptions, type OpenedRaft, openRaft, type OperatorRefusal } from "../../embed/open.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { Admission, type Demand } from "./admission.ts";
 import { failureReply, type Refusal, refusalOf, refusalReply } from "../replies.ts";
@@ -138,7 +131,7 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
       failureReply: (failure) => failureReply(failure, isCommand(failure.request)),
       authorizeOperator: (caller) =>
         handler === null ? { kind: "busy", reason: "the node is starting" } : handler.authorizeOperator(caller),
-      whyNotReady: () => handler?.whyNotReady?.() ?? whyAboveQuota(handler?.figures().figures ?? {}),
+      whyNotReady: () => handler?.whyNotReady?.() ?? null,
       clusterStatus: (signal) => node?.clusterStatus(signal) ?? null,
     });
     try {

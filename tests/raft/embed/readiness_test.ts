@@ -114,7 +114,7 @@ Deno.test("readiness: a leader that cannot commit is not ready", () =>
     await untilReady(cluster);
   }));
 
-Deno.test("readiness: a store is not ready while it is above its quota, and its warning ends with that", () =>
+Deno.test("readiness: a store above its quota is ready but degraded, and its warning ends with that", () =>
   inCluster({ size: 1, version: countMemorySince - 1, quotaBytes: 2 ** 20, upgradeAfterMs: 0 }, async (cluster) => {
     const clerk = cluster.client();
     // The size of this value doubles when the quota begins to count memory.
@@ -122,9 +122,10 @@ Deno.test("readiness: a store is not ready while it is above its quota, and its 
     await cluster.stop("n1");
     const server = await cluster.start("n1", { version: undefined });
     await cluster.until("the warning", () => server.status().concerns.length === 1, 20_000);
-    assertStringIncludes(reasonOf(cluster, "n1"), "holds 1.1 MiB, above its quota of 1.0 MiB");
-    await clerk.delete("wide");
     assertEquals(reasonOf(cluster, "n1"), "");
+    assertStringIncludes(server.status().degraded ?? "", "holds 1.1 MiB, above its quota of 1.0 MiB");
+    await clerk.delete("wide");
+    assertEquals(server.status().degraded, undefined);
     await cluster.until("the warning to end", () => server.status().concerns.length === 0, 6_000);
   }));
 
@@ -136,6 +137,34 @@ Deno.test("readiness: a full store is ready, also with the idempotency keys of d
     assertEquals([freeBytes(), reasonOf(cluster, "n1")], [0, ""]);
     await clerk.delete("absent", { idempotencyKey: "once" });
     assertEquals([freeBytes() < 0, reasonOf(cluster, "n1")], [true, ""]);
+    assertEquals(cluster.server("n1").status().degraded, undefined);
+  }));
+
+Deno.test("readiness: a distant new member is ready once it votes, and the voters stay ready meanwhile", () =>
+  inCluster({}, async (cluster) => {
+    const { simulation } = cluster;
+    const [replaced = ""] = followersOf(cluster);
+    const voters = cluster.ids.filter((id) => id !== replaced);
+    for (const id of voters) {
+      simulation.network.setLinkLatency(id, replaced, { minMs: 300, maxMs: 300 });
+      simulation.network.setLinkLatency(replaced, id, { minMs: 300, maxMs: 300 });
+      // Each step of the change lasts long enough to be observed.
+      syncIn(cluster, id, 40);
+    }
+    cluster.kill(replaced);
+    await cluster.start(replaced, { dataDir: "/empty" });
+    const clerk = cluster.client("client", {}, voters.map((id) => cluster.address(id)));
+    let wasLearner = false;
+    await cluster.until("the vote", async () => {
+      const put = clerk.put("k", "v");
+      assertEquals(voters.map((id) => reasonOf(cluster, id)), ["", ""]);
+      await put;
+      wasLearner ||= reasonOf(cluster, replaced).includes("has no vote");
+      return reasonOf(cluster, replaced) === "";
+    }, 20_000);
+    assertEquals(wasLearner, true);
+    cluster.kill(cluster.leader() ?? "");
+    await cluster.client().put("k", "w", { timeoutMs: 30_000 });
   }));
 
 Deno.test("log: a node with a replaced disk does not advise adding the members that exist", () =>

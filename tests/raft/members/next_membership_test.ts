@@ -11,6 +11,7 @@ import {
   type LeaderView,
   type NextMembership,
   nextMembership,
+  nextRound,
   withVersion,
 } from "../../../raft/members/next_membership.ts";
 import type { MemberAction } from "../../../raft/members/protocol.ts";
@@ -311,4 +312,18 @@ Deno.test("a membership change never lowers the version", () => {
   const current = { ...configurationOf({ members: three }), version: 5 };
   const joint = jointConfiguration(current, simpleConfiguration(["n1#a"]));
   assertEquals([joint.version, leaveJoint(joint).version], [5, 5]);
+});
+
+Deno.test("rounds: a learner keeps up once its rounds are short and no longer shrink", () => {
+  /** Returns the verdict after each round. The durations are in steps of 300 ms. */
+  const verdicts = (...durations: number[]): boolean[] => {
+    let round = nextRound(undefined, 0, 1, 300);
+    return durations.map((steps, done) => {
+      for (let step = 1; step <= steps; step++) round = nextRound(round, step < steps ? done : done + 1, done + 2, 300);
+      return round.keepsUp;
+    });
+  };
+  assertEquals(verdicts(9, 5, 3, 3), [false, false, false, true]);
+  assertEquals(verdicts(3, 2, 3), [false, false, true]);
+  assertEquals(verdicts(8, 16, 16), [false, false, false]);
 });

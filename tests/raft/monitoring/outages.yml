@@ -98,3 +98,22 @@ tests:
         exp_samples:
           - { labels: '{alertname="BalsaExpiryOverdue",job="balsa"}', value: 1 }
           - { labels: '{alertname="BalsaJobsOverdue",job="balsa"}', value: 1 }
+
+  - name: one group is ready but degraded, and another has a leader but serves nothing
+    interval: 1m
+    input_series:
+      - { series: 'balsa_has_leader{job="balsa",instance="n1"}', values: "1x20" }
+      - { series: 'balsa_ready{job="balsa",instance="n1"}', values: "1x20" }
+      - { series: 'balsa_shard_move_blocked{job="balsa",instance="n1"}', values: "1x20" }
+      - { series: 'balsa_store_size_bytes{job="balsa",instance="n1"}', values: "110x20" }
+      - { series: 'balsa_store_quota_bytes{job="balsa",instance="n1"}', values: "100x20" }
+      - { series: 'balsa_has_leader{job="balsa-other",instance="n2"}', values: "1x20" }
+      - { series: 'balsa_ready{job="balsa-other",instance="n2"}', values: "0x20" }
+      - { series: 'balsa_shard_move_blocked{job="balsa-other",instance="n2"}', values: "0x20" }
+    promql_expr_test:
+      - eval_time: 10m
+        expr: count by (alertname, job) (ALERTS{alertstate="firing",severity="critical"})
+        exp_samples:
+          - { labels: '{alertname="BalsaShardMoveBlocked",job="balsa"}', value: 1 }
+          - { labels: '{alertname="BalsaStoreAboveQuota",job="balsa"}', value: 1 }
+          - { labels: '{alertname="BalsaNoNodeReady",job="balsa-other"}', value: 1 }

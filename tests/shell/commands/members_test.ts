@@ -148,3 +148,16 @@ Deno.test("status --check: fails for a node that is not ready, and for a member 
   assertEquals(await runner.run("status --check"), 1);
   assertStringIncludes(output.notes.at(-1) ?? "", "n1 is not ready: the disk hangs.");
 });
+
+Deno.test("status --check: fails for a degraded store, also if only a follower of a shard group is named", async () => {
+  const degraded = { ...someLeader, clusterName: "shard-group-2", degraded: "group 2 waits for shard 0 of group 1" };
+  const follower = { ...someLeader, clusterName: "shard-group-2", id: "n2", role: "follower" };
+  for (const named of [degraded, follower]) {
+    const { context, output, members } = fakeContext({ reports: [named] });
+    const list = await members.list();
+    members.list = () => Promise.resolve({ ...list, members: list.members.filter(({ isLeader }) => isLeader) });
+    Object.assign(context, { clerk: { status: () => Promise.resolve(degraded) } });
+    assertEquals(await new LineRunner(context).run("status --check"), 1);
+    assertStringIncludes(output.notes.at(-1) ?? "", "n1: group 2 waits for shard 0 of group 1.");
+  }
+});

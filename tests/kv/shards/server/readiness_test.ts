@@ -2,6 +2,7 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { idempotencyKeysSince } from "../../../../kv/version.ts";
 import { currentVersion } from "../../../../raft/core/version.ts";
+import { until } from "../../../support/until.ts";
 import { inWorld, numberOf } from "../in_world.ts";
 
 Deno.test("readiness: a shard that waits for its group's upgrade does not hold up that upgrade", async () => {
@@ -14,6 +15,7 @@ Deno.test("readiness: a shard that waits for its group's upgrade does not hold u
     const number = numberOf(await controller.move(0, 2));
     await assertRejects(() => controller.settled(number, { timeoutMs: 10_000 }), Error, "need cluster version");
     assertEquals(world.server(world.namesOf(2)[0] ?? "")?.status().notReady, "");
+    assertEquals(world.server(world.namesOf(2)[0] ?? "")?.status().degraded, undefined);
   });
 });
 
@@ -30,4 +32,42 @@ Deno.test("readiness: a full group is ready, also with the idempotency keys of d
       assertEquals([freeBytes() < 0, server?.status().notReady], [true, ""]);
     },
   );
+});
+
+Deno.test("readiness: without the controller, a group is ready until an election stops it from serving", async () => {
+  await inWorld({ groups: [1], shardCount: 2 }, async (world, simulation) => {
+    const untilAll = (reason: RegExp): Promise<void> =>
+      until(`${reason}`, () => world.servers.every((server) => reason.test(server.status().notReady ?? "?")), {
+        clock: simulation.clock,
+      });
+    await world.settled(numberOf(await world.controller().join(world.groups(1))), [1]);
+    await untilAll(/^$/);
+    for (const name of world.controllerNames) world.kill(name);
+    await simulation.sleep(5_000);
+    assertEquals(world.servers.map((server) => server.status().notReady), ["", "", ""]);
+    world.kill(world.leaderOf(1) ?? "");
+    await untilAll(/^group 1 serves no keys/);
+    world.startAll();
+    await untilAll(/^$/);
+  });
+});
+
+Deno.test("readiness: a group is ready before it joins, and only degraded while a former owner has no leader", async () => {
+  await inWorld({ groups: [1, 2], shardCount: 2 }, async (world, { clock }) => {
+    const statuses = () => world.namesOf(2).map((name) => world.server(name)?.status());
+    const isReady = (): boolean => statuses().every((status) => status?.notReady === "");
+    const isDegraded = (): boolean => statuses().some((status) => status?.degraded?.includes("of group 1"));
+    const controller = world.controller();
+    await world.settled(numberOf(await controller.join(world.groups(1))), [1, 2]);
+    await until("the new group to be ready", isReady, { clock });
+    await world.settled(numberOf(await controller.join(world.groups(2))), [1, 2]);
+    for (const name of world.namesOf(1).slice(1)) world.kill(name);
+    const number = numberOf(await controller.leave([1], { force: true }));
+    const sinceMs = clock.monotonicMs();
+    await until("the report", isDegraded, { clock, timeoutMs: 10_000 });
+    assertEquals([isReady(), clock.monotonicMs() - sinceMs >= 3_000], [true, true]);
+    world.startAll();
+    await world.settled(number, [2]);
+    assertEquals([isReady(), isDegraded()], [true, false]);
+  });
 });

@@ -9,7 +9,7 @@ async function metricsAt(address: string): Promise<Map<string, number>> {
   return new Map([...lines].map(([, name = "", value]) => [name, Number(value)]));
 }
 
-Deno.test("a group's server exports the store's metrics, and is not ready while it waits for a dead group", async () => {
+Deno.test("a group's server exports the store's metrics, and stays ready while it waits for a dead group", async () => {
   const dir = await Deno.makeTempDir({ prefix: "balsa-shards-signals-" });
   await using stack = new AsyncDisposableStack();
   stack.defer(() => Deno.remove(dir, { recursive: true }));
@@ -37,13 +37,14 @@ Deno.test("a group's server exports the store's metrics, and is not ready while 
 
   await one[Symbol.asyncDispose]();
   await controller.move(0, 2);
-  await until("group 2 to be not ready", async () => (await metricsAt(http)).get("balsa_ready") === 0);
+  await until("the blocked move", async () => (await metricsAt(http)).get("balsa_shard_move_blocked") === 1);
+  assertStringIncludes(two.status().degraded ?? "", "group 2 waits for shard 0 of group 1");
   const response = await fetch(`http://${http}/readyz`);
-  assertStringIncludes(await response.text(), "group 2 waits for shard 0 of group 1");
-  assertEquals([response.status, shards(await metricsAt(http))], [503, [1, 1, 0]]);
+  assertEquals([await response.text(), shards(await metricsAt(http))], ["ok\n", [1, 1, 0]]);
 
   stack.use(await ShardServer.start({ ...node(1), group: 1, controllers }));
   await controller.settled();
   const after = await metricsAt(http);
+  assertEquals(after.get("balsa_shard_move_blocked"), 0);
   assertEquals([after.get("balsa_ready"), after.get("balsa_shard_configuration"), shards(after)], [1, 2, [2, 0, 0]]);
 });
