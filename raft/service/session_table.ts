@@ -82,7 +82,7 @@ export function sessionMemoryFor(quotaBytes = Infinity): number {
 
 /** Limits on the memory of all sessions, in bytes. */
 export interface SessionLimits {
-  /** Above this, sessions are evicted unless they are busy. */
+  /** Above this, sessions that are not busy are evicted, down to their {@link reservedShare}. */
   readonly softBytes: number;
   /** Above this, any session may be evicted. */
   readonly hardBytes: number;
@@ -278,6 +278,9 @@ export class SessionTable<Result> {
   /** The two ends of the LRU list of all sessions. */
   #oldest: Session<Result> | null = null;
   #newest: Session<Result> | null = null;
+  /** The newest session that is not busy, and the memory of the sessions up to that one. */
+  #lastIdle: Session<Result> | null = null;
+  #idleBytes = 0;
 
   /**
    * Creates an empty table. `bytesOf` returns the approximate size of a result, and is needed only if results can be
@@ -305,9 +308,11 @@ export class SessionTable<Result> {
    * cluster time. The other arguments are the {@link SessionLimits}, if there are any.
    */
   expire(clusterTimeMs: number, maxMemoryBytes: number | null = null, softBytes = Infinity): void {
+    this.#countIdle(clusterTimeMs - busyMs);
     let left = maxMemoryBytes === null ? Infinity : thresholds.expiredAtOnce;
     while (this.#oldest !== null && left-- > 0) {
-      if (clusterTimeMs - this.#oldest.lastActiveMs <= (this.memoryBytes > softBytes ? busyMs : this.#idleMs)) break;
+      const isExcess = this.memoryBytes > softBytes && this.#idleBytes > reservedShare * softBytes;
+      if (!isExcess && clusterTimeMs - this.#oldest.lastActiveMs <= this.#idleMs) break;
       this.#remove(this.#oldest);
     }
     const maxBytes = maxMemoryBytes === null ? null : this.#isolateOversized(maxMemoryBytes);
@@ -334,6 +339,7 @@ export class SessionTable<Result> {
   find(id: number, lowestSerial: number, clusterTimeMs: number): Session<Result> | null {
     const session = this.#sessions.get(id);
     if (session === undefined) return null;
+    this.#uncountIdle(session);
     session.lastActiveMs = clusterTimeMs;
     if (session !== this.#newest) {
       this.#unlink(session);
@@ -423,6 +429,20 @@ export class SessionTable<Result> {
     return Math.max(maxBytes, memoryOf(newest) + reservedBytes);
   }
 
+  #countIdle(beforeMs: number): void {
+    let next = this.#lastIdle === null ? this.#oldest : this.#lastIdle.newer;
+    for (; next !== null && next.lastActiveMs < beforeMs; next = next.newer) {
+      this.#lastIdle = next;
+      this.#idleBytes += memoryOf(next);
+    }
+  }
+
+  #uncountIdle(session: Session<Result>): void {
+    if (this.#lastIdle === null || session.lastActiveMs > this.#lastIdle.lastActiveMs) return;
+    this.#idleBytes -= memoryOf(session);
+    if (session === this.#lastIdle) this.#lastIdle = session.older;
+  }
+
   #isOver(maxMemoryBytes: number | null): boolean {
     return maxMemoryBytes === null ? this.#bytes > this.#maxResultBytes : this.memoryBytes > maxMemoryBytes;
   }
@@ -455,6 +475,7 @@ export class SessionTable<Result> {
   }
 
   #remove(session: Session<Result>): void {
+    this.#uncountIdle(session);
     this.#unlink(session);
     this.#sessions.delete(session.id);
     this.#slots -= session.span;

@@ -55,8 +55,8 @@ export interface RpcServerConnection {
   readonly isOpen: boolean;
   /** How long the request that is being handled has waited for a time slice, in milliseconds. */
   readonly delayMs?: number;
-  /** Sends a progress notice, if the client accepts those; see `rpc.ts`. */
-  notifyProgress(): void;
+  /** Sends a progress notice (see `rpc.ts`); null if the client is too old for those. */
+  readonly notifyProgress: (() => void) | null;
   /** Closes the connection. */
   close(reason: string): void;
 }
@@ -224,8 +224,8 @@ class ServedClient<Request> implements RpcServerConnection, Sender {
     return this.#inflight > 0 || this.#held > 0 || this.#unhandled.length > 0;
   }
 
-  notifyProgress(): void {
-    if (this.version >= progressNoticesSince) this.#connection.send(encodeCall(0, null));
+  get notifyProgress(): (() => void) | null {
+    return this.version < progressNoticesSince ? null : () => this.#connection.send(encodeCall(0, null));
   }
 
   close(reason: string): void {

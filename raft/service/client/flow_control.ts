@@ -98,7 +98,8 @@ export class FlowControl {
   #classify(call: Call | undefined, tookMs: number, nowMs: number): RequestEnd {
     if (call === undefined) return "other";
     const { deadlineMs, timeoutMs } = call;
-    if (nowMs > deadlineMs) return "failed";
+    // Without a backlog, the cause may be a stall, or one call with a very short timeout.
+    if (nowMs > deadlineMs) return this.isBacklogged ? "failed" : "late";
     return tookMs > promptShare * timeoutMs && this.#isShedding(timeoutMs, nowMs) ? "slow" : "prompt";
   }
 

@@ -18,15 +18,15 @@ import { failWith, type Respond, type RpcServerConnection } from "../../wire/rpc
 import type { ServiceRequest } from "../protocol.ts";
 import { type Refusal, refusalReply } from "../replies.ts";
 import type { Protocol } from "../served_machine.ts";
-import { costOf, smoothed, Window } from "../window.ts";
+import { costOf, smoothed, Window, windowThresholds } from "../window.ts";
 
 const thresholds = defineThresholds("admission", {
   /** Maximum total cost of the requests that wait in one lane; see {@link costOf}. */
   maxQueuedCost: { normal: 64 * 1024 * 1024, tiny: 16 * 1024 },
 });
 
-/** The timeout of a request that states none, in milliseconds: the default of the clients that cannot state it. */
-const assumedTimeoutMs = 10_000;
+/** Maximum wait, in milliseconds, for a client of a release without progress notices. It would take more for silence. */
+const maxSilentWaitMs = 1_000;
 /** A request waits for at most this fraction of its timeout. */
 const maxQueueShare = 0.9;
 
@@ -53,7 +53,7 @@ export interface Demand {
   readonly lane: "urgent" | "commands" | "reads" | "leaseReads";
   /** See {@link costOf}. */
   readonly cost: number;
-  /** How long the client waits for the reply, in milliseconds. */
+  /** How long the client waits for the reply, in milliseconds; Infinity if it did not say. */
   readonly timeoutMs: number;
 }
 
@@ -64,10 +64,10 @@ export function demandOf<Command, Query>(
 ): Demand | null {
   if (request.kind === "read" && request.consistency !== "stale") {
     const lane = request.consistency === "lease" ? "leaseReads" : "reads";
-    return { lane, cost: costOf(request.queries.length, 0), timeoutMs: request.timeoutMs ?? assumedTimeoutMs };
+    return { lane, cost: costOf(request.queries.length, 0), timeoutMs: request.timeoutMs ?? Infinity };
   }
   if (request.kind !== "execute") return null;
-  const { command, entry, timeoutMs = assumedTimeoutMs } = request;
+  const { command, entry, timeoutMs = Infinity } = request;
   // A renewal may need a new session, and an operator must be able to revoke the token of a client that floods the
   // node.
   if (command.kind === "open" || command.kind === "tokens") {
@@ -144,11 +144,15 @@ class Lane {
   admit({ cost, timeoutMs }: Demand, client: Client, respond: Respond, handle: Ticket["handle"]): void {
     const nowMs = this.#clock.monotonicMs();
     const leftMs = timeoutMs - (client.delayMs ?? 0);
+    const maxWaitMs = client.notifyProgress === null ? maxSilentWaitMs : Infinity;
     // Leave time for executing the request, or for the refusal to reach the client.
-    const waitMs = Math.min(leftMs - 1.5 * this.#latencyMs, leftMs * maxQueueShare);
+    const waitMs = Math.min(leftMs - 1.5 * this.#latencyMs, leftMs * maxQueueShare, maxWaitMs);
     const ticket = { cost, deadlineMs: nowMs + leftMs, refuseAtMs: nowMs + waitMs, respond, handle };
     if (leftMs > 0 && this.#queues.size === 0 && this.#window.isOpen) return this.#start(ticket, nowMs);
-    if (waitMs <= 0 || this.#queuedCost >= thresholds.maxQueuedCost) return this.#refuse(ticket, overloaded);
+    // Each connection may queue one small request, so that a few imports cannot lock everybody else out.
+    const fits = this.#queuedCost < thresholds.maxQueuedCost ||
+      cost <= windowThresholds.min && !this.#queues.has(client);
+    if (waitMs <= 0 || !fits) return this.#refuse(ticket, overloaded);
     const queue = this.#queues.get(client) ?? [];
     queue.push(ticket);
     this.#queues.set(client, queue);
@@ -238,7 +242,7 @@ class Lane {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - this.#notifiedMs >= noticeMs) {
       this.#notifiedMs = nowMs;
-      for (const client of this.#queues.keys()) client.notifyProgress();
+      for (const client of this.#queues.keys()) client.notifyProgress?.();
     }
     // A connection that is set again goes to the end of the map, where this loop reaches it again.
     for (const [client, queue] of this.#queues) {

@@ -21,9 +21,16 @@ function open(machine: Machine, clusterTimeMs = 0): number {
   return machine.sequence;
 }
 
-function send(machine: Machine, session: number, firstSerial: number, lowestSerial: number, count: number) {
+function send(
+  machine: Machine,
+  session: number,
+  firstSerial: number,
+  lowestSerial: number,
+  count: number,
+  clusterTimeMs = 0,
+) {
   const commands = Array<string>(count).fill("word");
-  return machine.apply({ kind: "batch", session, firstSerial, lowestSerial, commands }, { clusterTimeMs: 0 });
+  return machine.apply({ kind: "batch", session, firstSerial, lowestSerial, commands }, { clusterTimeMs });
 }
 
 Deno.test("sessions: closing removes a session from version 8 on, and only its results before; no command runs again", () => {
@@ -106,4 +113,33 @@ Deno.test("sessions: from version 9 on, busy sessions keep their results up to f
   assert(!survives(busySessionsSince, 1_200, 30_001));
   assert(!survives(busySessionsSince, 1_300, 0));
   assert(!survives(busySessionsSince - 1, 1_200, 0));
+});
+
+Deno.test("sessions: a busy session leaves the idle ones their share", () => {
+  using _small = setThresholds({ "sessions.minBytes": 16_000 });
+  const machine = machineOf(busySessionsSince, 0);
+  for (let n = 0; n < 20; n++) open(machine);
+  send(machine, machine.sequence, 1, 1, 1_000, 60_000);
+  open(machine, 60_000);
+  assertEquals(machine.size, 10 + 2);
+});
+
+Deno.test("sessions: a restored replica agrees on which sessions are busy", () => {
+  using _small = setThresholds({ "sessions.minBytes": 16_000 });
+  const random = new SeededRandom(1);
+  const machine = machineOf(busySessionsSince, 0);
+  const ids = [open(machine)];
+  for (let step = 0, nowMs = 0; step < 200; step++, nowMs += random.pick([0, 0, 5_000, 31_000])) {
+    const restored = machineOf(busySessionsSince, 0);
+    const restoring = restored.restoring();
+    for (const slice of machine.slices()) restoring.push(slice);
+    restoring.end();
+    const [session, serial] = [random.pick(ids.slice(-8)), 1 + random.integer(300)];
+    for (const one of [machine, restored]) {
+      send(one, session, serial, 1, 1, nowMs);
+      open(one, nowMs);
+    }
+    ids.push(machine.sequence);
+    assertEquals([restored.size, restored.sessionBytes], [machine.size, machine.sessionBytes]);
+  }
 });

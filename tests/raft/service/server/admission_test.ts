@@ -12,11 +12,9 @@ class Client {
   isOpen = true;
   notices = 0;
 
-  constructor(readonly delayMs = 0) {}
+  notifyProgress: (() => void) | null = () => this.notices++;
 
-  notifyProgress(): void {
-    this.notices++;
-  }
+  constructor(readonly delayMs = 0) {}
 }
 
 /** A node whose requests end when the test says so. By default, each request fills the initial window. */
@@ -70,7 +68,10 @@ Deno.test("admission: a request waits until shortly before its own timeout, or u
   node.request("hurried", client, { timeoutMs: 200 });
   node.clock.advanceNow(199);
   assertEquals(node.refused, { late: overloaded, hurried: overloaded });
-  node.clock.advanceNow(5_000);
+  node.request("old", Object.assign(new Client(), { notifyProgress: null }));
+  node.clock.advanceNow(1_020);
+  assertEquals(node.refused.old, overloaded);
+  node.clock.advanceNow(20_000);
   assertEquals([node.refused.patient, node.started], [undefined, ["running"]]);
   client.isOpen = false;
   node.clock.advanceNow(20);
@@ -91,9 +92,11 @@ Deno.test("admission: a waiting client gets progress notices, but only while the
 Deno.test("admission: the queue has a size limit, and is emptied when the node stops", () => {
   const node = new Node();
   for (let n = 0; n < 6; n++) node.request(`${n}`, new Client());
-  assertEquals(node.refused, { 5: overloaded });
+  const bystander = new Client();
+  for (const name of ["first", "second"]) node.request(name, bystander, { cost: 300 });
+  assertEquals(node.refused, { 5: overloaded, second: overloaded });
   node.admission.close();
-  assertEquals([Object.keys(node.refused).length, node.clock.pendingTimers], [5, 0]);
+  assertEquals([Object.keys(node.refused).length, node.clock.pendingTimers], [7, 0]);
 });
 
 /** Keeps a queue waiting, and returns how many requests run in each round, whose duration depends on that number. */
