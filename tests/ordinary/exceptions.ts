@@ -12,4 +12,23 @@ export interface Exception {
   readonly reason: string;
 }
 
-export const exceptions: readonly Exception[] = [];
+export const exceptions: readonly Exception[] = [
+  {
+    cells: /^jobs\//,
+    checks: /^release bytes$/,
+    factor: 1.15,
+    reason: "Since 0.3.0, each attempt of an effect has a log entry, so that a cancelled effect cannot start.",
+  },
+  {
+    cells: /^jobs\/(?:slow-disks|uneven-disks|distant|longer-route)\//,
+    checks: /^release p99 effect$/,
+    factor: 2,
+    reason: "An effect waits until that entry is committed.",
+  },
+  {
+    cells: /^ttls\/(?:slow-disks|uneven-disks|distant|longer-route)\//,
+    checks: /^twin p99 put$/,
+    factor: 2.4,
+    reason: "A session moves with its shard, so the first write to each shard waits for a commit that opens one.",
+  },
+];
